@@ -3,6 +3,7 @@
 pub mod answer_times;
 pub mod choices;
 pub mod claims;
+pub mod entry;
 pub mod event_page;
 mod params;
 pub(crate) mod pictures;

@@ -45,3 +45,34 @@ fn at_most_200_campaigns_have_series_and_running_ones_come_first() {
     assert_eq!(metrics.text().matches("dibs_campaign_stock{").count(), 200);
     assert!(metrics.text().contains("\"running\"") && metrics.text().contains("dibs_campaigns_omitted 5\n"));
 }
+
+#[test]
+fn every_entry_of_a_claim_checks_origin_and_user_and_is_timed() {
+    let server = Server::start(&["--admin-key", ADMIN_KEY, "--user-header", "x-user"]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+    // A request of this size is too large for the short path.
+    let padded = format!("{{{}}}", " ".repeat(9_000));
+    let entries = [
+        ("short", "/v1/campaigns/c/claims", "{}"),
+        ("hyper", "/v1/campaigns/c/claims", &padded),
+        ("router", "/v1/campaigns/%63/claims", "{}"),
+        ("form", "/e/c", ""),
+    ];
+    let send = |path: &str, headers: &[(&str, &str)], body: &str| {
+        Connection::open(&server.address).request("POST", path, headers, body.as_bytes())
+    };
+    for (user, path, body) in entries {
+        assert!(send(path, &[("x-user", user)], body).status < 300, "{user}");
+    }
+    assert!(api.get("/metrics").text().contains("dibs_claim_duration_seconds_count 4\n"));
+    for (entry, path, body) in entries {
+        assert_eq!(
+            send(path, &[("x-user", "lee"), ("origin", "https://other.example")], body).status,
+            403,
+            "{entry}"
+        );
+        send(path, &[], body);
+    }
+    assert_eq!(api.get_as_admin("/v1/campaigns/c").expect_status(200)["remaining"], 5);
+}

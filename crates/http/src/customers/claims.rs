@@ -10,7 +10,7 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-use axum::{Extension, extract::State, http::HeaderMap, response::Response};
+use axum::{extract::State, http::HeaderMap, response::Response};
 use bytes::Bytes;
 use dibs_decide::Claim;
 use dibs_flow::{Arrival, Asked, BorrowedJson, ClaimOutcome, CommandError, Form, Partition};
@@ -27,8 +27,7 @@ use crate::{
     caller::access::{ACT_FOR_USER, Access, Caller},
     view::{WinView, draw, last_win_at},
     wire::{
-        arrival_waker::ArrivalWaker,
-        extract::{Body, Path, idempotency_key, parse, trace_of},
+        extract::{Path, idempotency_key, parse, trace_of},
         names::{self, Checked, Names, list_ignored},
         problem::{PROBLEM_JSON, Problem, ProblemType},
         response::{JSON, Plain, assemble_response, json_response, to_json},
@@ -243,29 +242,6 @@ async fn find_win_of_key(app: &App, id: &str, user: &str, key: &str) -> Result<O
         .campaign(id)
         .and_then(|campaign| campaign.win_with_key(user, key))
         .map(|win| win.rank))
-}
-
-/// `POST /v1/campaigns/{id}/claims`, called by the router.
-pub async fn routed(
-    caller: Caller,
-    Extension(arrival_waker): Extension<Arc<ArrivalWaker>>,
-    State(app): State<Arc<App>>,
-    Path(id): Path<String>,
-    uri: Uri,
-    headers: HeaderMap,
-    Body(body): Body,
-) -> Result<Response, Problem> {
-    let request = ClaimRequest::read(&app, &id, &caller, (&uri, &headers), &body)?;
-    Ok(claim(&app, arrival_waker.take_place(), request).await?.response().map(axum::body::Body::new))
-}
-
-/// Claims in the order of arrival, and answers with the verdict.
-pub(crate) async fn claim(
-    app: &App,
-    mut arrival: Arrival,
-    request: ClaimRequest<'_>,
-) -> Result<Reply, Problem> {
-    request.check(app, &mut arrival).await?.submit(app, arrival).await
 }
 
 /// What a claim keeps while it waits for its verdict.

@@ -5,7 +5,7 @@ use dibs_api::{
     campaigns::{CampaignStatus, DrawState, Users},
     settings::json_of,
 };
-use std::sync::Arc;
+use std::{future::ready, sync::Arc};
 
 use axum::{
     Extension,
@@ -20,17 +20,14 @@ use dibs_decide::{Campaign, Phase};
 use dibs_flow::now;
 use dibs_model::{CampaignSpec, Setting, Timestamp, limits::ROUNDS};
 use hyper::{
-    Method, StatusCode,
+    Method, Request, StatusCode,
     header::{self, HeaderValue},
 };
 use ring::rand::{SecureRandom, SystemRandom};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{
-    claims::{self, ClaimRequest, claim},
-    pictures,
-};
+use super::{entry::ClaimEntry, pictures};
 use crate::{
     App,
     caller::{port::Port, user::UserSource},
@@ -179,14 +176,13 @@ pub async fn press(
     if app.page_users() == Users::Body {
         return show("not_configured", &Value::Null);
     }
-    // Checked here and not by the table of routes, so that people do not get a refusal in JSON.
-    let reply = async {
-        let mut arrival = arrival_waker.take_place();
-        let caller = arrival.through(app.admit_to(&id, port.restrict(claims::ACCESS), &headers)).await?;
-        claim(&app, arrival, ClaimRequest::read(&app, &id, &caller, (&Uri::default(), &headers), b"{}")?)
-            .await
-    };
-    let (status, body) = reply.await.unwrap_or_else(claims::Reply::Problem).into_parts(&mut HeaderMap::new());
+    // The query belongs to the page, and not to the claim.
+    let mut head = Request::new(());
+    *head.method_mut() = Method::POST;
+    *head.headers_mut() = headers;
+    // The route itself is public, so that a user who is not signed in gets a page instead of a JSON error.
+    let entry = ClaimEntry::read(&app, port, &arrival_waker, &id, &head, ready(Ok("{}"))).await;
+    let (status, body) = entry.reply().await.into_parts(&mut HeaderMap::new());
     let mut answer: Value = serde_json::from_slice(&body).unwrap_or_default();
     if let Some(opens_at) = answer["opens_at"].as_str().and_then(|text| Time::parse(text).ok()) {
         answer["minutes"] = minutes_until(opens_at).into();

@@ -1,10 +1,8 @@
 //! Answers the requests of one connection: a claim directly, everything else through the router.
 
-use std::{io, sync::Arc, time::Instant};
+use std::{future::ready, io, sync::Arc, time::Instant};
 
 use axum::{Router, body::Body};
-use bytes::Bytes;
-use dibs_flow::Arrival;
 use http_body_util::BodyExt;
 use hyper::{Method, Request, Response, body::Body as _, header::HeaderValue};
 use tower::ServiceExt;
@@ -17,8 +15,8 @@ use super::{
 use crate::{
     App,
     caller::{origin::let_read, port::Port},
-    customers::claims::{self, CheckedClaim, ClaimRequest, Reply},
-    wire::{arrival_waker::ArrivalWaker, extract::Peer, problem::Problem},
+    customers::entry::ClaimEntry,
+    wire::{arrival_waker::ArrivalWaker, extract::Peer},
 };
 
 /// What all connections of a port share.
@@ -55,27 +53,18 @@ impl Connection {
         }
         self.slot.set_busy();
         let request = short.request();
-        let (status, body, answered);
-        if claim_path(request).is_some() {
-            let mut arrival = self.arrival_waker.take_place();
-            let (app, arrived) = (&self.site.app, arrival.at);
-            let (page, checked) = match app.check_origin(request) {
-                Ok(page) => (page, self.check_claim(&mut arrival, request).await),
-                Err(problem) => (None, Err(problem)),
-            };
+        let (status, body);
+        if let Some(id) = claim_path(request) {
+            let Site { app, port, .. } = &*self.site;
+            let entry =
+                ClaimEntry::read(app, *port, &self.arrival_waker, id, request, ready(Ok(request.body())))
+                    .await;
             short.release_request();
-            let reply = match checked {
-                Ok(ref claim) => claim.submit(app, arrival).await.unwrap_or_else(Reply::Problem),
-                Err(problem) => {
-                    drop(arrival);
-                    Reply::Problem(problem)
-                }
-            };
+            let allowed_origin = entry.allowed_origin;
+            let reply = entry.reply().await;
             let headers = short.response_headers();
-            page.inspect(|origin| let_read(headers, origin));
+            allowed_origin.inspect(|origin| let_read(headers, origin));
             (status, body) = reply.into_parts(headers);
-            answered = Instant::now();
-            app.answer_times.record(arrived, answered);
         } else {
             let response = Box::pin(self.route(std::mem::take(request).map(Body::from))).await;
             if response.body().size_hint().exact().is_none() {
@@ -84,9 +73,9 @@ impl Connection {
             let (head, whole) = response.into_parts();
             body = whole.collect().await.map_err(io::Error::other)?.to_bytes();
             short.release_request();
-            (status, *short.response_headers(), answered) = (head.status, head.headers, Instant::now());
+            (status, *short.response_headers()) = (head.status, head.headers);
         }
-        self.slot.set_idle(answered);
+        self.slot.set_idle(Instant::now());
         let is_last = self.is_probe || self.slot.is_last_response() || short.is_last();
         tokio::select! {
             biased;
@@ -97,23 +86,10 @@ impl Connection {
         Ok(if is_last { Next::Close } else { Next::Request })
     }
 
-    async fn check_claim(
-        &self,
-        arrival: &mut Arrival,
-        request: &Request<Bytes>,
-    ) -> Result<CheckedClaim, Problem> {
-        let Site { app, port, .. } = &*self.site;
-        let id = claim_path(request).expect("the caller checked the path");
-        let caller =
-            arrival.through(app.admit_to(id, port.restrict(claims::ACCESS), request.headers())).await?;
-        let claim = ClaimRequest::read(app, id, &caller, (request.uri(), request.headers()), request.body())?;
-        claim.check(app, arrival).await
-    }
-
     /// Answers a request through the router.
     pub(super) async fn route(&self, mut request: Request<Body>) -> Response<Body> {
         let Site { app, routes, port, tls } = &*self.site;
-        let _muted = if can_be_press(&request) {
+        let _muted = if can_be_claim(&request) {
             request.extensions_mut().insert(self.arrival_waker.clone());
             None
         } else {
@@ -137,7 +113,7 @@ impl Connection {
 }
 
 /// Whether the router can give a request to a handler that claims: the form of the event page, or a claim with a percent-encoded id.
-fn can_be_press(request: &Request<Body>) -> bool {
+fn can_be_claim(request: &Request<Body>) -> bool {
     let path = request.uri().path();
     request.method() == Method::POST && (path.starts_with("/e/") || path.ends_with("/claims"))
 }

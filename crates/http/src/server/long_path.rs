@@ -15,7 +15,6 @@ use std::{
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::task::AtomicWaker;
-use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::{
     Request, Response,
     body::{Body as _, Frame, Incoming},
@@ -30,10 +29,10 @@ use super::{connection::Connection, short_path::claim_path};
 use crate::{
     BODY_BYTES,
     caller::origin::let_read,
-    customers::claims::{self, ClaimRequest, Reply},
+    customers::entry::ClaimEntry,
     wire::{
         arrival_waker::{ArrivalWaker, Muted},
-        problem::Problem,
+        extract::read_body,
         response::PERSONAL,
     },
 };
@@ -121,40 +120,16 @@ async fn answer(connection: &Connection, request: Request<Incoming>) -> Response
     if claim_path(&request).is_none() {
         return connection.route(request.map(Body::new)).await;
     }
-    let app = &connection.site.app;
-    let page = match app.check_origin(&request) {
-        Ok(page) => page,
-        Err(problem) => return problem.response().map(Body::new),
-    };
-    let arrived = connection.arrival_waker.arrived().unwrap_or_else(Instant::now);
-    let mut response = claim(connection, request).await.unwrap_or_else(Reply::Problem).response();
-    app.answer_times.record(arrived, Instant::now());
-    page.inspect(|origin| let_read(response.headers_mut(), origin));
-    response.map(Body::new)
-}
-
-async fn claim(connection: &Connection, request: Request<Incoming>) -> Result<Reply, Problem> {
     let Connection { site, arrival_waker, .. } = connection;
-    let (app, (parts, body)) = (&site.app, request.into_parts());
-    let head = Request::from_parts(parts, ());
-    let id = claim_path(&head).expect("the caller checked the path");
-    let caller = app.admit_to(id, site.port.restrict(claims::ACCESS), head.headers()).await?;
-    let mut body = pin!(Limited::new(body, BODY_BYTES).collect());
-    // Most bodies are there already, and need no timer.
-    let body = match poll_fn(|cx| Poll::Ready(body.as_mut().poll(cx))).await {
-        Poll::Ready(body) => Ok(body),
-        Poll::Pending => tokio::time::timeout(app.timeouts.body, body).await,
-    };
-    match body {
-        Ok(Ok(body)) => {
-            let body = body.to_bytes();
-            let request = ClaimRequest::read(app, id, &caller, (head.uri(), head.headers()), &body)?;
-            claims::claim(app, arrival_waker.take_place(), request).await
-        }
-        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Problem::body_too_large(BODY_BYTES)),
-        Ok(Err(error)) => Err(Problem::body_unreadable(error)),
-        Err(_) => Err(Problem::body_late()),
-    }
+    let (head, body) = request.into_parts();
+    let head = Request::from_parts(head, ());
+    let id = claim_path(&head).expect("the path was checked");
+    let body = read_body(Body::new(body), BODY_BYTES, site.app.timeouts.body);
+    let entry = ClaimEntry::read(&site.app, site.port, arrival_waker, id, &head, body).await;
+    let allowed_origin = entry.allowed_origin;
+    let mut response = entry.reply().await.response();
+    allowed_origin.inspect(|origin| let_read(response.headers_mut(), origin));
+    response.map(Body::new)
 }
 
 /// Marks a response as personal, unless its handler has said how to cache it. A stream keeps the connection busy.

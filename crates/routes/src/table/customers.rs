@@ -14,7 +14,7 @@ use crate::{
         Access::{Anyone, Key, User},
         CANCEL, READ, READ_USER, REDEEM,
     },
-    customers::{self, claims, event_page, streams, symbols, wins},
+    customers::{self, claims, entry, event_page, streams, symbols, wins},
     route::{
         Route,
         RouteKind::{Claim, Command, Free, Question},
@@ -66,7 +66,7 @@ fn pages() -> Vec<Route> {
 
 fn claims() -> Vec<Route> {
     vec![
-        route(Claim, claims::ACCESS, POST, claims::PATH, claims::routed)
+        route(Claim, claims::ACCESS, POST, claims::PATH, entry::routed)
             .named("claims", "claim", "Claim a coupon")
             .for_backend()
             .body::<ClaimRequest>()

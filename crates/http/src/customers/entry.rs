@@ -1,0 +1,86 @@
+//! The one entry of a claim: origin check, authentication, validation and timing.
+//!
+//! The short path, hyper, the router and the form of the event page all come through here. They differ only in how they read the
+//! request and write the response.
+
+use std::{future::ready, sync::Arc, time::Instant};
+
+use axum::{Extension, extract::State, response::Response};
+use dibs_flow::Arrival;
+use hyper::{Request, header::HeaderValue, http::request::Parts};
+
+use super::claims::{ACCESS, CheckedClaim, ClaimRequest, Reply};
+use crate::{
+    App,
+    caller::port::Port,
+    wire::{
+        arrival_waker::ArrivalWaker,
+        extract::{Body, Path},
+        problem::Problem,
+    },
+};
+
+/// A claim that was read and checked. It does not borrow its request, so that buffer is free while the claim waits for its verdict.
+pub(crate) struct ClaimEntry<'a> {
+    /// The origin of the web page that may read the response (CORS).
+    pub(crate) allowed_origin: Option<&'a HeaderValue>,
+    app: &'a App,
+    started: Instant,
+    arrival: Arrival,
+    checked: Result<CheckedClaim, Problem>,
+}
+
+impl<'a> ClaimEntry<'a> {
+    /// Checks a claim, and takes its place in the order of arrival. Reads `body` only for a caller who may claim.
+    pub(crate) async fn read<B>(
+        app: &'a App,
+        port: Port,
+        waker: &ArrivalWaker,
+        campaign: &str,
+        head: &Request<B>,
+        body: impl Future<Output = Result<impl AsRef<[u8]>, Problem>>,
+    ) -> ClaimEntry<'a> {
+        let started = waker.arrived().unwrap_or_else(Instant::now);
+        let mut allowed_origin = None;
+        let received = async {
+            allowed_origin = app.check_origin(head)?;
+            let caller = app.admit_to(campaign, port.restrict(ACCESS), head.headers()).await?;
+            Ok::<_, Problem>((caller, body.await?))
+        }
+        .await;
+        // A rejected claim takes its place too. Otherwise the next request on the connection would inherit it.
+        let mut arrival = waker.take_place();
+        let checked = async {
+            let (caller, body) = received?;
+            let claim =
+                ClaimRequest::read(app, campaign, &caller, (head.uri(), head.headers()), body.as_ref())?;
+            claim.check(app, &mut arrival).await
+        }
+        .await;
+        ClaimEntry { allowed_origin, app, started, arrival, checked }
+    }
+
+    /// Waits for the verdict, and records the response time.
+    pub(crate) async fn reply(self) -> Reply {
+        let reply = match self.checked {
+            Ok(ref claim) => claim.submit(self.app, self.arrival).await.unwrap_or_else(Reply::Problem),
+            Err(problem) => Reply::Problem(problem),
+        };
+        self.app.answer_times.record(self.started, Instant::now());
+        reply
+    }
+}
+
+/// `POST /v1/campaigns/{id}/claims`. Only a claim with a percent-encoded id reaches the router.
+pub async fn routed(
+    Extension(port): Extension<Port>,
+    Extension(waker): Extension<Arc<ArrivalWaker>>,
+    State(app): State<Arc<App>>,
+    Path(id): Path<String>,
+    Body(body): Body,
+    head: Parts,
+) -> Response {
+    let head = Request::from_parts(head, ());
+    let entry = ClaimEntry::read(&app, port, &waker, &id, &head, ready(Ok(body))).await;
+    entry.reply().await.response().map(axum::body::Body::new)
+}
