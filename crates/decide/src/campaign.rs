@@ -196,6 +196,8 @@ impl Campaign {
         }
         self.parking.reset_unless_tracked(command);
         let verdict = self.carry_out(context, command, &mut emit);
+        // Invariant 5. A bug must stop the process before a caller or the ledger sees an oversold unit.
+        assert!(self.live() <= self.stock, "campaign {} is oversold at offset {}", self.id(), context.offset);
         self.parking.reset_unless_tracked(command);
         self.remember_digest(command, verdict);
         self.outlook = Outlook::default();

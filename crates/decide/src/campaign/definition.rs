@@ -92,7 +92,7 @@ impl Campaign {
             && change.fixed_setting(self.spec()).or_else(|| self.broken_promise(&spec, now)).is_some();
         // The records of an intake topic are read from the opening time on.
         let moves_intake = spec.intake.is_some() && spec.opens_at != self.spec().opens_at;
-        // A recovered or granted win can be there before the opening.
+        // Grants and recovered wins can exist before the opening. With 5 granted coupons, the stock cannot become 4.
         let oversells =
             change.has(Setting::Stock) && (spec.stock < self.live() || self.is_stock_fixed_by_grants());
         let redivides = !has_begun && spec.allotment != self.spec().allotment && self.win_count() > 0;

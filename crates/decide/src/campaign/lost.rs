@@ -1,4 +1,10 @@
-//! Wins that a restored log may lack: `set_aside`, `recover` and `settle` (docs/decisions/0029).
+//! Prevents overselling after a recovery from a backup, which may lack the last wins (docs/decisions/0029).
+//!
+//! Example: the stock is 100, the backup has 60 wins, and 10 more users had won before the disk failed.
+//!
+//! 1. `set_aside` skips the ranks after 60, so that no new win gets the code of a lost one. It can also hold back all sales.
+//! 2. `settle` declares that 10 units are missing. They are *withheld*, and the other 30 go on sale.
+//! 3. `recover` adds a lost win that a ledger row or a receipt proves. It gets one of the 10 withheld units.
 
 mod codes;
 mod units;
@@ -23,9 +29,9 @@ pub(super) struct Lost {
     /// Whether the campaign gives out no unit until `settle`.
     waits: bool,
     missing: MissingUnits,
-    /// The number of the latest `settle`.
+    /// The missing units that the latest `settle` declared.
     settled_with: u64,
-    /// The era in which it last began to wait.
+    /// The era in which `waits` was last set, so that a repeated `set_aside` counts as one restore.
     waited_in: u32,
     codes: LostCodes,
     /// Offset that the claim of each recovered win had in the lost log.
@@ -47,17 +53,19 @@ impl Campaign {
         self.lost.era
     }
 
-    /// Whether the campaign gives out no unit until somebody says how many wins are missing.
+    /// Whether the campaign gives out no unit until an operator declares how many wins are missing.
     pub fn awaits_settlement(&self) -> bool {
         self.lost.waits
     }
 
-    /// Most coupons that a lost end of the log can have issued from this stock: free units and pending wins.
+    /// Upper limit of the units that the lost records can have issued: the free ones, and those of reservations and queued wins.
+    ///
+    /// With a stock of 100, 60 coupons and 5 reservations, it is 40: the 5 may have been confirmed, and the 35 may have been won.
     pub fn uncertain_units(&self) -> u64 {
         self.stock - self.live() + self.pending_units()
     }
 
-    /// Units that are kept for wins that nobody has proved yet.
+    /// Units that stay unsold for lost wins that are not recovered yet.
     pub fn withheld(&self) -> u64 {
         self.lost.missing.withheld()
     }
@@ -90,7 +98,7 @@ impl Campaign {
         let last = self.winners.last_used();
         let ranks = to.min(self.definition.max_rank).saturating_sub(last);
         if ranks > 0 && self.spec().codes == CodeSource::Imported {
-            // Pending wins get their codes later or never, so their ranks do not tell them.
+            // A reservation or a queued win gets its code later or never, so its rank does not determine the code.
             if self.spec().hold_seconds == 0 && !self.is_paced() {
                 self.note_lost_codes(last, ranks);
             }
@@ -136,7 +144,8 @@ impl Campaign {
         emit: &mut impl FnMut(Event),
     ) -> Verdict {
         let keeps_units = self.spec().has(Rule::KeptUnitsStay);
-        // Only a smaller number gives out the units that were kept since the last one.
+        // After `settle 10`, a recovered reservation can expire and raise the withheld units to 11.
+        // A repeated `settle 10` then keeps all 11. Only a smaller number puts units on sale.
         let frees_nothing = keeps_units && !self.lost.waits && units >= self.lost.settled_with;
         self.lost.settled_with = units;
         let units = if frees_nothing { units.max(self.lost.missing.of_latest()) } else { units };
@@ -152,7 +161,9 @@ impl Campaign {
         Verdict::Done
     }
 
-    /// Keeps the units of a win that has ended, if a missing win may have them.
+    /// Withholds the units of a cancelled or expired win, if the lost records may have given them to another user.
+    ///
+    /// Example: in the lost records, Kim cancelled and Lee won that unit. When Kim cancels again, the unit must not be sold again.
     pub(super) fn withhold_if_lost(&mut self, rank: Rank, was_issued: bool) {
         if !self.spec().has(Rule::KeptUnitsStay) {
             return;
@@ -165,7 +176,9 @@ impl Campaign {
         }
     }
 
-    /// The units that the stock lacks for a lost win. `None` if the win has its coupon.
+    /// Returns by how many units the stock must grow to recover a win. `None` if the log already has its coupon.
+    ///
+    /// With 100 of 100 units sold, a lost win of 2 units needs 2 more. Without `may_restock`, it is refused as sold out.
     pub(super) fn check_recovery(&self, lost: &LostWin, now: Timestamp) -> Result<Option<u64>, Verdict> {
         let rank = lost.rank;
         let known = self.winners.get(rank).map(|win| (win.user == &*lost.user, win.status));
@@ -198,7 +211,7 @@ impl Campaign {
         if self.winners.get(lost.rank).is_some() { self.units_of(lost.rank) } else { lost.quantity().into() }
     }
 
-    /// Adds what the log lacks of a win. It takes nothing back, so it can be repeated.
+    /// Adds the missing parts of a lost win: the win, its confirmation and its redemption. It is idempotent.
     pub(super) fn recover(
         &mut self,
         context: Context<'_>,
@@ -226,7 +239,7 @@ impl Campaign {
                 self.lost.missing.take_for_confirmation(quantity);
                 self.issue_lost_coupon(context, lost, emit);
             }
-            // A reservation had its own unit, so the one that was kept for it is free now.
+            // A reservation in the backup already holds a unit. The unit withheld for its confirmation can go to the waitlist.
             self.serve_waitlist(context, emit);
         }
         if let Some((by, at)) = lost.redemption().filter(|_| self.is_unused_coupon(rank)) {
@@ -260,7 +273,7 @@ impl Campaign {
         self.winners.set(rank, Status::Won, Some(context.offset));
         self.count(rank);
         if self.code_number(rank).is_none() {
-            // A receipt does not name the code. A row without one had none.
+            // A receipt has no code, so the rank determines it. A ledger row (`confirmed`) has its code, if it ever got one.
             let by_rank = self.lost.codes.number(rank).filter(|_| !lost.confirmed);
             match lost.code_number.or(by_rank).filter(|number| self.code_numbers().rank(*number).is_none()) {
                 Some(number) => self.give_code_number(rank, number),

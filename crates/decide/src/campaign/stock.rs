@@ -301,6 +301,16 @@ mod tests {
         )
     }
 
+    #[test]
+    #[should_panic(expected = "is oversold")]
+    fn more_live_units_than_stock_stop_the_process() {
+        let mut state = State::new(1);
+        apply(&mut state, r#"{"type":"create","title":"t","stock":1}"#.into());
+        apply(&mut state, r#"{"type":"claim","user":"ann"}"#.into());
+        state.campaigns[0].load_mut(Timestamp(0)).stock = 0;
+        apply(&mut state, r#"{"type":"pause"}"#.into());
+    }
+
     /// Regression test: from rank 2^20 on, `####` repeated the codes of earlier ranks.
     #[test]
     fn no_unit_is_free_after_the_last_code_of_the_pattern() {

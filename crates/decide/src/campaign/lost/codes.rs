@@ -10,7 +10,8 @@ use crate::{code_numbers::CodeNumbers, encoding::encode_fields};
 pub(super) struct LostCodes {
     /// Runs of consecutive ranks with consecutive codes. By the first rank: the number of its code, and the length.
     runs: BTreeMap<Rank, (u32, u32)>,
-    /// Has the codes as removed that have left the list since. They can be imported again for other winners.
+    /// Marks the codes that staff removed after the restore. A recovered win must not get one, because it may have been imported
+    /// again and given to another winner.
     unlisted: CodeNumbers,
 }
 

@@ -6,16 +6,25 @@ use dibs_model::Rank;
 
 use crate::encoding::encode_fields;
 
-/// Counts the units of each restore apart, so that a win which is proved never frees a unit of another loss.
+/// Counts the missing units separately for each restore.
+///
+/// Example: a first restore lost 3 wins, and a second one 2. A recovered win of the first takes one of its 3 units.
+/// If a fourth win of the first turns up, the 2 units of the second still stay withheld.
 #[derive(Default)]
 pub(super) struct MissingUnits {
     /// Units that no new win gets.
     withheld: u64,
-    /// Further units, which were not free. Coupons whose cancellation or return is lost too still have them.
+    /// Missing units that could not be withheld, because too few were free.
+    ///
+    /// Example: 5 wins are missing and 3 units are free, so the lost records also had 2 cancellations.
+    /// Then 3 units are withheld and 2 are owed. The next 2 units that return are withheld too.
     owed: u64,
-    /// The part of both that is for each earlier restore, by the last rank before the next restore. No `settle` changes it.
+    /// The withheld and owed units of each earlier restore, by the last rank before the next restore. `settle` does not change them.
     earlier: BTreeMap<Rank, u64>,
-    /// Units that each recovered win has taken. If it ends, it may have ended in the lost log too, and was not the missing one.
+    /// Withheld units that each recovered win has taken. They are withheld again if that win is cancelled.
+    ///
+    /// Example: in the lost records, Kim won and cancelled, and Lee won that unit. One unit is missing, and Kim's receipt takes it.
+    /// When Kim cancels again, the unit must stay withheld for Lee.
     taken: BTreeMap<Rank, u64>,
 }
 
@@ -32,8 +41,9 @@ impl MissingUnits {
         *self.earlier.entry(last).or_default() += latest;
     }
 
-    /// Sets the units of the latest restore. All restores keep `most` at most, of which `available` are there now.
-    /// Returns whether that is a change.
+    /// Sets the missing units of the latest restore, and returns whether anything changed.
+    ///
+    /// The total of all restores is capped at `most`. Up to `available` units are withheld, and the rest is owed.
     pub(super) fn settle(&mut self, units: u64, most: u64, available: u64) -> bool {
         let before = (self.withheld, self.owed);
         let all = units.saturating_add(self.earlier.values().sum()).min(most);
@@ -42,7 +52,7 @@ impl MissingUnits {
         before != (self.withheld, self.owed)
     }
 
-    /// Gives a recovered win the units of the restore that has lost it, as far as there are some.
+    /// Takes the units of a recovered win from the restore that lost it. Takes fewer if that restore has fewer left.
     pub(super) fn take_for_win(&mut self, rank: Rank, quantity: u64) {
         let mut latest = self.of_latest();
         let kept = self.of_earlier(rank).unwrap_or(&mut latest);
@@ -57,7 +67,9 @@ impl MissingUnits {
         self.take(quantity.min(self.of_latest()));
     }
 
-    /// Keeps the units of a coupon that has ended, as far as missing wins have none.
+    /// Withholds the units that a coupon returns, up to the number that is owed.
+    ///
+    /// Example: 1 unit is owed, and a coupon of 3 units is cancelled. Then 1 is withheld, and 2 go on sale.
     pub(super) fn keep_of_coupon(&mut self, rank: Rank, quantity: u64) {
         self.owed += self.put_back(rank);
         let units = self.owed.min(quantity);
@@ -65,7 +77,10 @@ impl MissingUnits {
         self.withheld += units;
     }
 
-    /// Keeps the units of a recovered reservation that has ended, because its confirmation may be lost too.
+    /// Withholds the units of a recovered reservation that expires or is cancelled.
+    ///
+    /// Example: Kim reserved and paid in the lost records, but the receipt proves only the reservation.
+    /// It expires here although Kim has a coupon, so its unit must not be sold again.
     pub(super) fn keep_of_reservation(&mut self, rank: Rank, quantity: u64, available: u64) {
         self.put_back(rank);
         self.withheld = (self.withheld + quantity).min(available);
@@ -76,7 +91,7 @@ impl MissingUnits {
         self.withheld = self.withheld.saturating_sub(units);
     }
 
-    /// Counts the units that a win has taken for their restore again, and returns them.
+    /// Credits the units that a recovered win took back to their restore. Returns their number.
     fn put_back(&mut self, rank: Rank) -> u64 {
         let units = self.taken.remove(&rank).unwrap_or(0);
         if let Some(kept) = self.of_earlier(rank) {
