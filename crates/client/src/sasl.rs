@@ -55,7 +55,9 @@ impl Credentials {
         properties: &mut Properties,
         uses_sasl: bool,
     ) -> Result<Option<Credentials>, ClientError> {
-        let mechanism = properties.take("sasl.mechanism");
+        // librdkafka has `sasl.mechanisms`, `sasl.username` and `sasl.password` instead of Java's settings.
+        let mechanism = properties.take("sasl.mechanism").or(properties.take("sasl.mechanisms"));
+        let login = properties.take("sasl.username").zip(properties.take("sasl.password"));
         let jaas = properties.take("sasl.jaas.config");
         if !uses_sasl {
             return Ok(None);
@@ -64,6 +66,11 @@ impl Credentials {
             Some("PLAIN") => Mechanism::Plain,
             Some("SCRAM-SHA-256") => Mechanism::ScramSha256,
             Some("SCRAM-SHA-512") => Mechanism::ScramSha512,
+            Some("AWS_MSK_IAM") => {
+                return Err(ClientError::Config(
+                    "Amazon MSK's IAM authentication is not supported. Enable SASL/SCRAM on the cluster, and set sasl.mechanism=SCRAM-SHA-512".into(),
+                ));
+            }
             other => {
                 return Err(ClientError::Config(format!(
                     "sasl.mechanism={} is not supported: set it to PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512",
@@ -71,6 +78,9 @@ impl Credentials {
                 )));
             }
         };
+        if let (None, Some((user, password))) = (&jaas, login) {
+            return Ok(Some(Credentials { mechanism, user, password }));
+        }
         let jaas = jaas.unwrap_or_default();
         let option = |name: &str| {
             jaas_option(&jaas, name)

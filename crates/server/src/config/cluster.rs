@@ -128,6 +128,16 @@ pub(super) fn gate(settings: &ServerSettings) -> anyhow::Result<Option<SharedGat
     Ok(Some(gate))
 }
 
+/// The settings in Confluent Cloud's client templates that do not apply to Dibs. It sets its own session timeout, tries every address
+/// of a host, and uses no schema registry.
+const IGNORED_PROPERTIES: [&str; 5] = [
+    "basic.auth.credentials.source",
+    "basic.auth.user.info",
+    "client.dns.lookup",
+    "schema.registry.url",
+    "session.timeout.ms",
+];
+
 /// Returns how to connect to the cluster at these addresses, with the settings of a file.
 pub fn client_config(bootstrap: &str, file: Option<&Path>) -> anyhow::Result<ClientConfig> {
     let text = match file {
@@ -136,7 +146,10 @@ pub fn client_config(bootstrap: &str, file: Option<&Path>) -> anyhow::Result<Cli
     };
     let mut properties = Properties::parse(&text);
     let client = ClientConfig::new(Some(bootstrap.trim_end_matches('/')), &mut properties)?;
-    match properties.names().next() {
+    if let Some(acks) = properties.take("acks").filter(|acks| !matches!(acks.as_str(), "all" | "-1")) {
+        bail!("--log-config: acks={acks} could lose wins. Dibs always uses acks=all, so remove this line");
+    }
+    match properties.names().find(|name| !IGNORED_PROPERTIES.contains(name)) {
         Some(name) => bail!("--log-config: {name} is not a setting that Dibs uses"),
         None => Ok(client),
     }
@@ -145,6 +158,30 @@ pub fn client_config(bootstrap: &str, file: Option<&Path>) -> anyhow::Result<Cli
 #[cfg(test)]
 mod tests {
     use super::{super::ServerConfig, *};
+
+    fn read_properties(text: &str) -> Result<(), String> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!("security.protocol=SASL_SSL\n{text}")).unwrap();
+        client_config("kafka.example:9092", Some(file.path())).map(drop).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn the_client_templates_of_confluent_cloud_are_accepted() {
+        let java = "sasl.mechanism=PLAIN\nsasl.jaas.config=PlainLoginModule required username='k' password='s';\n\
+                    client.dns.lookup=use_all_dns_ips\nsession.timeout.ms=45000\nacks=all\nclient.id=shop\n\
+                    schema.registry.url=https://registry.example\nbasic.auth.credentials.source=USER_INFO\n\
+                    basic.auth.user.info=k:s\n";
+        let librdkafka =
+            "sasl.mechanisms=PLAIN\nsasl.username=k\nsasl.password=s\nsession.timeout.ms=45000\n";
+        assert_eq!([java, librdkafka].map(read_properties), [Ok(()), Ok(())]);
+        for (line, error) in [
+            ("acks=1", "could lose wins"),
+            ("ssl.trustore.location=ca.pem", "is not a setting"),
+            ("sasl.mechanism=AWS_MSK_IAM", "IAM authentication is not supported"),
+        ] {
+            assert!(read_properties(&format!("{java}{line}")).unwrap_err().contains(error), "{line}");
+        }
+    }
 
     fn with_log(log: &str) -> ServerSettings {
         ServerSettings { log: Some(log.to_owned().into()), ..Default::default() }
