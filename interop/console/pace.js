@@ -65,7 +65,7 @@ await test('short tokens are a problem, and a missed pace fails the rehearsal', 
   await create(server, { id: 'soon', stock: 1, draft: true });
   const page = await open(url('campaigns'));
   await amend(page, '**/soon/checks', {
-    checks: [{ name: 'token_lifetime', ok: true, warning: true, value: { wait_seconds: 1800 } }],
+    checks: [{ name: 'token_lifetime', ok: true, warning: true, value: { needed_seconds: 1800 } }],
   });
   const result = {
     exact: true,

@@ -67,8 +67,10 @@ pub struct CheckValue {
     pub missing_codes: Option<u64>,
     /// `withheld`: units that stay unsold for wins that a restore may have lost.
     pub withheld: Option<u64>,
-    /// `pace`: how long the last winner would wait. Absent at a pace of 0. `token_lifetime`: how long tokens should last.
+    /// `pace`: how long the last winner would wait. Absent at a pace of 0.
     pub wait_seconds: Option<u64>,
+    /// `token_lifetime`: how long tokens should last.
+    pub needed_seconds: Option<u64>,
     /// `token_lifetime`: the longest remaining lifetime of a token that this node has accepted. Absent before the first one.
     pub token_seconds: Option<u64>,
     /// `nodes`: number of running nodes. Only if the log is in a database.

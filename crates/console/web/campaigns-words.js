@@ -135,7 +135,7 @@ const ko = {
     confirmation: () => '고객이 결제 없이 확정할 수 있습니다. 이벤트를 복사해 ‘결제 서버만 확정 가능’을 켜 주세요.',
     pace: ({ wait_seconds: wait, valid_until: until }) =>
       `${wait === undefined ? '입장이 멈춰 있습니다' : `마지막 당첨자의 대기 시간은 ${paceWords().minutes(wait / 60)}입니다`}. ${timeWords(until)}까지 입장하지 못한 당첨은 만료됩니다. 입장 속도를 높이거나 기한을 늘려 주세요.`,
-    token_lifetime: ({ wait_seconds: needed, token_seconds: seen }) =>
+    token_lifetime: ({ needed_seconds: needed, token_seconds: seen }) =>
       `고객이 기다리는 동안 로그인이 풀릴 수 있습니다. 로그인 토큰이 ${minutes(needed)}분 이상 유지되는지 개발팀에 확인해 주세요.${seen ? ` 지금은 ${minutes(seen)}분입니다.` : ''}`,
     withheld: ({ withheld }) => `${count(withheld)}장은 백업 복원 때 빠졌을 수 있는 당첨자 몫이라 발급하지 않습니다.`,
   },
@@ -414,7 +414,7 @@ const en = {
       'Customers can confirm without paying. Copy the event, and let only the payment server confirm.',
     pace: ({ wait_seconds: wait, valid_until: until }) =>
       `${wait === undefined ? 'The queue is on hold' : `The last winner waits ${paceWords().minutes(wait / 60)}`}. Wins that are still queued on ${timeWords(until)} expire. Raise the pace, or extend the validity.`,
-    token_lifetime: ({ wait_seconds: needed, token_seconds: seen }) =>
+    token_lifetime: ({ needed_seconds: needed, token_seconds: seen }) =>
       `Customers may be signed out while they wait. Ask your developers for login tokens that last at least ${minutes(needed)} min.${seen ? ` They now last ${minutes(seen)} min.` : ''}`,
     withheld: ({ withheld }) => `Coupons kept for wins that a restore may have lost: ${count(withheld)}.`,
   },

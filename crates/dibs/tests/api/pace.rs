@@ -90,7 +90,7 @@ fn the_checks_ask_for_tokens_that_outlast_the_wait() {
     let api = Api::new(&server.address);
     api.post("/v1/campaigns", &json!({"id": "summer", "stock": 6_000, "pace_per_minute": 100}))
         .expect_status(201);
-    assert_eq!(check(&server, "token_lifetime")["value"], json!({"wait_seconds": 4_200}));
+    assert_eq!(check(&server, "token_lifetime")["value"], json!({"needed_seconds": 4_200}));
     for (seconds, warns) in [(3_600, true), (7_200, false)] {
         let mut claims = valid_claims("kim");
         claims["exp"] = (jiff::Timestamp::now().as_second() + seconds).into();

@@ -62,7 +62,7 @@ fn expiring_tokens(app: &RouteState, wait: u64) -> Option<CheckValue> {
     let UserSource::Jwt(verifier) = &app.users else { return None };
     let (needed, token_seconds) = (EARLY_SECONDS + wait, verifier.token_seconds());
     token_seconds.map_or(wait > 0, |lifetime| lifetime < needed).then(|| CheckValue {
-        wait_seconds: Some(needed),
+        needed_seconds: Some(needed),
         token_seconds,
         ..CheckValue::default()
     })
