@@ -57,6 +57,6 @@ pub struct StoppedPart {
 pub struct Recalled {
     /// What customers and tills are told.
     pub reason: String,
-    /// Number of wins that it has yet to reach. Tills refuse them already.
+    /// Number of wins that it has yet to reach. Points of sale (POS) reject them already.
     pub pending: u64,
 }

@@ -186,7 +186,7 @@ pub struct OfRound {
 /// Selects the round of the choices.
 #[derive(Deserialize, JsonSchema)]
 pub struct LaterRound {
-    /// Describes this later round. For an earlier one, the answer describes the latest that has begun.
+    /// Describes this later round. For an earlier one, the response describes the latest that has begun.
     pub round: Option<u32>,
 }
 
@@ -245,7 +245,7 @@ pub struct CampaignSearch {
 pub struct Overview {
     /// Number of matching campaigns.
     pub matching: usize,
-    /// Number of campaigns that are left out, because they have been closed or sold out for 30 days. Search for a text, a label or a state
+    /// Number of campaigns that are left out, because they have been closed or sold out for 30 days. Search for a string, a label or a state
     /// to see them.
     pub older: usize,
     /// Number of campaigns with this text in each state.

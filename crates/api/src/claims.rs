@@ -202,7 +202,7 @@ pub struct Terms {
     pub round: Option<u32>,
     /// Position among the wins of its round.
     pub round_rank: Option<u32>,
-    /// A text for each choice of the campaign.
+    /// A string for each choice of the campaign.
     pub choice: Option<BTreeMap<String, String>>,
     /// Number of units. Only in a campaign with rounds, choices, limits or quantities.
     pub quantity: Option<u32>,
@@ -272,7 +272,7 @@ pub struct PendingCoupon {
     pub state: Pending,
     /// Number of coupons to write until this one is written.
     pub position: u64,
-    /// The database has refused the row. The coupon is valid, and is written when the cause is gone.
+    /// The database has rejected the row. The coupon is valid, and is written when the cause is gone.
     pub refused: Option<bool>,
     /// Estimated time in milliseconds.
     pub eta_ms: Option<u64>,
@@ -303,7 +303,7 @@ pub struct Waiting {
     pub draw_entry: Option<String>,
 }
 
-/// A place on the waitlist that was given up. A win has further members.
+/// A place on the waitlist that was given up. A win has further fields.
 #[derive(Serialize, JsonSchema)]
 #[schemars(deny_unknown_fields)]
 pub struct LeftTheLine {

@@ -54,14 +54,14 @@ pub struct Redeem {
 #[skip_serializing_none]
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 pub struct Unredeem {
-    /// Undoes only the redemption of this order. If it has none, the answer is 200 with the verdict `not_redeemed`. A redemption
-    /// that this undo has overtaken is refused. A whole number is accepted too.
+    /// Undoes only the redemption of this order. If it has none, the response is 200 with the verdict `not_redeemed`. A redemption
+    /// that this undo has overtaken is rejected. A whole number is accepted too.
     #[schemars(transform = order_number, extend("x-null-meaning" = "`null` is rejected if an order has redeemed the coupon."))]
     pub order: Option<Value>,
     /// Undoes only a redemption with this `by`.
     #[schemars(length(min = 1, max = limits::REDEEMER_BYTES))]
     pub by: Option<String>,
-    /// The foreign members.
+    /// The unknown fields.
     #[serde(flatten)]
     #[schemars(skip)]
     pub others: std::collections::BTreeMap<String, Value>,
@@ -135,7 +135,7 @@ impl SymbolText {
     pub const BYTES: usize = 300;
 }
 
-/// A text as pictures.
+/// A string as pictures.
 #[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 pub struct Symbols {

@@ -1,4 +1,4 @@
-//! Records that their receivers could not take: dead letters and refused events.
+//! Records that their receivers could not take: dead letters and rejected events.
 
 use std::collections::BTreeMap;
 
@@ -91,7 +91,7 @@ pub struct ReplayDeadLetters {
     /// Most letters per second.
     #[schemars(range(min = 1))]
     pub rate: Option<u32>,
-    /// A jq filter that changes the value of each letter. Without `execute`, the answer shows what it does with ten letters.
+    /// A jq filter that changes the value of each letter. Without `execute`, the response shows what it does with ten letters.
     pub transform: Option<String>,
 }
 
@@ -224,17 +224,17 @@ pub struct Dropped {
     pub next: Option<String>,
 }
 
-/// Numbers of the events that their receiver refuses.
+/// Numbers of the events that their receiver rejects.
 #[derive(Serialize, JsonSchema)]
 pub struct RefusedEvents {
     /// At most 50 reasons, the most frequent first.
     pub causes: Vec<RefusalCause>,
 }
 
-/// The events that are refused for one reason.
+/// The events that are rejected for one reason.
 #[derive(Serialize, JsonSchema)]
 pub struct RefusalCause {
-    /// The answer of the receiver.
+    /// The response of the receiver.
     pub reason: String,
     /// Number of events.
     pub count: i64,
@@ -245,11 +245,11 @@ pub struct RefusalCause {
 }
 
 names! {
-    /// What became of a refused event.
+    /// What became of a rejected event.
     EventState { Refused = "refused", Waiting = "waiting", Gone = "gone" }
 }
 
-/// An event that its receiver has refused.
+/// An event that its receiver has rejected.
 #[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 pub struct RefusedEvent {
@@ -259,7 +259,7 @@ pub struct RefusedEvent {
     pub state: EventState,
     /// The record key. Later events with this key wait.
     pub key: Option<String>,
-    /// The answer of the receiver.
+    /// The response of the receiver.
     pub reason: Option<String>,
     /// Number of failed deliveries.
     pub attempts: Option<i64>,
@@ -289,7 +289,7 @@ pub struct RetriedEvents {
 pub struct SkippedEvent {
     /// Id of the event.
     pub id: String,
-    /// `false` after a trial.
+    /// `false` after a dry run.
     #[schemars(extend("enum" = [true, false]))]
     pub skipped: bool,
 }

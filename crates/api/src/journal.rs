@@ -32,7 +32,7 @@ pub struct Trial {
     pub subject: Option<String>,
     /// Number of units, codes, records, sagas or wins.
     pub count: Option<u64>,
-    /// For a brake: number of people who have a coupon or a place on the waitlist that it concerns.
+    /// For an emergency control: number of people who have a coupon or a place on the waitlist that it concerns.
     pub people: Option<u64>,
     /// True if `count` and `people` of a recall are unknown, because the shop's table could not be read.
     pub use_unknown: Option<bool>,

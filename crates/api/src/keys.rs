@@ -60,7 +60,7 @@ pub struct ApiKeys {
 pub struct RevokedApiKey {
     /// Its name.
     pub name: String,
-    /// `false` after a trial.
+    /// `false` after a dry run.
     #[schemars(extend("enum" = [true, false]))]
     pub revoked: bool,
 }

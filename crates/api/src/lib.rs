@@ -1,9 +1,9 @@
 //! The requests and answers of the HTTP API. The server and the command line share them.
 //!
-//! The OpenAPI document is generated from these types, so their comments speak to the users of the API. `Option` is a member that
+//! The OpenAPI document is generated from these types, so their comments speak to the users of the API. `Option` is a field that
 //! can be absent.
 
-/// Defines an enumeration whose values the API writes as these texts.
+/// Defines an enumeration whose values the API writes as these strings.
 macro_rules! names {
     ($(#[$doc:meta])+ $type:ident { $($variant:ident = $name:literal),+ $(,)? }) => {
         $(#[$doc])+

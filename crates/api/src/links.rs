@@ -60,7 +60,7 @@ pub struct MakeLinks {
     pub allow_similar: bool,
 }
 
-/// Personal links. A trial has none.
+/// Personal links. A dry run has none.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Links {
     /// In the order of the request.

@@ -51,7 +51,7 @@ pub struct CampaignCheck {
     pub value: CheckValue,
 }
 
-/// What a check has found. Each member begins with the name of its check.
+/// What a check has found. Each field begins with the name of its check.
 #[skip_serializing_none]
 #[derive(Default, Serialize, JsonSchema)]
 pub struct CheckValue {
@@ -95,7 +95,7 @@ pub struct CheckValue {
     pub ready: Option<usize>,
     /// `log`: number of all partitions.
     pub partitions: Option<usize>,
-    /// `events`: number of events that their receiver refuses. `issuing`: number of coupons that the database refuses.
+    /// `events`: number of events that their receiver rejects. `issuing`: number of coupons that the database rejects.
     pub refused: Option<u64>,
     /// `events`: how long their receiver has been away.
     pub failing_seconds: Option<u64>,
@@ -113,7 +113,7 @@ pub struct CheckValue {
     pub file: Option<String>,
     /// `intake`: what the campaign has read from its topic.
     pub intake: Option<IntakeStatus>,
-    /// Any check: why nothing was found, or what is wrong. `coupon_table`: what the table would refuse.
+    /// Any check: why nothing was found, or what is wrong. `coupon_table`: what the table would reject.
     pub error: Option<String>,
 }
 
@@ -121,10 +121,10 @@ pub struct CheckValue {
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Rehearse {
-    /// Simulated users. Each one presses once.
+    /// Simulated users. Each one claims once.
     #[schemars(range(min = 1, max = Rehearse::USERS))]
     pub users: u64,
-    /// Scripts that press before the users. With scripts, the rehearsal has a draw if this campaign has one.
+    /// Bots that press before the users. With bots, the rehearsal has a draw if this campaign has one.
     #[schemars(range(min = 1, max = Rehearse::SCRIPTS))]
     pub scripts: Option<u64>,
 }
@@ -132,7 +132,7 @@ pub struct Rehearse {
 impl Rehearse {
     /// Most users. A rehearsal uses the processors of the server.
     pub const USERS: u64 = 1_000_000;
-    /// Most scripts.
+    /// Most bots.
     pub const SCRIPTS: u64 = 100_000;
 }
 
@@ -162,17 +162,17 @@ pub struct RehearsalResult {
     pub over: u64,
     /// Wins beyond the limit of their user.
     pub twice: u64,
-    /// Time until the last answer.
+    /// Time until the last response.
     pub elapsed_ms: u64,
-    /// 99th percentile of the answer times, in microseconds.
+    /// 99th percentile of the response times, in microseconds.
     pub p99_us: u64,
     /// People who were among the first to press, and lost to somebody later.
     pub passed: u64,
     /// People with a connection of their own. The others have waited for these connections.
     pub connections: u64,
-    /// Whether every answer was right.
+    /// Whether every response was right.
     pub exact: bool,
-    /// Present if the rehearsal had scripts.
+    /// Present if the rehearsal had bots.
     pub scripts: Option<ScriptWins>,
     /// Present if the campaign has a pace.
     pub pace: Option<RehearsedPace>,
@@ -187,10 +187,10 @@ pub struct RehearsedPace {
     pub kept: bool,
 }
 
-/// What the scripts of a rehearsal have won.
+/// What the bots of a rehearsal have won.
 #[derive(Serialize, JsonSchema)]
 pub struct ScriptWins {
-    /// Number of scripts.
+    /// Number of bots.
     pub count: u64,
     /// Their wins.
     pub won: u64,
@@ -214,7 +214,7 @@ pub struct Live {
     pub last_win_at: Option<Time>,
     /// Open event streams of this campaign on this node.
     pub watching: usize,
-    /// Absent if presses are not recorded, or if the campaign opened before this node started.
+    /// Absent if attempts are not recorded, or if the campaign opened before this node started.
     pub presses: Option<LivePresses>,
     /// Absent if there were no claims.
     pub answers: Option<LiveAnswers>,
@@ -229,9 +229,9 @@ pub struct Live {
 pub struct LivePresses {
     /// Number of people by the verdict that they got.
     pub people: BTreeMap<&'static str, u64>,
-    /// Presses of people who had the same answer, or their coupon, already.
+    /// Attempts of people who had the same response, or their coupon, already.
     pub repeated: u64,
-    /// Whether these are all presses. In a cluster, they are those that this node has answered.
+    /// Whether these are all attempts. In a cluster, they are those that this node has answered.
     pub all_nodes: bool,
 }
 
@@ -283,26 +283,26 @@ pub struct Proof {
     pub differences: u64,
 }
 
-/// The first moments of a campaign. The lists are empty before the opening, and if presses are not recorded.
+/// The first moments of a campaign. The lists are empty before the opening, and if attempts are not recorded.
 #[derive(Serialize, JsonSchema)]
 pub struct Opening {
     /// Opening time. Without one, the campaign opened when it was created.
     pub opens_at: Time,
-    /// Since when all presses are recorded. Later than `opens_at` if some are missing, and `null` if none are recorded.
+    /// Since when all attempts are recorded. Later than `opens_at` if some are missing, and `null` if none are recorded.
     pub recorded_from: Option<Time>,
-    /// Until when this node has recorded its presses. Later wins can be missing for a moment. `null` if none are recorded.
+    /// Until when this node has recorded its attempts. Later wins can be missing for a moment. `null` if none are recorded.
     pub recorded_until: Option<Time>,
     /// `null` while coupons are left.
     pub last_coupon: Option<LastCoupon>,
     /// Number of people that one entry of `presses` stands for.
     pub each: u64,
-    /// The first presses, about 1.3 times as many as coupons, and at most 1,500 entries.
+    /// The first attempts, about 1.3 times as many as coupons, and at most 1,500 entries.
     pub presses: Vec<OpeningPress>,
-    /// All presses of the first 10 s.
+    /// All attempts of the first 10 s.
     pub crowd: OpeningCrowd,
 }
 
-/// The press that got the last coupon.
+/// The attempt that got the last coupon.
 #[derive(Serialize, JsonSchema)]
 pub struct LastCoupon {
     /// When it arrived.
@@ -313,19 +313,19 @@ pub struct LastCoupon {
     pub number: u64,
 }
 
-/// One of the first presses.
+/// One of the first attempts.
 #[derive(Serialize, JsonSchema)]
 pub struct OpeningPress {
     /// Microseconds after the opening.
     pub after_us: i64,
     /// Place in the line.
     pub number: u64,
-    /// Its answer.
+    /// Its response.
     #[schemars(extend("enum" = ["won", "waitlisted", "sold_out"]))]
     pub verdict: &'static str,
 }
 
-/// Presses over time.
+/// Attempts over time.
 #[derive(Serialize, JsonSchema)]
 pub struct OpeningCrowd {
     /// Length of a step.

@@ -36,7 +36,7 @@ pub struct MovedClock {
     /// Its new time.
     #[serde(flatten)]
     pub clock: Clock,
-    /// Coupons that are not in the ledger, because the database refuses their rows.
+    /// Coupons that are not in the ledger, because the database rejects their rows.
     pub waiting_coupons: u64,
 }
 
@@ -79,7 +79,7 @@ pub struct Audit {
     pub named: Vec<String>,
     /// Parts that were not compared, each with its reason.
     pub not_compared: Vec<String>,
-    /// The first 1,000 coupons that exceed a limit since a take-over has recovered wins. They are no differences.
+    /// The first 1,000 coupons that exceed a limit since a failover has recovered wins. They are no differences.
     #[serde(default)]
     pub beyond_limits: Vec<String>,
 }
@@ -108,14 +108,14 @@ pub struct LedgerState {
 pub struct LedgerReason {
     /// How long the database takes for a small question, in microseconds.
     pub latency_us: Option<u64>,
-    /// Why the database does not answer.
+    /// Why the database does not respond.
     pub error: Option<String>,
     /// What limits the writing of coupons at present.
     #[schemars(extend("enum" = ["nothing", "rate", "latency", "database"]))]
     pub limited_by: Option<String>,
 }
 
-/// Coupons that wait, because the database refuses their rows.
+/// Coupons that wait, because the database rejects their rows.
 #[derive(Serialize, JsonSchema)]
 pub struct RefusedCoupons {
     /// Their number.
@@ -124,14 +124,14 @@ pub struct RefusedCoupons {
     pub coupons: Vec<RefusedCoupon>,
 }
 
-/// A coupon whose row the database refuses.
+/// A coupon whose row the database rejects.
 #[derive(Serialize, JsonSchema)]
 pub struct RefusedCoupon {
     /// ID of the campaign.
     pub campaign: String,
     /// Rank of the win.
     pub rank: u32,
-    /// The answer of the database.
+    /// The response of the database.
     pub reason: String,
 }
 
@@ -240,7 +240,7 @@ names! {
 pub struct Erasure {
     /// Identifies it on this node.
     pub id: String,
-    /// `not_started` answers a trial.
+    /// `not_started` answers a dry run.
     pub state: ErasureProgress,
     /// Records that no longer have the id.
     pub erased: Option<u64>,

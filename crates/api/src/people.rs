@@ -32,7 +32,7 @@ pub struct Person {
     pub user: String,
     /// At most 20 campaigns: first those in which the user has a place, then those with a personal link, then those that opened last.
     pub campaigns: Vec<CampaignOfPerson>,
-    /// Whether the presses of all campaigns were searched. If not, the user may have pressed in a campaign that is not listed.
+    /// Whether the attempts of all campaigns were searched. If not, the user may have pressed in a campaign that is not listed.
     pub presses_searched: Option<bool>,
     /// Absent if there is no campaign.
     #[serde(flatten)]
@@ -54,7 +54,7 @@ pub struct CampaignOfPerson {
     pub opens_at: Time,
     /// Whether the user has a win or a place on the waitlist.
     pub has_place: bool,
-    /// Whether a press of the user is recorded.
+    /// Whether an attempt of the user is recorded.
     pub has_pressed: bool,
     /// Whether a personal link was made for the user.
     pub has_link: bool,
@@ -111,13 +111,13 @@ pub struct OfUser {
     pub user: String,
 }
 
-/// A page of a user's presses in a campaign.
+/// A page of a user's attempts in a campaign.
 #[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 pub struct PressesOfUser {
     /// In the order of their arrival.
     pub presses: Vec<PressOfUser>,
-    /// Since when all presses are recorded. Before this time, some may be missing. `null` if none are recorded, or if the campaign
+    /// Since when all attempts are recorded. Before this time, some may be missing. `null` if none are recorded, or if the campaign
     /// has an intake topic, whose records are not listed.
     #[serialize_always]
     pub complete_since: Option<Time>,
@@ -125,7 +125,7 @@ pub struct PressesOfUser {
     pub next: Option<u32>,
 }
 
-/// Presses in a row that got the same answer.
+/// Attempts in a row that got the same response.
 #[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 pub struct PressOfUser {
@@ -133,9 +133,9 @@ pub struct PressOfUser {
     pub at: Time,
     /// When the last of them arrived.
     pub last_at: Time,
-    /// Place in the line. Absent if the press was not in line, for example before the opening.
+    /// Place in the line. Absent if the attempt was not in line, for example before the opening.
     pub number: Option<u64>,
-    /// Their answer. `token_expired`, `link_ended` and `link_withdrawn` are refusals of the customer's token, also before a press.
+    /// Their response. `token_expired`, `link_ended` and `link_withdrawn` are refusals of the customer's token, also before an attempt.
     pub verdict: String,
     /// With `limit_reached`: the facts, such as a card, with which somebody else had won or entered the draw.
     pub used_by_other: Option<Vec<String>>,
@@ -143,6 +143,6 @@ pub struct PressOfUser {
     pub choice: Option<std::collections::BTreeMap<String, String>>,
     /// With `sold_out` and a choice, for the first 20 entries of a page: when the last unit for that choice went.
     pub sold_out_at: Option<Time>,
-    /// Number of presses.
+    /// Number of attempts.
     pub count: u64,
 }

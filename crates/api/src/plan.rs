@@ -11,7 +11,7 @@ use crate::Time;
 /// What Dibs has understood of a definition.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct CampaignPlan {
-    /// When it opens, how many coupons there are for whom, how often one person can win, and when coupons end.
+    /// When it opens, how many coupons there are for whom, how often one person can win, and when coupons expire.
     pub terms: Vec<PlanStatement>,
     /// What Dibs accepts, but hardly anybody means.
     pub mistakes: Vec<PlanStatement>,
@@ -41,7 +41,7 @@ names! {
     }
 }
 
-/// The values of a statement. Each member begins with the kinds that have it.
+/// The values of a statement. Each field begins with the kinds that have it.
 #[skip_serializing_none]
 #[derive(Debug, Default, Serialize, JsonSchema)]
 pub struct StatementValue {

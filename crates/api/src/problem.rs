@@ -1,4 +1,4 @@
-//! Errors and refusals (RFC 9457).
+//! Errors and rejections (RFC 9457).
 
 use std::borrow::Cow;
 
@@ -44,11 +44,11 @@ macro_rules! problem_types {
 pub struct ProblemInfo {
     /// The end of `uri`.
     pub name: &'static str,
-    /// The member `type`.
+    /// The field `type`.
     pub uri: &'static str,
     /// The HTTP status.
     pub status: u16,
-    /// The member `title`.
+    /// The field `title`.
     pub title: &'static str,
     /// Its explanation in the OpenAPI document.
     pub meaning: &'static str,
@@ -61,7 +61,7 @@ problem_types! {
     InvalidRequest("invalid_request", 422, "The request is not valid")
     /// Another request has this `Idempotency-Key`. Nothing was changed.
     IdempotencyKeyReused("idempotency_key_reused", 422, "This Idempotency-Key belongs to another request")
-    /// The request was or may have been carried out, and has no answer to repeat.
+    /// The request was or may have been carried out, and has no response to repeat.
     NotRepeated("not_repeated", 422, "This request may have been carried out before")
     /// `If-Match` does not name the current revision.
     ChangedMeanwhile("changed_meanwhile", 412, "Somebody has changed this meanwhile")
@@ -97,7 +97,7 @@ problem_types! {
     NotOpen("not_open", 425, "Not open yet")
     /// The campaign is paused.
     Paused("paused", 423, "Paused", retry after 1)
-    /// The campaign, the chosen value or its coupons have ended.
+    /// The campaign, the chosen value or its coupons have expired.
     Closed("closed", 410, "Closed")
     /// No coupon is left, or the campaign has reached `max_redemptions`.
     SoldOut("sold_out", 409, "Sold out")
@@ -107,8 +107,8 @@ problem_types! {
     PassesWaitlist("passes_waitlist", 409, "Other people are ahead on the waitlist")
     /// The key of the shop's table allows one row for each user, and this user has one. Nothing was changed.
     RowExists("row_exists", 409, "The user already has a row in the shop's table")
-    /// The shop's table would refuse the row of the new coupon. `detail` says why. Nothing was changed.
-    RowRefused("row_refused", 409, "The shop's table would refuse this coupon")
+    /// The shop's table would reject the row of the new coupon. `detail` says why. Nothing was changed.
+    RowRefused("row_refused", 409, "The shop's table would reject this coupon")
     /// A fact of the customer is missing or not allowed.
     NotEligible("not_eligible", 403, "This customer cannot take part")
     /// This claim was cancelled on the waitlist. To claim again, use a new `Idempotency-Key`.
@@ -183,18 +183,18 @@ problem_types! {
     NoAdminKey("no_admin_key", 409, "No key would have the role admin")
     /// The topic does not exist, or has no dead letters.
     UnknownTopic("unknown_topic", 404, "There is no such topic")
-    /// Kafka did not answer, or refused the request.
-    KafkaFailed("kafka_failed", 503, "Kafka did not answer, or refused")
+    /// Kafka did not respond, or rejected the request.
+    KafkaFailed("kafka_failed", 503, "Kafka did not respond, or rejected")
     /// The saga does not exist, or it ended some time ago.
     UnknownSaga("unknown_saga", 404, "There is no such saga")
     /// A campaign opens soon, or another rehearsal is running.
     NoRehearsalNow("no_rehearsal_now", 409, "A rehearsal would disturb something")
     /// A campaign waits since a restore. Resume it with `missing_wins`.
     WinsMayBeMissing("wins_may_be_missing", 409, "The campaign may lack wins since a restore")
-    /// The event is not refused, or this server publishes no events.
-    UnknownEvent("unknown_event", 404, "There is no such refused event")
-    /// The database with the events or the shop's table does not answer.
-    LedgerUnavailable("ledger_unavailable", 503, "The database does not answer", retry after 2)
+    /// The event is not rejected, or this server publishes no events.
+    UnknownEvent("unknown_event", 404, "There is no such rejected event")
+    /// The database with the events or the shop's table does not respond.
+    LedgerUnavailable("ledger_unavailable", 503, "The database does not respond", retry after 2)
     /// Another erasure has not ended yet.
     ErasureRunning("erasure_running", 409, "Another erasure has not ended yet")
     /// Another node has it, or the server was restarted. Erase the user again.
@@ -205,7 +205,7 @@ problem_types! {
     NotFinished("not_finished", 503, "Not everything that is due has happened")
 }
 
-/// An error or a refusal.
+/// An error or a rejection.
 #[skip_serializing_none]
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Problem {
@@ -222,7 +222,7 @@ pub struct Problem {
     pub verdict: Option<Cow<'static, str>>,
     /// Explanation for people.
     pub detail: Option<String>,
-    /// The name in the request that was refused.
+    /// The name in the request that was rejected.
     pub field: Option<String>,
     /// Identifies the request in the server's log messages. The verdict of a claim has none.
     pub request_id: Option<String>,
@@ -232,7 +232,7 @@ pub struct Problem {
     pub opens_at: Option<Time>,
     /// The round that begins at `opens_at`. With a full limit, only present if that round helps.
     pub next_round: Option<u32>,
-    /// With `user_unknown`: why a token that was valid once is refused.
+    /// With `user_unknown`: why a token that was valid once is rejected.
     #[schemars(extend("enum" = ["token_expired", "link_ended", "link_withdrawn"]))]
     pub refused_token: Option<String>,
     /// With `not_eligible`: the fact that is missing or not allowed.
@@ -256,7 +256,7 @@ pub struct Problem {
     pub current_user: Option<String>,
     /// With `wrong_store`: the store of the coupon, as the value of its choice.
     pub store: Option<String>,
-    /// With `coupon_expired`: the end of the coupon.
+    /// With `coupon_expired`: the expiry of the coupon.
     pub valid_until: Option<Time>,
     /// With `not_yet_valid`: the time from which the coupon can be used.
     pub valid_from: Option<Time>,

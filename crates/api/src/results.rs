@@ -74,7 +74,7 @@ pub struct Tally {
     pub value: Option<String>,
     /// The stock, or the limit that counts exactly this round and value.
     pub capacity: Option<u64>,
-    /// Different people who have pressed. Absent unless every press is recorded.
+    /// Different people who have pressed. Absent unless every attempt is recorded.
     pub pressed: Option<u64>,
 }
 

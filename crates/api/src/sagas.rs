@@ -33,7 +33,7 @@ pub struct Saga {
     pub started_at: Time,
     /// Time of its latest event.
     pub changed_at: Time,
-    /// The last refusal, error or timeout.
+    /// The last rejection, error or timeout.
     pub error: Option<String>,
     /// The JSON that the saga started with. Not in lists.
     pub input: Option<Value>,
@@ -68,7 +68,7 @@ pub struct SagaStep {
     pub direction: Direction,
     /// The reply of the service.
     pub reply: Option<Value>,
-    /// Why the service refused or failed.
+    /// Why the service rejected or failed.
     pub reason: Option<String>,
     /// Name of the API key that was used.
     pub operator: Option<String>,

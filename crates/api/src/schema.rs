@@ -4,7 +4,7 @@ use dibs_model::limits;
 use schemars::Schema;
 use serde_json::{Value, json};
 
-/// A text without control characters.
+/// A string without control characters.
 pub const ONE_LINE: &str = r"^[^\u0000-\u001f\u007f-\u009f]*$";
 
 /// Keyword of a request field in which `null` differs from absence. Its value says how.
@@ -14,7 +14,7 @@ pub const FILTERS: &str = "x-filters";
 /// Keyword that lists all types of a value. Several in `type` would become an empty class in OpenAPI Generator's Spring clients.
 pub const ACCEPTED_TYPES: &str = "x-accepted-types";
 
-/// Limits a text to the name of a campaign or an API key.
+/// Limits a string to the name of a campaign or an API key.
 pub fn identifier(schema: &mut Schema) {
     limit_text(schema, limits::CAMPAIGN_ID_BYTES, "^[A-Za-z0-9_][A-Za-z0-9_.-]*$");
 }
@@ -32,7 +32,7 @@ pub fn selecting_rank(schema: &mut Schema) {
     schema.insert(NULL_MEANING.into(), "`null` is rejected if the user has several wins.".into());
 }
 
-/// Limits a text to a user id.
+/// Limits a string to a user id.
 pub fn user_id(schema: &mut Schema) {
     limit_text(schema, limits::USER_ID_BYTES, ONE_LINE);
 }
@@ -43,7 +43,7 @@ fn limit_text(schema: &mut Schema, bytes: usize, pattern: &str) {
     schema.insert("pattern".into(), pattern.into());
 }
 
-/// Says that the optional members of an object are absent, and never `null`.
+/// Says that the optional fields of an object are absent, and never `null`.
 pub fn without_null(schema: &mut Schema) {
     let required = schema.get("required").and_then(Value::as_array).cloned().unwrap_or_default();
     let members = schema.get_mut("properties").and_then(Value::as_object_mut).into_iter().flatten();

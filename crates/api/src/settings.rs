@@ -26,7 +26,7 @@ pub const IN_CREATION: u8 = 1;
 /// The place of those that can change.
 pub const IN_CHANGE: u8 = 2;
 
-/// The settings in an answer.
+/// The settings in a response.
 pub type ShownSettings = Settings<IN_ANSWER>;
 /// The settings of a new campaign.
 pub type NewSettings = Settings<IN_CREATION>;
@@ -108,7 +108,7 @@ impl<const PLACE: u8> JsonSchema for Settings<PLACE> {
             schema.insert("additionalProperties".into(), false.into());
             schema.insert(
                 "description".into(),
-                "`null` removes an end or the pace, and keeps every other setting.".into(),
+                "`null` removes a deadline or the pace, and keeps every other setting.".into(),
             );
         }
         schema
@@ -318,7 +318,7 @@ fn describe(setting: Setting) -> &'static str {
             "Seconds in which a win must be confirmed. 0 means that no confirmation is needed."
         }
         Setting::HoldUntil => "Every reservation lasts at least until this time.",
-        Setting::HoldForRound => "Reservations end with their round at the latest.",
+        Setting::HoldForRound => "Reservations expire with their round at the latest.",
         Setting::Waitlist => "Maximum number of claims on the waitlist.",
         Setting::PacePerMinute => {
             "Wins that are admitted per minute. The others are `queued`, and keep their units. 0 holds all. Without it, every win is admitted at once."
@@ -360,12 +360,12 @@ fn describe(setting: Setting) -> &'static str {
             "Days between the event `expiring` of an unused coupon and its end. 0 means no event. The default is 3."
         }
         Setting::ValidZone => {
-            "A time zone, such as `Asia/Seoul`. Coupons end at its midnight, and the day of the win is the first of `valid_days`."
+            "A time zone, such as `Asia/Seoul`. Coupons expire at its midnight, and the day of the win is the first of `valid_days`."
         }
         Setting::ValidFrom => "Time from which coupons can be redeemed. Without it, they can be at once.",
-        Setting::ValidForRound => "Coupons end with their round.",
+        Setting::ValidForRound => "Coupons expire with their round.",
         Setting::UnusedCoupons => {
-            "Whether a coupon that ends unused can be won again. With `forfeit`, it still counts for its owner."
+            "Whether a coupon that expires unused can be won again. With `forfeit`, it still counts for its owner."
         }
         Setting::MaxRedemptions => "Number of units that can be redeemed. 0 means all.",
         Setting::DrawSeconds => {
@@ -381,6 +381,6 @@ fn describe(setting: Setting) -> &'static str {
         }
         Setting::Draft => "Only staff see a draft. It neither opens nor ends until it is published.",
         Setting::Note => "Note for colleagues. Only staff see it.",
-        Setting::Labels => "Texts to find the campaign by. A change replaces all of them.",
+        Setting::Labels => "Strings to find the campaign by. A change replaces all of them.",
     }
 }

@@ -29,7 +29,7 @@ fn time(t: Timestamp) -> String {
 /// The flag says whether a later record can explain the difference. Only the status and the end can change, and a missing
 /// code can be added.
 pub(super) fn coupon(log: &Coupon, ledger: &Coupon) -> Option<(String, bool)> {
-    // Nearly all rows are equal. Building texts for them would be slow.
+    // Nearly all rows are equal. Building strings for them would be slow.
     if log == ledger {
         return None;
     }

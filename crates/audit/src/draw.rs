@@ -39,7 +39,7 @@ fn is_signed(key: &str, round: u64, signature: &str) -> bool {
     pairing(&signature, &G2Affine::generator()) == pairing(&point.into(), &key)
 }
 
-/// Decodes points of the right groups. Refuses the identity as a key, because it has the same signature for every round.
+/// Decodes points of the right groups. Rejects the identity as a key, because it has the same signature for every round.
 fn points(key: &str, signature: &str) -> Option<(G2Affine, G1Affine)> {
     let key = HEXLOWER.decode(key.as_bytes()).ok()?.try_into().ok()?;
     let key = G2Affine::from_compressed(&key).into_option().filter(|key| !bool::from(key.is_identity()))?;
@@ -81,7 +81,7 @@ impl<'a> OrderCheck<'a> {
         self.winners.len() as u64
     }
 
-    /// Whether the next win, in the order of ranks, fits the draw. `entry` is `None` if its claim came after the last press.
+    /// Whether the next win, in the order of ranks, fits the draw. `entry` is `None` if its claim came after the last attempt.
     ///
     /// The winners of the draw have the first ranks. Later wins with the same parameters keep the order, but skip users who left.
     pub fn accept(&mut self, rank: u64, entry: Option<&str>) -> bool {

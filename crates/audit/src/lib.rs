@@ -69,7 +69,7 @@ pub struct Audit {
     pub named: Vec<String>,
     /// Descriptions of what was not compared, each with its reason.
     pub not_compared: Vec<String>,
-    /// Descriptions of the first 1000 rows that exceed a limit after a take-over. Recovered wins may do so (invariant 5).
+    /// Descriptions of the first 1000 rows that exceed a limit after a failover. Recovered wins may do so (invariant 5).
     pub beyond_limits: Vec<String>,
 }
 
@@ -201,11 +201,11 @@ impl WaitingCoupons {
         let (outdated, refused): (Vec<_>, Vec<_>) =
             self.0.iter().partition(|((_, rank), _)| *rank == Waiting::ALL);
         for ((campaign, rank), reason) in refused {
-            audit.differ(format!("{campaign} rank {rank}: the database refuses its row: {reason}"));
+            audit.differ(format!("{campaign} rank {rank}: the database rejects its row: {reason}"));
         }
         if let Some(((campaign, _), reason)) = outdated.first() {
             audit.not_compared.push(format!(
-                "the ends of coupons and the coupon table, for {} campaigns such as {campaign}: {reason}. The server writes \
+                "the expiry of coupons and the coupon table, for {} campaigns such as {campaign}: {reason}. The server writes \
                  their rows again",
                 outdated.len()
             ));

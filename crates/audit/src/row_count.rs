@@ -34,7 +34,7 @@ fn exceeds(used: &mut u64, amount: u32, max: u64) -> bool {
 }
 
 impl RowCount {
-    /// Adds a row, and reports each limit that it exceeds. `is_restored` says that the campaign has been through a take-over.
+    /// Adds a row, and reports each limit that it exceeds. `is_restored` says that the campaign has been through a failover.
     pub(super) fn add(&mut self, campaign: &Campaign, row: &Coupon, is_restored: bool, audit: &mut Audit) {
         if row.status == CouponStatus::Cancelled {
             return;

@@ -8,7 +8,7 @@
 //! 4. events and all other topics;
 //! 5. the claims, then the codes and the settings.
 //!
-//! So each event in the copy has its claim. Each coupon in the ledger has its event in the topic, the outbox or a note. No clock
+//! So each event in the backup has its claim. Each coupon in the ledger has its event in the topic, the outbox or a note. No clock
 //! takes part, and neither does the speed of the upload.
 
 use std::{
@@ -98,7 +98,7 @@ impl Cut {
         let durable = offsets(&files::read_text(&folder.join(RECOVERY_POINTS))?);
         let pinned = ledger.map(|path| Pinned::new(path)).transpose()?;
         opened.extend(open_files(folder, "", is_transit_file)?);
-        // Otherwise the events of a note may have moved to an outbox that the copy lacks.
+        // Otherwise the events of a note may have moved to an outbox that the backup lacks.
         if pinned.as_ref().is_some_and(|pinned| !pinned.is_current()) {
             return Ok(None);
         }
@@ -148,7 +148,7 @@ fn rank(folder: &str) -> usize {
     }
 }
 
-/// Now. A copy of a copy is only as new as that one.
+/// Now. A copy of a backup is only as new as that one.
 fn time_of(folder: &Path) -> Result<i64, BackupError> {
     for name in [COPY_STATE, RESTORED] {
         if let Ok(mark) = serde_json::from_str::<Mark>(&files::read_text(&folder.join(name))?) {
@@ -161,12 +161,12 @@ fn time_of(folder: &Path) -> Result<i64, BackupError> {
 /// Old and converted files do not fit each other.
 fn check_unconverted(folder: &Path) -> Result<(), BackupError> {
     if folder.join(CONVERTED).exists() {
-        return Err(BackupError::Order("`dibs erase` has not finished. Make a new copy afterwards".into()));
+        return Err(BackupError::Order("`dibs erase` has not finished. Make a new backup afterwards".into()));
     }
     Ok(())
 }
 
-/// Refuses a catalog with a partition that has no folder. In its version 0, empty partitions had none.
+/// Rejects a catalog with a partition that has no folder. In its version 0, empty partitions had none.
 fn check_partitions(folder: &Path, catalog: &str, logs: &Logs) -> Result<(), BackupError> {
     let topics = catalog.split("\ntopic ").skip(1).filter(|_| !catalog.starts_with('0'));
     for topic in topics.filter(|topic| !topic.contains("\ndeleting")) {

@@ -32,7 +32,7 @@ pub(crate) enum Kind {
 
 /// Tells how to copy a file of the data folder itself.
 pub(crate) fn kind_in_folder(name: &str) -> Kind {
-    // `clean-shutdown` describes the files after a stop, and the copy has others.
+    // `clean-shutdown` describes the files after a stop, and the backup has others.
     let is_skipped = name == CLEAN_SHUTDOWN_FILE
         || name.starts_with("copy.")
         || name.starts_with(LEDGER_FILE)
@@ -71,7 +71,7 @@ pub(crate) fn remove(file: &Path) -> io::Result<()> {
     }
 }
 
-/// Whether the name can be that of a file in a data folder. A copy may come from anywhere, and must not write elsewhere.
+/// Whether the name can be that of a file in a data folder. A backup may come from anywhere, and must not write elsewhere.
 pub(crate) fn is_safe(name: &str) -> bool {
     let is_part = |part: &str| !part.is_empty() && part != "." && part != ".." && !part.contains('\\');
     let parts = name.split('/').count();
@@ -145,7 +145,7 @@ pub(crate) fn tail(file: &File, end: u64) -> io::Result<Option<u32>> {
     Ok(Some(crc32c::crc32c(&read_at(file, end - length, length as usize)?)))
 }
 
-/// Keeps conversions and commits of copies out of a folder, until the result is dropped.
+/// Keeps conversions and commits of backups out of a folder, until the result is dropped.
 ///
 /// NFS cannot lock a folder. There the result is `None`.
 pub(crate) fn lock_shared(folder: &Path) -> Option<File> {

@@ -23,13 +23,13 @@ pub(crate) const CLAIMS: &str = "dibs.claims";
 /// The topics that cannot be rebuilt. Records refer only to earlier topics of this list.
 pub(crate) const VITAL_TOPICS: [&str; 3] = ["dibs.settings", "dibs.codes", CLAIMS];
 
-/// Conversions that [`GENERATION`] lists after the last one. Each round of a copy sends them.
+/// Conversions that [`GENERATION`] lists after the last one. Each round of a backup sends them.
 const EARLIER_CONVERSIONS: usize = 32;
 
 /// The log files of partitions, by the names of their folders.
 pub(crate) type Logs = BTreeMap<String, Vec<Segment>>;
 
-/// Whose log a folder or a copy has, and where it ends.
+/// Whose log a folder or a backup has, and where it ends.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
     /// Fingerprint of the secret. Empty in a folder of `dibs broker`.
@@ -58,38 +58,38 @@ pub(crate) struct Tip {
     crc: u32,
 }
 
-/// Why a source cannot continue a copy.
+/// Why a source cannot continue a backup.
 #[derive(Debug, thiserror::Error)]
 pub enum Mismatch {
     /// The names differ.
     #[error(
-        "the source is another installation than the copy: its id is {found:?}, and that of the copy {expected:?}. \
+        "the source is another installation than the backup: its id is {found:?}, and that of the backup {expected:?}. \
          Check that the data disk is mounted"
     )]
     Installation {
         /// Name of the source.
         found: String,
-        /// Name of the copy.
+        /// Name of the backup.
         expected: String,
     },
     /// The source ends earlier.
     #[error(
-        "the source is older than the copy: it has {found} records in {partition}, and the copy has {expected}"
+        "the source is older than the backup: it has {found} records in {partition}, and the backup has {expected}"
     )]
     Older {
         /// Folder of the partition.
         partition: String,
         /// Records in the source.
         found: u64,
-        /// Records in the copy.
+        /// Records in the backup.
         expected: u64,
     },
-    /// The copy has an erasure that the source lacks.
-    #[error("the source is older than the copy: it has user ids that were erased in the copy")]
+    /// The backup has an erasure that the source lacks.
+    #[error("the source is older than the backup: it has user ids that were erased in the backup")]
     Erasure,
     /// Both have records that the other one lacks.
     #[error(
-        "the source and the copy have different records in {0}. One of them was restored, or belongs to another installation"
+        "the source and the backup have different records in {0}. One of them was restored, or belongs to another installation"
     )]
     Diverged(String),
 }
@@ -183,7 +183,7 @@ impl History {
         self.tips.get(partition).map_or(0, |tip| tip.offset.saturating_add(1))
     }
 
-    /// Refuses a source that belongs to another installation than this copy, or lacks a part of it. Compares no records.
+    /// Rejects a source that belongs to another installation than this backup, or lacks a part of it. Compares no records.
     pub(crate) fn check_reached_by(&self, source: &History) -> Result<(), Mismatch> {
         let (expected, found) = match self.installation.is_empty() {
             true => (&self.cluster, &source.cluster),
@@ -199,13 +199,13 @@ impl History {
         source.generation.includes(&self.generation).then_some(()).ok_or(Mismatch::Erasure)
     }
 
-    /// Refuses a source that does not continue this copy. `logs` are the files of the source.
+    /// Rejects a source that does not continue this backup. `logs` are the files of the source.
     pub(crate) fn check_continued_by(&self, source: &History, logs: &Logs) -> Result<(), BackupError> {
         self.check_reached_by(source)?;
         self.tips.keys().try_for_each(|name| self.check_tip(name, &source.generation, logs))
     }
 
-    /// Refuses logs of this generation that lack the last batch of a partition.
+    /// Rejects logs of this generation that lack the last batch of a partition.
     pub(crate) fn check_tip(
         &self,
         name: &str,

@@ -1,4 +1,4 @@
-//! What a copy has already, so that the next round sends only the rest.
+//! What a backup has already, so that the next round sends only the rest.
 
 use std::{collections::BTreeMap, fs, io, path::Path};
 
@@ -14,10 +14,10 @@ use crate::{
     history::{Generation, is_vital},
 };
 
-/// What a copy has. The default is nothing, and leads to a whole copy.
+/// What a backup has. The default is nothing, and leads to a full backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Known {
-    /// Id of the mark that the next round continues. Empty before a whole copy.
+    /// Id of the mark that the next round continues. Empty before a full backup.
     pub(crate) mark: String,
     /// See [`Round::chain`](crate::Round::chain).
     pub(crate) chain: String,
@@ -44,7 +44,7 @@ pub(crate) struct KnownFile {
     pub(crate) next: Option<Offset>,
 }
 
-/// The note of earlier releases. It lacks the checksums for an increment, so a whole copy follows it.
+/// The note of earlier releases. It lacks the checksums for an increment, so a full backup follows it.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 struct FirstFormat {
     files: BTreeMap<String, FirstFormatFile>,
@@ -69,7 +69,7 @@ impl Known {
         serde_json::from_slice(&text).or_else(|_| serde_json::from_slice(&text).map(first_format)).map_err(
             |_| {
                 BackupError::Order(format!(
-                    "{} is no note of `dibs backup --since`. Give --since a new file to make a whole copy",
+                    "{} is no note of `dibs backup --since`. Give --since a new file to make a full backup",
                     note.display()
                 ))
             },
@@ -78,32 +78,32 @@ impl Known {
 
     /// Replaces a note.
     pub fn save(&self, note: &Path) -> Result<(), BackupError> {
-        let text = serde_json::to_vec(self).expect("texts and numbers are JSON");
+        let text = serde_json::to_vec(self).expect("strings and numbers are JSON");
         replace_file(note, &text, PRIVATE).map_err(BackupError::writing(note))
     }
 
-    /// Whether the next copy is a whole one.
+    /// Whether the next backup is a whole one.
     pub fn is_empty(&self) -> bool {
         self.mark.is_empty()
     }
 
-    /// Whether later copies may depend on a copy of this chain.
+    /// Whether later backups may depend on a copy of this chain.
     pub fn needs(&self, chain: &str) -> bool {
         self.chain == chain
     }
 
-    /// Makes the next copy a whole one. The source must still continue the log.
+    /// Makes the next backup a full one. The source must still continue the log.
     pub fn forget_files(&mut self) {
         let (history, first_format) = (std::mem::take(&mut self.history), self.first_format.take());
         *self = Known { history, first_format, ..Known::default() };
     }
 
-    /// Notes a later copy that may never arrive. The next copy does not depend on it, but must continue its log.
+    /// Notes a later backup that may never arrive. The next backup does not depend on it, but must continue its log.
     pub fn note_unconfirmed(&mut self, later: &Known) {
         self.history.clone_from(&later.history);
     }
 
-    /// Refuses a source that does not continue the log of the copy.
+    /// Rejects a source that does not continue the log of the backup.
     pub(crate) fn check(&self, cut: &Cut) -> Result<(), BackupError> {
         self.history.check_continued_by(&cut.history, &cut.logs)?;
         let Some(first) = &self.first_format else { return Ok(()) };

@@ -17,7 +17,7 @@ use rusqlite::{
 
 use crate::{BackupError, files};
 
-/// Size of the parts of the ledger that are compared with the last copy.
+/// Size of the parts of the ledger that are compared with the last backup.
 pub(crate) const BLOCK: usize = 64 << 10;
 /// Pause before another try, if the ledger is locked.
 const PAUSE: Duration = Duration::from_millis(50);

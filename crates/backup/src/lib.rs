@@ -5,12 +5,12 @@
 //!
 //! | module | task |
 //! | --- | --- |
-//! | `cut` | fixes where a round ends, so that the copy is a state that a crash could have left |
-//! | `source`, `known` | sends what the copy lacks, and checks it; what a copy has |
+//! | `cut` | fixes where a round ends, so that the backup is a state that a crash could have left |
+//! | `source`, `known` | sends what the backup lacks, and checks it; what a backup has |
 //! | `history` | proves that two logs are the same up to the end of the shorter one |
 //! | `stream` | steps as bytes |
 //! | `target`, `staging` | decides whether a round fits a folder; applies all of it or nothing |
-//! | `view` | opens a copy without changing it |
+//! | `view` | opens a backup without changing it |
 //! | `conversion` | replaces the log files for an erasure |
 //! | `files`, `segment`, `ledger` | the files of a data folder |
 //!
@@ -45,29 +45,29 @@ use dibs_log::folder::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Whether the folder is a copy that nothing has taken over.
+/// Whether the folder is a backup that nothing has taken over.
 pub fn is_copy(folder: &Path) -> bool {
     [COPY_STATE, READY].iter().any(|name| folder.join(name).exists())
 }
 
 /// Finishes a round that a crash has interrupted after its commit. Call it before you open the log of a folder.
 ///
-/// Refuses a folder whose first copy is not complete, because a server would take it for a new installation.
+/// Rejects a folder whose first backup is not complete, because a server would take it for a new installation.
 pub fn prepare_folder(folder: &Path) -> Result<(), BackupError> {
     staging::finish(folder)?;
     if folder.join(INCOMING).exists() && !folder.join(TOPICS_FILE).exists() {
         return Err(BackupError::Order(format!(
-            "the first copy into {} has not finished. Copy or restore again, or delete the folder",
+            "the first backup into {} has not finished. Copy or restore again, or delete the folder",
             folder.display()
         )));
     }
     Ok(())
 }
 
-/// Tells that the folder is written from now on, so later copies do not fit it. If it was a copy, [`restored`] tells so.
+/// Tells that the folder is written from now on, so later backups do not fit it. If it was a backup, [`restored`] tells so.
 pub fn take_over(folder: &Path) -> io::Result<()> {
     if folder.join(READY).exists() {
-        return Err(io::Error::other("a copy into the folder was interrupted a moment ago. Start again"));
+        return Err(io::Error::other("a backup into the folder was interrupted a moment ago. Start again"));
     }
     // An erasure would not find the user ids in a round that broke off.
     files::remove_folder(&folder.join(INCOMING))?;
@@ -78,7 +78,7 @@ pub fn take_over(folder: &Path) -> io::Result<()> {
     }
 }
 
-/// The last mark of a copy that was taken over, until [`forget_restore`]. Its log may lack the end of the original.
+/// The last mark of a backup that was taken over, until [`forget_restore`]. Its log may lack the end of the original.
 pub fn restored(folder: &Path) -> io::Result<Option<Mark>> {
     match fs::read(folder.join(RESTORED)) {
         Ok(text) => Ok(Some(serde_json::from_slice(&text)?)),
@@ -87,12 +87,12 @@ pub fn restored(folder: &Path) -> io::Result<Option<Mark>> {
     }
 }
 
-/// Makes a folder that is no copy count as [`restored`], from an unknown time.
+/// Makes a folder that is no backup count as [`restored`], from an unknown time.
 pub fn declare_restored(folder: &Path) -> io::Result<()> {
     replace_file(&folder.join(RESTORED), &serde_json::to_vec(&Mark::default())?, PRIVATE)
 }
 
-/// Whether the folder is a copy or was restored, and its log does not know that yet.
+/// Whether the folder is a backup or was restored, and its log does not know that yet.
 pub fn may_lack_end(folder: &Path) -> bool {
     is_copy(folder) || folder.join(RESTORED).exists()
 }
@@ -107,7 +107,7 @@ pub fn last_good_copy(folder: &Path) -> Option<Mark> {
     read_mark(&folder.join(LAST_COPY))
 }
 
-/// Like [`last_good_copy`], but only of copies that follow the folder. A daily backup must not hide that a standby has stopped.
+/// Like [`last_good_copy`], but only of backups that follow the folder. A daily backup must not hide that a standby has stopped.
 pub fn last_followed_copy(folder: &Path) -> Option<Mark> {
     read_mark(&folder.join(LAST_FOLLOWED))
 }
@@ -116,7 +116,7 @@ fn read_mark(file: &Path) -> Option<Mark> {
     serde_json::from_slice(&fs::read(file).ok()?).ok()
 }
 
-/// Leaves the notes for [`last_good_copy`] and [`last_followed_copy`]. A folder that is a copy itself stays unchanged.
+/// Leaves the notes for [`last_good_copy`] and [`last_followed_copy`]. A folder that is a backup itself stays unchanged.
 pub fn note_good_copy(folder: &Path, mark: &Mark, follows: bool) -> io::Result<()> {
     if is_copy(folder) {
         return Ok(());
@@ -129,12 +129,12 @@ pub fn note_good_copy(folder: &Path, mark: &Mark, follows: bool) -> io::Result<(
     Ok(())
 }
 
-/// One step of a copy. File names are relative to the data folder and use `/`. No step has an effect before its mark.
+/// One step of a backup. File names are relative to the data folder and use `/`. No step has an effect before its mark.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step<'a> {
     /// Begins a round.
     Begin(Round),
-    /// Begins a file with the first bytes of the file that the copy has.
+    /// Begins a file with the first bytes of the file that the backup has.
     Keep {
         /// Name of the file.
         file: &'a str,
@@ -143,7 +143,7 @@ pub enum Step<'a> {
         /// Checksum of the last 4 KiB of these bytes.
         tail: u32,
     },
-    /// Begins a file with the content that the copy has. Writes change any part of it.
+    /// Begins a file with the content that the backup has. Writes change any part of it.
     Patch {
         /// Name of the file.
         file: &'a str,
@@ -173,9 +173,9 @@ pub enum Step<'a> {
 /// The beginning of a round.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Round {
-    /// Id of the mark that the round continues. Empty for a whole copy.
+    /// Id of the mark that the round continues. Empty for a full backup.
     pub after: String,
-    /// The same in a whole copy and in all copies that continue it.
+    /// The same in a full backup and in all backups that continue it.
     pub chain: String,
     /// Whether the round names every file of the source. Otherwise it fits only a folder that is exactly at `after`.
     pub names_all_files: bool,
@@ -190,16 +190,16 @@ pub struct Round {
 /// The end of a round.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mark {
-    /// Identifies this state of the copy.
+    /// Identifies this state of the backup.
     pub id: String,
-    /// Everything that was durable at this time is in the copy, in ms since the Unix epoch.
+    /// Everything that was durable at this time is in the backup, in ms since the Unix epoch.
     pub time: i64,
 }
 
-const NEXT_STEP_AFTER_DAMAGE: &str = "Keep your earlier copies. After a crash, start the server first: it repairs \
+const NEXT_STEP_AFTER_DAMAGE: &str = "Keep your earlier backups. After a crash, start the server first: it repairs \
     an incomplete last write. Otherwise restore the folder";
 
-/// Why a copy cannot be made or used.
+/// Why a backup cannot be made or used.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// A file cannot be read or written.
@@ -211,7 +211,7 @@ pub enum BackupError {
         source: io::Error,
     },
     /// The other end of a pipe was closed, or a write failed.
-    #[error("the copy cannot be written: {0}")]
+    #[error("the backup cannot be written: {0}")]
     Output(#[source] io::Error),
     /// The SQLite ledger cannot be copied.
     #[error("cannot copy the ledger {file}: {source}")]
@@ -225,7 +225,7 @@ pub enum BackupError {
     #[error("the ledger belongs to another installation than {0}: check --data and --ledger")]
     OtherLedger(String),
     /// The bytes are not those that were written.
-    #[error("the copy is damaged: {0}")]
+    #[error("the backup is damaged: {0}")]
     Damaged(String),
     /// The data folder cannot be copied as it is.
     #[error("{file} is damaged: {what}. {NEXT_STEP_AFTER_DAMAGE}")]
@@ -235,10 +235,10 @@ pub enum BackupError {
         /// What is wrong.
         what: String,
     },
-    /// The source does not continue the log of the copy.
+    /// The source does not continue the log of the backup.
     #[error(transparent)]
     Mismatch(#[from] Mismatch),
-    /// The copy continues another one.
+    /// The backup continues another one.
     #[error("{0}")]
     Order(String),
     /// Another process uses the folder.

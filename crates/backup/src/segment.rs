@@ -49,7 +49,7 @@ pub(crate) struct Chunk {
 pub(crate) enum Invalid {
     /// It is an error, unless a running write completes it.
     IsDamage,
-    /// The file ends there. Earlier releases left such ends in copies that broke off.
+    /// The file ends there. Earlier releases left such ends in backups that broke off.
     IsEnd,
 }
 

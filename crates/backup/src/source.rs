@@ -1,4 +1,4 @@
-//! Sends what a copy lacks of a data folder, and checks every batch of it.
+//! Sends what a backup lacks of a data folder, and checks every batch of it.
 
 use std::{
     collections::BTreeMap,
@@ -33,7 +33,7 @@ pub struct Source {
     folder: PathBuf,
     ledger: PathBuf,
     known: Known,
-    /// Logs of further copies that the source must continue.
+    /// Logs of further backups that the source must continue.
     replaced: Vec<History>,
     ledger_due: Option<Instant>,
     is_first_round: bool,
@@ -57,7 +57,7 @@ impl Source {
         self.follows = true;
     }
 
-    /// Refuses the first round unless the folder continues the log of a copy that it replaces.
+    /// Rejects the first round unless the folder continues the log of a backup that it replaces.
     pub fn replace(&mut self, copy: History) {
         self.replaced.push(copy);
     }
@@ -72,7 +72,7 @@ impl Source {
         self.ledger.is_file()
     }
 
-    /// Sends a round with everything that is new. Copies the ledger if the last copy is old enough.
+    /// Sends a round with everything that is new. Copies the ledger if the last backup is old enough.
     ///
     /// Sends nothing if the folder does not continue the known log. Sends no mark if it is damaged.
     pub fn round(&mut self, send: &mut Send<'_>) -> Result<Mark, BackupError> {
@@ -114,7 +114,7 @@ impl Source {
         let begun = Instant::now();
         if self.ledger_due.is_some_and(|due| begun < due) {
             let cut = Cut::take(&self.folder, None)?;
-            // The ledger of the copy must lose erased ids at once.
+            // The ledger of the backup must lose erased ids at once.
             if cut.history.generation == self.known.generation && !self.is_first_round {
                 return Ok(cut);
             }
@@ -129,19 +129,19 @@ impl Source {
 /// Sends the files of one round.
 struct Sender<'a, 'b> {
     known: &'a Known,
-    /// What the copy has after the round.
+    /// What the backup has after the round.
     sent: BTreeMap<String, KnownFile>,
     names_all_files: bool,
     send: &'a mut Send<'b>,
 }
 
 impl Sender<'_, '_> {
-    /// Returns the hashes of the ledger that the copy has afterwards.
+    /// Returns the hashes of the ledger that the backup has afterwards.
     fn send_cut(&mut self, folder: &Path, cut: &Cut, has_ledger: bool) -> Result<Vec<u64>, BackupError> {
         for (partition, segments) in &cut.logs {
             self.send_partition(folder, partition, segments, &cut.checkpoints)?;
         }
-        // The copy keeps its ledger, so it keeps the notes that belong to it.
+        // The backup keeps its ledger, so it keeps the notes that belong to it.
         let keeps_ledger = has_ledger && cut.ledger.is_none() && !self.names_all_files;
         let is_kept = |name: &str| keeps_ledger && is_transit_file(name);
         let kept = self.known.files.iter().filter(|(name, _)| is_kept(name));
@@ -214,7 +214,7 @@ impl Sender<'_, '_> {
         }
         self.begin_file(name, if at > 0 { kept } else { KnownFile::default() }, at < segment.limit)?;
         if at < segment.limit {
-            // A power cut must not leave the copy ahead of its source. A read-only disk refuses this, and needs none.
+            // A power cut must not leave the backup ahead of its source. A read-only disk rejects this, and needs none.
             let _ = segment.file.sync_data();
         }
         loop {
@@ -262,7 +262,7 @@ impl Sender<'_, '_> {
         Ok(if files::tail(file, known.length)? == Some(known.tail) { known } else { KnownFile::default() })
     }
 
-    /// Tells which part of a file the copy keeps, unless the round can leave the file out.
+    /// Tells which part of a file the backup keeps, unless the round can leave the file out.
     fn begin_file(&mut self, file: &str, kept: KnownFile, grows: bool) -> Result<(), BackupError> {
         let is_same = !grows && self.known.files.get(file).is_some_and(|known| known.length == kept.length);
         if is_same && !self.names_all_files {

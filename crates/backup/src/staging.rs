@@ -1,7 +1,7 @@
 //! Applies a round to a folder: all of it, or nothing.
 //!
 //! The new bytes wait in a folder of their own. Renaming this folder commits the round, and [`finish`] moves them into their
-//! places. It can be repeated after a crash. A file of the copy only grows or is replaced, so open files stay valid for readers.
+//! places. It can be repeated after a crash. A file of the backup only grows or is replaced, so open files stay valid for readers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -250,7 +250,7 @@ pub(crate) fn finish(folder: &Path) -> Result<(), BackupError> {
     if !folder.join(READY).exists() {
         return Ok(());
     }
-    let failed = BackupError::io(format!("cannot finish the last copy into {}", folder.display()));
+    let failed = BackupError::io(format!("cannot finish the last backup into {}", folder.display()));
     lock(folder).and_then(|_no_readers| apply_plan(folder)).map_err(failed)
 }
 

@@ -1,4 +1,4 @@
-//! The steps of a copy as bytes: for a file, a pipe or a network.
+//! The steps of a backup as bytes: for a file, a pipe or a network.
 //!
 //! The first line names the format. Each step is a line with a checksum and JSON, followed by the bytes that it announces:
 //!
@@ -76,7 +76,7 @@ impl<W: Write> Writer<W> {
             Step::Remove { file } => (Line::Remove { file: file.into() }, &[][..]),
             Step::Mark(mark) => (Line::Mark(mark), &[][..]),
         };
-        let json = serde_json::to_string(&line).expect("texts and numbers are JSON") + "\n";
+        let json = serde_json::to_string(&line).expect("strings and numbers are JSON") + "\n";
         let first_line = if self.crc.is_none() { FIRST_LINE } else { &[] };
         let crc = *self.crc.insert(crc32c::crc32c_append(self.crc.unwrap_or(0), json.as_bytes()));
         for part in [first_line, format!("{crc:08x} {json}").as_bytes(), bytes] {
@@ -162,7 +162,7 @@ impl<R: BufRead> Reader<R> {
                 self.bytes.clear();
                 // Grows with what arrives, whatever the line announces.
                 let read = (&mut self.from).take(*bytes).read_to_end(&mut self.bytes);
-                if (read.map_err(BackupError::io("cannot read the copy"))? as u64) < *bytes {
+                if (read.map_err(BackupError::io("cannot read the backup"))? as u64) < *bytes {
                     return Ok(None);
                 }
                 if crc32c::crc32c(&self.bytes) != *crc32c {
@@ -242,7 +242,7 @@ fn read_line(from: &mut impl BufRead) -> Result<Vec<u8>, BackupError> {
     let mut text = Vec::new();
     match from.take(LINE_BYTES).read_until(b'\n', &mut text) {
         Err(error) if error.kind() != ErrorKind::UnexpectedEof => {
-            Err(BackupError::io("cannot read the copy")(error))
+            Err(BackupError::io("cannot read the backup")(error))
         }
         _ if text.len() as u64 == LINE_BYTES => Err(damaged("a line is too long")),
         _ => Ok(text),

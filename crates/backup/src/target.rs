@@ -66,7 +66,7 @@ pub struct Progress {
 }
 
 impl Target {
-    /// Opens an empty folder, or one that an earlier copy has filled.
+    /// Opens an empty folder, or one that an earlier backup has filled.
     pub fn open(folder: &Path) -> Result<Target, BackupError> {
         let lock = lock_folder(folder)?;
         staging::finish(folder)?;
@@ -172,13 +172,13 @@ impl Target {
             return Err(missing_copy("the folder lacks an erasure"));
         }
         if !is_next && !round.names_all_files {
-            return Err(missing_copy("the folder ends with another copy"));
+            return Err(missing_copy("the folder ends with another backup"));
         }
         let staging = Some(Staging::new(&self.folder).map_err(BackupError::writing(&self.folder))?);
         Ok(Running { round, history, logs, staging })
     }
 
-    /// Whether the folder has the log of a round, and is newer. Refuses a round whose shorter log is another one.
+    /// Whether the folder has the log of a round, and is newer. Rejects a round whose shorter log is another one.
     fn has_more(
         &self,
         own: &History,
@@ -204,7 +204,7 @@ impl Target {
             *(if is_older { &mut self.progress.older } else { &mut self.progress.reached }) += 1;
             return Ok(());
         };
-        let failed = || BackupError::io(format!("cannot complete the copy in {}", self.folder.display()));
+        let failed = || BackupError::io(format!("cannot complete the backup in {}", self.folder.display()));
         let copied = self.copied_files()?;
         let gone: Vec<&String> =
             copied.iter().filter(|name| round.names_all_files && !staging.has(name)).collect();
@@ -214,13 +214,15 @@ impl Target {
         self.check_tips(&history, &logs, &staging, &generation)?;
         let files = copied.iter().chain(staging.names()).filter(|name| !name.contains('/'));
         let state = State { mark, files: files.cloned().collect() };
-        staging.commit(&serde_json::to_vec(&state).expect("texts and numbers are JSON")).map_err(failed())?;
+        staging
+            .commit(&serde_json::to_vec(&state).expect("strings and numbers are JSON"))
+            .map_err(failed())?;
         self.state = Some(state);
         self.progress.reached += 1;
         Ok(())
     }
 
-    /// Refuses a round after which the folder would lack its last batches. `generation` is that of the round.
+    /// Rejects a round after which the folder would lack its last batches. `generation` is that of the round.
     fn check_tips(
         &self,
         history: &History,
@@ -263,8 +265,8 @@ impl Target {
 
 fn missing_copy(why: &str) -> BackupError {
     BackupError::Order(format!(
-        "this copy continues an earlier one, and {why}. Restore that one first. If it is lost, delete the file of --since \
-         and make a whole copy"
+        "this backup continues an earlier one, and {why}. Restore that one first. If it is lost, delete the file of --since \
+         and make a full backup"
     ))
 }
 

@@ -1,4 +1,4 @@
-//! Opens a copy without changing it.
+//! Opens a backup without changing it.
 //!
 //! Opening a log repairs its ends and writes checkpoints. A [`View`] keeps these changes in memory.
 
@@ -20,7 +20,7 @@ use crate::{
     staging,
 };
 
-/// The files of a copy at one mark. Later rounds may arrive meanwhile.
+/// The files of a backup at one mark. Later rounds may arrive meanwhile.
 pub struct View {
     folder: PathBuf,
     /// Files by their paths. A folder has `None`.
@@ -40,7 +40,7 @@ struct Content {
 }
 
 impl View {
-    /// Opens all files of a copy.
+    /// Opens all files of a backup.
     pub fn open(folder: &Path) -> Result<View, BackupError> {
         let _unchanged = loop {
             staging::finish(folder)?;
@@ -66,7 +66,7 @@ impl View {
         Ok(View { folder: folder.into(), entries: Mutex::new(entries) })
     }
 
-    /// Writes the SQLite ledger to a file, if the copy has one. SQLite changes a database that it opens.
+    /// Writes the SQLite ledger to a file, if the backup has one. SQLite changes a database that it opens.
     pub fn copy_ledger(&self, to: &Path) -> Result<(), BackupError> {
         let Some(Some(ledger)) = self.entries().get(LEDGER_FILE).cloned() else { return Ok(()) };
         let content = ledger.content();

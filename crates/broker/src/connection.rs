@@ -1,4 +1,4 @@
-//! One connection. It reads requests and sends the answers in the same order.
+//! One connection. It reads requests and sends the responses in the same order.
 
 use std::{collections::VecDeque, pin::Pin, sync::Arc, time::Duration};
 
@@ -25,12 +25,12 @@ const MAX_PIPELINED: usize = 64;
 const MAX_IDLE_BUFFER: usize = 64 << 10;
 /// Answers that are ready together are sent with one write, up to this size in bytes.
 const COALESCED_BYTES: u64 = 64 << 10;
-/// Bytes that are read while an answer is pending. Reading on is how the broker notices that the client has closed the
+/// Bytes that are read while a response is pending. Reading on is how the broker notices that the client has closed the
 /// connection.
 const READ_AHEAD: usize = 64 << 10;
 /// Time to send the remaining answers when the broker stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time for the client to close the connection after the last answer.
+/// Time for the client to close the connection after the last response.
 const LINGER: Duration = Duration::from_millis(500);
 const TLS_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -155,8 +155,8 @@ impl<S: Socket> Connection<S> {
         }
     }
 
-    /// Answers the requests that were started. Without an answer, a producer would have to send its batch again. A long
-    /// poll gets no answer; its client asks again after it has reconnected.
+    /// Answers the requests that were started. Without a response, a producer would have to send its batch again. A long
+    /// poll gets no response; its client asks again after it has reconnected.
     async fn drain(&mut self) -> Result<(), Hangup> {
         let mut sent = false;
         while let Some(first) = self.pending.front_mut() {
@@ -170,7 +170,7 @@ impl<S: Socket> Connection<S> {
             sent = true;
         }
         if sent {
-            // Unread requests would turn the close into a reset, and the client could lose these answers.
+            // Unread requests would turn the close into a reset, and the client could lose these responses.
             self.stream.shutdown().await?;
             let rest = async {
                 while self.stream.read_buf(&mut self.buffer).await? > 0 {
@@ -206,7 +206,7 @@ impl<S: Socket> Connection<S> {
 
     async fn write(&mut self, answer: Option<Reply>) -> Result<(), Hangup> {
         let Some(mut out) = answer else { return Ok(()) };
-        // Other answers that are ready go out with the same write.
+        // Other responses that are ready go out with the same write.
         while out.len() < COALESCED_BYTES
             && let Some(first) = self.pending.front_mut()
             && first.pipelined

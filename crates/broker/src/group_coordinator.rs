@@ -50,7 +50,7 @@ struct GroupHost {
 /// What a shard's clients wait for.
 #[derive(Default)]
 struct Pending {
-    /// Clients that wait for an answer.
+    /// Clients that wait for a response.
     waiting: HashMap<Token, oneshot::Sender<Answer>>,
     /// When the timer must call [`GroupShard::tick`], in ms of the monotonic clock.
     next_tick: u64,
@@ -99,7 +99,7 @@ impl Host for GroupHost {
         GroupShard::new(group_config(&self.config))
     }
 
-    /// Members that waited for an answer get an error and join again.
+    /// Members that waited for a response get an error and join again.
     fn resume(&self, state: &mut State<GroupHost>) -> Effects {
         state.machine.finish_replay(now(), &*self.topics);
         state.pending.waiting.clear();
@@ -384,7 +384,7 @@ mod tests {
             sync(&broker, "large", MAX_MEMBERS_BYTES).await.unwrap().assignment.len(),
             MAX_MEMBERS_BYTES
         );
-        // A group that does not fit into one record is refused. Other groups are not affected.
+        // A group that does not fit into one record is rejected. Other groups are not affected.
         assert_eq!(
             join(&broker, "larger", MAX_MEMBERS_BYTES + 1).await,
             Err(ResponseError::GroupMaxSizeReached)

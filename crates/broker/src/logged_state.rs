@@ -1,7 +1,7 @@
 //! State machines that survive a restart, because each change is a record in a topic.
 //!
 //! A [`StateMachine`] is pure: an input changes it in memory and returns effects. Some effects are records. The others
-//! are for the outside world, such as an answer to a client. A [`LoggedState`] is one state machine with its
+//! are for the outside world, such as a response to a client. A [`LoggedState`] is one state machine with its
 //! partition. It handles every input in the same way:
 //!
 //! ```text
@@ -45,7 +45,7 @@ pub(crate) trait StateMachine: Send + 'static {
 /// Connects state machines with the rest of the broker.
 pub(crate) trait Host: Send + Sync + Sized + 'static {
     type Machine: StateMachine;
-    /// Work in progress for one state machine that is not in the log, such as clients that wait for an answer.
+    /// Work in progress for one state machine that is not in the log, such as clients that wait for a response.
     type Pending: Default + Send;
 
     /// The topic that has the records.

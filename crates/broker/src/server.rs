@@ -61,7 +61,7 @@ impl InProcess {
     }
 }
 
-/// A running broker. Stop it with [`Broker::stop`]. Dropping it ends all connections at once, without their answers.
+/// A running broker. Stop it with [`Broker::stop`]. Dropping it ends all connections at once, without their responses.
 #[derive(Debug)]
 pub struct Broker {
     shared: Arc<Shared>,

@@ -46,7 +46,7 @@ struct State {
     current: Arc<BrokerConfig>,
 }
 
-/// Why a change was refused.
+/// Why a change was rejected.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ChangeError {
     #[error(transparent)]

@@ -16,7 +16,7 @@ const COPY_BYTES: usize = 64 << 10;
 
 /// The broker's side of a connection.
 pub(crate) trait Socket: AsyncRead + AsyncWrite + Unpin + Send {
-    /// Sends a whole answer.
+    /// Sends a whole response.
     fn send(&mut self, answer: &Reply) -> impl Future<Output = io::Result<()>> + Send;
 }
 
@@ -46,7 +46,7 @@ impl Socket for TcpStream {
     }
 }
 
-/// Sends an answer through memory.
+/// Sends a response through memory.
 async fn copy_answer<W: AsyncWrite + Unpin>(to: &mut W, answer: &Reply) -> io::Result<()> {
     for (bytes, range) in answer.parts() {
         to.write_all(bytes).await?;
@@ -76,7 +76,7 @@ async fn copy<W: AsyncWrite + Unpin>(to: &mut W, range: &FileRange) -> io::Resul
     Ok(())
 }
 
-/// Logs an error of the broker's disk. The connection ends without an answer.
+/// Logs an error of the broker's disk. The connection ends without a response.
 fn log_read_error(error: io::Error) -> io::Error {
     tracing::error!("cannot read records: {error}");
     error

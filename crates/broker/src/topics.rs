@@ -42,7 +42,7 @@ pub struct OwnedTopic {
     pub topic: String,
     /// Whether clients may read its records.
     pub read: bool,
-    /// Whether clients may append to it. Transactions are always refused, because the program reads a record as soon
+    /// Whether clients may append to it. Transactions are always rejected, because the program reads a record as soon
     /// as it is durable.
     pub produce: bool,
 }

@@ -157,7 +157,7 @@ impl TransactionHost {
                     Some(Err(AppendError::Closed)) => return false,
                     Some(Err(AppendError::Producer(e))) => {
                         // An operator has ended the transaction there with a later epoch, by WriteTxnMarkers.
-                        tracing::warn!("transaction {:?}: a partition refuses the marker: {e}", decision.id);
+                        tracing::warn!("transaction {:?}: a partition rejects the marker: {e}", decision.id);
                     }
                     Some(Err(_)) => failed.push(partition),
                 }

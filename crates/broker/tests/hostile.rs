@@ -30,7 +30,7 @@ const LENGTHS: [&[u8]; 6] = [
 ];
 
 fn mutate(rng: &mut fastrand::Rng, frame: &mut Vec<u8>) {
-    // Rarely change the API key and the version, because an unknown API is refused at once.
+    // Rarely change the API key and the version, because an unknown API is rejected at once.
     let at = if rng.u8(..20) == 0 { 0 } else { 8 };
     let at = rng.usize(at.min(frame.len() - 1)..frame.len());
     match rng.u8(..6) {

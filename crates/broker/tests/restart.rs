@@ -113,7 +113,7 @@ async fn acknowledged_records_and_offsets_survive_a_restart() {
     let (store, broker, mut stream) = start(folder.path()).await;
     let id = create_topic(&mut stream).await;
 
-    // Five pipelined requests get their answers in order and consecutive offsets.
+    // Five pipelined requests get their responses in order and consecutive offsets.
     for i in 0..5 {
         stream.write_all(&frame(&produce(&format!("v{i}")), 9, i)).await.unwrap();
     }
@@ -237,7 +237,7 @@ async fn a_fetch_session_returns_only_changed_partitions() {
 async fn negotiates_api_versions_like_kafka() {
     let folder = tempfile::tempdir().unwrap();
     let (store, broker, mut stream) = start(folder.path()).await;
-    // The answer to an unknown version has version 0 and the error `UNSUPPORTED_VERSION`.
+    // The response to an unknown version has version 0 and the error `UNSUPPORTED_VERSION`.
     let mut unknown = frame(&ApiVersionsRequest::default(), 3, 9);
     unknown[6..8].copy_from_slice(&99_i16.to_be_bytes());
     stream.write_all(&unknown).await.unwrap();

@@ -250,7 +250,7 @@ async fn open_transactions_survive_a_restart() {
 
     let mut broker = start(folder.path()).await;
     assert_eq!(broker.offset().await, (7, 0));
-    // Repeats EndTxn, as after a lost answer.
+    // Repeats EndTxn, as after a lost response.
     assert_eq!(broker.end(new, true, 5).await, (0, next(new)));
     assert_eq!(broker.produce("zombie", new, 12).await, ResponseError::InvalidProducerEpoch.code());
     assert_eq!(broker.end(new, false, 5).await.0, ResponseError::InvalidTxnState.code());

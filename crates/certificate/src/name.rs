@@ -66,7 +66,7 @@ fn attribute_text(attribute: &[u8]) -> Option<String> {
     Some(text)
 }
 
-/// Splits one value. `AnyRef` cannot, because it refuses the tag of a UniversalString, which RFC 5280 allows in names.
+/// Splits one value. `AnyRef` cannot, because it rejects the tag of a UniversalString, which RFC 5280 allows in names.
 fn tag_and_content(encoding: &[u8]) -> Option<(u8, &[u8])> {
     let mut reader = SliceReader::new(encoding).ok()?;
     // Tags of several bytes do not occur in certificates.

@@ -52,7 +52,7 @@ impl Cluster {
     }
 
     /// Changes the broker that is asked first if `lookups` did not help to find a leader. A broker that is
-    /// cut off from the others answers with old metadata.
+    /// cut off from the others responds with old metadata.
     pub(crate) fn change_broker_after(&self, lookups: u32) {
         if lookups.is_multiple_of(LOOKUPS_PER_BROKER) {
             let addresses = self.addresses();

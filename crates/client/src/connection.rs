@@ -174,7 +174,7 @@ impl Connection {
         self.socket.open.load(Ordering::Relaxed)
     }
 
-    /// Closes the connection, for example because its broker does not answer. Requests in flight fail with
+    /// Closes the connection, for example because its broker does not respond. Requests in flight fail with
     /// [`ClientError::Disconnected`].
     pub(crate) fn close(&self) {
         self.socket.close();

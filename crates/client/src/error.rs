@@ -122,7 +122,7 @@ pub enum ClientError {
         why: String,
     },
     /// The server accepts connections, but does not speak Kafka with the configured security protocol.
-    #[error("{address} does not answer as a Kafka broker does: {why}")]
+    #[error("{address} does not respond as a Kafka broker does: {why}")]
     NotKafka {
         /// Host and port.
         address: String,
@@ -136,7 +136,7 @@ pub enum ClientError {
         address: String,
     },
     /// No response in time.
-    #[error("no answer within {seconds} s: {what}")]
+    #[error("no response within {seconds} s: {what}")]
     Timeout {
         /// The request.
         what: String,
@@ -163,9 +163,9 @@ pub enum ClientError {
         /// The error.
         error: KafkaError,
     },
-    /// The record was not sent, because the broker refused an earlier one (see
+    /// The record was not sent, because the broker rejected an earlier one (see
     /// [`ProducerConfig::holds_back`](crate::ProducerConfig::holds_back)).
-    #[error("not sent, because an earlier record was refused")]
+    #[error("not sent, because an earlier record was rejected")]
     HeldBack,
     /// Records that this client has read are no longer in the log, for example after an unclean leader
     /// election. Other records may have taken their offsets.
@@ -179,7 +179,7 @@ pub enum ClientError {
         offset: i64,
     },
     /// The broker rejected the login.
-    #[error("{address} refuses the login: {why}")]
+    #[error("{address} rejects the login: {why}")]
     Login {
         /// Host and port.
         address: String,

@@ -59,7 +59,7 @@ pub(crate) struct Queue {
     pub(crate) retry_at: Option<Instant>,
     /// Why the partition cannot be written. Reported for batches that expire.
     pub(crate) error: Option<ClientError>,
-    /// Whether a refused batch holds back the others.
+    /// Whether a rejected batch holds back the others.
     pub(crate) is_held_back: bool,
 }
 
@@ -254,7 +254,7 @@ impl Queue {
         unresolved.into()
     }
 
-    /// Removes and returns all batches that are not in flight, if a refused one holds them back.
+    /// Removes and returns all batches that are not in flight, if a rejected one holds them back.
     pub(crate) fn take_held_back(&mut self, config: &ProducerConfig) -> Vec<Batch> {
         if !self.is_held_back {
             return Vec::new();

@@ -151,7 +151,7 @@ impl ScramExchange {
         let field = |name: &str| server_first.split(',').find_map(|f| f.strip_prefix(name));
         let nonce = field("r=")
             .filter(|n| n.starts_with(&self.client_nonce))
-            .ok_or("it answers with another nonce")?;
+            .ok_or("it responds with another nonce")?;
         let salt = field("s=").and_then(|s| BASE64.decode(s.as_bytes()).ok()).ok_or("it sends no salt")?;
         let iterations =
             field("i=").and_then(|i| i.parse().ok()).ok_or("it sends no number of iterations")?;

@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// How long a broker waits for records. All records that are read exist, but the fetcher also asks for later ones, and the
-/// next partition would wait for this answer.
+/// next partition would wait for this response.
 const FETCH_WAIT: Duration = Duration::from_millis(10);
 
 /// A part of a partition.

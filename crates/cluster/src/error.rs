@@ -14,7 +14,7 @@ pub enum ClusterError {
          yourself with deploy/create-topics"
     )]
     MissingBroker(String),
-    /// The cluster cannot be reached, or refuses a request.
+    /// The cluster cannot be reached, or rejects a request.
     #[error("the Kafka cluster cannot be used: {0}")]
     Client(#[from] ClientError),
     /// Topics have settings with which the log could lose or change records.
@@ -22,8 +22,8 @@ pub enum ClusterError {
     Settings(String),
     /// The topics are not those of the last start.
     #[error(
-        "the data folder has a copy of another log ({0}). Start with another --data, or delete the folder if nothing else is \
-         in it: the copy is made again from the cluster"
+        "the data folder has a replica of another log ({0}). Start with another --data, or delete the folder if nothing else is \
+         in it: the replica is made again from the cluster"
     )]
     OtherLog(String),
     /// The data folder belongs to a node without a cluster.
@@ -42,8 +42,8 @@ pub enum ClusterError {
         /// The first offset that differs, or the last one that was compared.
         offset: u64,
     },
-    /// The copy cannot be written.
-    #[error("the copy of the log cannot be written: {0}")]
+    /// The replica cannot be written.
+    #[error("the replica of the log cannot be written: {0}")]
     Copy(String),
     /// The history that a barrier names is incomplete or damaged.
     #[error(
@@ -65,7 +65,7 @@ pub enum ClusterError {
     /// An erasure finds no moment without new records.
     #[error("many people are claiming. Try again when the rush is over")]
     Busy,
-    /// The cluster refuses DeleteRecords.
+    /// The cluster rejects DeleteRecords.
     #[error(
         "the cluster does not delete records: {0}. docs/cluster.md lists the permissions that an erasure needs"
     )]

@@ -75,7 +75,7 @@ async fn share_limit(client: &Client, name: &str, flow: &Flow, mut stop: watch::
                 if !std::mem::take(&mut logged).is_empty() {
                     tracing::info!(
                         nodes,
-                        "Redis answers again: the nodes share the limit of claims in flight"
+                        "Redis responds again: the nodes share the limit of claims in flight"
                     );
                 }
             }
@@ -102,7 +102,7 @@ fn remember_if_new(logged: &mut Vec<Failure>, failure: Failure) -> Option<&Failu
         return None;
     }
     if is_silent(&failure) {
-        // If Redis comes back and still refuses, the last warning must say so.
+        // If Redis comes back and still rejects, the last warning must say so.
         logged.clear();
     }
     logged.push(failure);
@@ -121,7 +121,7 @@ fn warn(failure: &Failure) {
         Failure::Silent(reason) => {
             tracing::warn!(
                 reason,
-                "Redis does not answer: this node uses the whole limit of claims in flight"
+                "Redis does not respond: this node uses the whole limit of claims in flight"
             );
         }
         Failure::Refused(reason) => tracing::warn!(

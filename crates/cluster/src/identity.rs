@@ -1,4 +1,4 @@
-//! Remembers which log the data folder copies. A copy must never continue from another log.
+//! Remembers which log the data folder copies. A replica must never continue from another log.
 
 use dibs_flow::CLAIMS_TOPIC;
 use dibs_log::{Store, folder::COPIED_TOPICS_FILE};
@@ -13,7 +13,7 @@ pub(crate) struct CopiedTopic {
     pub(crate) partitions: u32,
 }
 
-/// Refuses a folder with another log. Otherwise records the topics, and creates their copies.
+/// Rejects a folder with another log. Otherwise records the topics, and creates their replicas.
 pub(crate) fn prepare(store: &Store, topics: &[CopiedTopic]) -> Result<(), ClusterError> {
     let current: String = topics.iter().map(|t| format!("{} {}\n", t.name, t.id)).collect();
     match store.get(COPIED_TOPICS_FILE).map_err(ClusterError::copy)? {

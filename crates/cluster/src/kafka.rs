@@ -2,11 +2,11 @@
 //!
 //! ```text
 //! intake ─ sender ─> KAFKA ─ copier ─> data folder ─> decider, issuer, audit
-//!                      ├── ends: is the copy up to date?
+//!                      ├── ends: is the replica up to date?
 //!                      └── member: which partitions does this node issue?
 //! ```
 //!
-//! `history` replaces the beginning of the log by a converted copy, and `renewal` makes the copies of the nodes again.
+//! `history` replaces the beginning of the log by a converted copy, and `renewal` makes the replicas of the nodes again.
 
 mod copier;
 mod ends;

@@ -7,7 +7,7 @@ use hyper::{HeaderMap, header};
 const NAME: &str = "dibs_key";
 const DEMO_USER: &str = "dibs_demo_user";
 
-/// The API key in the cookie of a request. The caller must refuse it to pages of other origins.
+/// The API key in the cookie of a request. The caller must reject it to pages of other origins.
 pub fn api_key(headers: &HeaderMap) -> Option<String> {
     let key = BASE64URL_NOPAD.decode(find(NAME, headers)?.as_bytes()).ok()?;
     String::from_utf8(key).ok()
@@ -41,11 +41,11 @@ pub fn sign_out(headers: &HeaderMap) -> String {
 }
 
 fn set(key: &str, headers: &HeaderMap) -> String {
-    // A gateway may end TLS, so only the page knows whether its connection is secure.
+    // A reverse proxy may end TLS, so only the page knows whether its connection is secure.
     let is_secure =
         headers.get(header::ORIGIN).is_some_and(|origin| origin.as_bytes().starts_with(b"https:"));
     let secure = if is_secure { "; Secure" } else { "" };
-    // Without `Path`, the browser takes the folder of `…/v1/session` (RFC 6265, 5.1.4). So the cookie has the prefix of any gateway.
+    // Without `Path`, the browser takes the folder of `…/v1/session` (RFC 6265, 5.1.4). So the cookie has the prefix of any reverse proxy.
     format!("{NAME}={key}; HttpOnly; SameSite=Strict{secure}")
 }
 

@@ -1,5 +1,5 @@
 //! The page with the button. It is the same for everybody, so that a CDN can carry it. Its script replaces the content of
-//! `<dibs-button>`. Browsers without scripts send the form in it, and get the answer as a page.
+//! `<dibs-button>`. Browsers without scripts send the form in it, and get the response as a page.
 
 use bytes::Bytes;
 use dibs_api::campaigns::Users;
@@ -55,7 +55,7 @@ impl Shop {
         respond(page.render(&page.link_preview(request), state, &Value::Null), "public, max-age=60", request)
     }
 
-    /// The page with the answer to a press, for browsers without scripts. `state` selects the words, and `answer` has the values
+    /// The page with the response to a press, for browsers without scripts. `state` selects the words, and `answer` has the values
     /// in them.
     pub fn answer(
         &self,
@@ -235,7 +235,7 @@ impl<'a> Page<'a> {
         format!(r#"<div class="{name}"><b>{}</b><{tag}>{items}</{tag}></div>"#, self.word(name))
     }
 
-    /// The form, or the answer to it.
+    /// The form, or the response to it.
     fn answer(&self, state: &str, answer: &Value) -> String {
         // Without reservations, a win expires only with its coupon, perhaps in the queue.
         let state = if state == "expired" && self.event.rules["hold_seconds"] == 0 { "ended" } else { state };

@@ -212,7 +212,7 @@ impl CodeLists {
     }
 }
 
-/// Whether a text can be imported as a code.
+/// Whether a string can be imported as a code.
 pub fn is_code(code: &str) -> bool {
     (1..=limits::CODE_BYTES).contains(&code.len())
         && code.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')

@@ -24,19 +24,19 @@ const LOOKUPS: usize = 16;
 /// Time limit for looking up all consumer groups.
 const LOOKUP_TIME: Duration = Duration::from_secs(10);
 
-/// Counts dead letters as a replay would send them.
+/// Counts dead-lettered records as a replay would send them.
 #[derive(Default)]
 pub struct DryRun {
     seen: Originals,
     records: usize,
     duplicates: usize,
     examples: Vec<Letter>,
-    /// Number of dead letters, by original topic and consumer group.
+    /// Number of dead-lettered records, by original topic and consumer group.
     groups: BTreeMap<String, BTreeMap<String, u64>>,
 }
 
 impl DryRun {
-    /// Counts a dead letter, unless more than `limit` records would be sent. Returns whether it was counted.
+    /// Counts a dead-lettered record, unless more than `limit` records would be sent. Returns whether it was counted.
     pub fn add(&mut self, letter: Letter, limit: usize) -> bool {
         if self.records == limit && !self.seen.contains(letter.original) {
             return false;

@@ -1,4 +1,4 @@
-//! What the frameworks that write dead letters call their topics and headers.
+//! What the frameworks that write dead-lettered records call their topics and headers.
 
 use dibs_client::batch::DEAD_LETTER_SUFFIX;
 
@@ -20,10 +20,10 @@ const PREFIXES: [&str; 8] = [
 ];
 /// Header in which Spring Kafka names the consumer group that failed.
 pub(crate) const GROUP_HEADER: &str = "kafka_dlt-original-consumer-group";
-/// Header that Dibs adds to the dead letters of an intake topic.
+/// Header that Dibs adds to the dead-lettered records of an intake topic.
 pub(crate) const INTAKE_HEADER: &str = "dibs-intake-key";
 
-/// Names of the headers that one framework writes. The first one that a letter has counts.
+/// Names of the headers that one framework writes. The first one that a record has counts.
 pub(crate) struct HeaderNames {
     pub(crate) topic: &'static str,
     pub(crate) partition: &'static str,
@@ -83,7 +83,7 @@ pub(crate) fn describes_failure(header: &str) -> bool {
     PREFIXES.iter().any(|prefix| header.starts_with(prefix))
 }
 
-/// Whether a topic has dead letters, by its name: `orders-dlt`, `dlq-orders-sink` or `orders.dead-letter`.
+/// Whether a topic has dead-lettered records, by its name: `orders-dlt`, `dlq-orders-sink` or `orders.dead-letter`.
 pub fn is_dead_letter_topic(name: &str) -> bool {
     let words: Vec<String> =
         name.split(|c: char| !c.is_ascii_alphanumeric()).map(str::to_ascii_lowercase).collect();
@@ -91,7 +91,7 @@ pub fn is_dead_letter_topic(name: &str) -> bool {
     words.iter().any(|word| WORDS.contains(&word.as_str())) || words.windows(2).any(is_dead)
 }
 
-/// The topic whose dead letters Spring Kafka writes to `name`. `None` if it would not use this name.
+/// The topic whose dead-lettered records Spring Kafka writes to `name`. `None` if it would not use this name.
 pub(crate) fn spring_original(name: &str) -> Option<&str> {
     SPRING_SUFFIXES.iter().find_map(|suffix| name.strip_suffix(suffix))
 }

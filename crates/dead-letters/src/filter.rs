@@ -1,8 +1,8 @@
-//! Selects dead letters.
+//! Selects dead-lettered records.
 
 use crate::{failure::is_named_after, letter::Letter};
 
-/// What a dead letter must have. Accepts every letter by default.
+/// What a dead-lettered record must have. Accepts every record by default.
 #[derive(Clone, Debug, Default)]
 pub struct Filter {
     /// Original topics or dead-letter topics, of which one must match. Empty for all.
@@ -20,7 +20,7 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// Whether the letter is selected.
+    /// Whether the record is selected.
     pub fn accepts(&self, letter: &Letter) -> bool {
         let has = |name: &str, value: &str| {
             letter.headers.iter().any(|(n, v)| n == name && v.as_deref() == Some(value.as_bytes()))

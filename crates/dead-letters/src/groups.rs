@@ -1,4 +1,4 @@
-//! Counts letters by original topic and cause.
+//! Counts records by original topic and cause.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,20 +11,20 @@ const TEXT_CHARS: usize = 500;
 /// Most consumer groups that a group names.
 const CONSUMER_GROUPS: usize = 20;
 
-/// Letters with the same original topic and cause.
+/// Records with the same original topic and cause.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Group {
     /// The topic of the original records.
     pub topic: String,
     /// Class of the exception.
     pub cause: String,
-    /// Number of letters.
+    /// Number of records.
     pub count: u64,
     /// Earliest timestamp, in ms since 1970.
     pub first: i64,
     /// Latest timestamp, in ms since 1970.
     pub last: i64,
-    /// Message of the latest letter.
+    /// Message of the latest record.
     pub message: String,
     /// The consumer groups that failed, as far as headers name them.
     pub consumer_groups: BTreeSet<String>,
@@ -44,7 +44,7 @@ impl Group {
     }
 }
 
-/// Groups of letters, in the order of topic and cause.
+/// Groups of records, in the order of topic and cause.
 #[derive(Debug)]
 pub struct Groups {
     groups: BTreeMap<(String, String), Group>,
@@ -53,12 +53,12 @@ pub struct Groups {
 }
 
 impl Groups {
-    /// Starts without letters. `limit` is the largest number of groups.
+    /// Starts without records. `limit` is the largest number of groups.
     pub fn new(limit: usize) -> Groups {
         Groups { groups: BTreeMap::new(), limit }
     }
 
-    /// Counts a letter, unless this needs too many groups. Returns whether it was counted.
+    /// Counts a record, unless this needs too many groups. Returns whether it was counted.
     pub fn add(&mut self, letter: &Letter) -> bool {
         let (topic, cause) = (letter.topic(), shorten(letter.cause()));
         let key = (topic.to_owned(), cause.to_owned());
@@ -94,7 +94,7 @@ impl Groups {
 }
 
 impl<'a> Extend<&'a Letter> for Groups {
-    /// Counts letters, except those that need too many groups.
+    /// Counts records, except those that need too many groups.
     fn extend<T: IntoIterator<Item = &'a Letter>>(&mut self, letters: T) {
         for letter in letters {
             self.add(letter);

@@ -1,4 +1,4 @@
-//! Remembers which dead letters were replayed or dropped. Kafka cannot delete a single record, so a compacted topic lists
+//! Remembers which dead-lettered records were replayed or dropped. Kafka cannot delete a single record, so a compacted topic lists
 //! them.
 
 use std::collections::{BTreeMap, HashMap};
@@ -14,7 +14,7 @@ use crate::{
     original::{Original, Originals},
 };
 
-/// Topic that lists the handled letters. The key of a record is `TOPIC/TOPIC-ID/PARTITION/FIRST-LAST`, for letters with
+/// Topic that lists the handled records. The key of a record is `TOPIC/TOPIC-ID/PARTITION/FIRST-LAST`, for records with
 /// consecutive offsets.
 pub const HANDLED_TOPIC: &str = "handled-dead-letters";
 /// Header with the fingerprints of the original records that were replayed.
@@ -22,7 +22,7 @@ const ORIGINALS_HEADER: &str = "originals";
 /// Most records in a batch of the list. Their keys have up to 320 bytes.
 const BATCH_RECORDS: usize = 1_000;
 
-/// What happened to a letter.
+/// What happened to a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// It was sent to its original topic.
@@ -40,10 +40,10 @@ impl Outcome {
     }
 }
 
-/// The letters that were handled before this list was read.
+/// The records that were handled before this list was read.
 pub struct Handled {
     cluster: Cluster,
-    /// Ids of the dead-letter topics. A topic that was created again has other letters at the same offsets.
+    /// Ids of the dead-letter topics. A topic that was created again has other records at the same offsets.
     ids: HashMap<String, String>,
     /// First and last offsets.
     ranges: HashMap<TopicPartition, BTreeMap<i64, i64>>,
@@ -87,7 +87,7 @@ impl Handled {
         })
     }
 
-    /// Returns partition, first and last offset of a key. `None` if the letters are in other topics.
+    /// Returns partition, first and last offset of a key. `None` if the records are in other topics.
     fn parse_key(&self, key: &[u8]) -> Option<(TopicPartition, i64, i64)> {
         let mut parts = std::str::from_utf8(key).ok()?.split('/');
         let (topic, id, partition, offsets) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
@@ -96,18 +96,18 @@ impl Handled {
         (self.ids.get(topic)? == id).then_some((partition, first.parse().ok()?, last.parse().ok()?))
     }
 
-    /// Whether the letter at this offset was handled.
+    /// Whether the record at this offset was handled.
     pub fn contains(&self, partition: &TopicPartition, offset: i64) -> bool {
         let before = self.ranges.get(partition).and_then(|r| r.range(..=offset).next_back());
         before.is_some_and(|(_, last)| offset <= *last)
     }
 
-    /// Whether the original record was replayed, from this dead letter or from another one.
+    /// Whether the original record was replayed, from this dead-lettered record or from another one.
     pub(crate) fn has_replayed(&self, letter: &Letter) -> bool {
         self.replayed.contains(letter.original)
     }
 
-    /// Adds letters to the topic, durably. They must be in their order.
+    /// Adds records to the topic, durably. They must be in their order.
     ///
     /// # Errors
     /// If the topic cannot be written.
@@ -163,7 +163,7 @@ impl Handled {
         self.cluster.ensure_topic(&topic).await.map(drop)
     }
 
-    /// The key for letters with consecutive offsets.
+    /// The key for records with consecutive offsets.
     fn key(&self, run: &[Letter]) -> String {
         let TopicPartition { topic, partition } = &run[0].partition;
         let id = self.ids.get(topic).map_or("", String::as_str);

@@ -1,4 +1,4 @@
-//! Runs a jq filter on texts. Both sides of the process for filters use this module.
+//! Runs a jq filter on strings. Both sides of the process for filters use this module.
 //!
 //! The input has the filter on its first line, and a value on each further one. The output has a line for each of them.
 
@@ -13,7 +13,7 @@ use jaq_core::{
 use jaq_json::{Val, read::parse_single};
 use serde::de::IgnoredAny;
 
-/// The new value of a letter, or why there is none.
+/// The new value of a record, or why there is none.
 pub(crate) type Transformed = Result<Option<String>, String>;
 
 /// Encodes a filter and values.
@@ -24,7 +24,7 @@ pub(crate) fn write_input(filter: &str, values: &[Option<String>]) -> String {
 }
 
 fn line(value: &impl serde::Serialize) -> String {
-    serde_json::to_string(value).expect("texts are JSON") + "\n"
+    serde_json::to_string(value).expect("strings are JSON") + "\n"
 }
 
 /// Decodes the new values. The last ones are missing if the process was ended.

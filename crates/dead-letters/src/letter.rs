@@ -1,4 +1,4 @@
-//! A dead letter, and what its headers say.
+//! A dead-lettered record, and what its headers say.
 
 use std::{collections::HashMap, fmt, str::FromStr};
 
@@ -13,7 +13,7 @@ use crate::{
     original::Original,
 };
 
-/// Position of a dead letter. Its text is `TOPIC-PARTITION@OFFSET`, such as `orders-dlt-0@17`.
+/// Position of a dead-lettered record. Its text is `TOPIC-PARTITION@OFFSET`, such as `orders-dlt-0@17`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LetterId {
     /// Partition of the dead-letter topic.
@@ -38,7 +38,7 @@ impl FromStr for LetterId {
             let partition = TopicPartition::new(topic, partition.parse().ok()?);
             Some(LetterId { partition, offset: offset.parse().ok().filter(|offset| *offset >= 0)? })
         };
-        parse().ok_or_else(|| format!("{text:?} is not a dead letter such as orders-dlt-0@17"))
+        parse().ok_or_else(|| format!("{text:?} is not a dead-lettered record such as orders-dlt-0@17"))
     }
 }
 
@@ -49,7 +49,7 @@ pub struct Letter {
     pub partition: TopicPartition,
     /// Offset in this partition.
     pub offset: i64,
-    /// Timestamp of the dead letter, in ms since 1970.
+    /// Timestamp of the dead-lettered record, in ms since 1970.
     pub timestamp: i64,
     /// Key of the original record.
     pub key: Option<Vec<u8>>,
@@ -76,7 +76,7 @@ impl Letter {
         }
     }
 
-    /// The position of the letter.
+    /// The position of the record.
     pub fn id(&self) -> LetterId {
         LetterId { partition: self.partition.clone(), offset: self.offset }
     }
@@ -90,7 +90,7 @@ impl Letter {
         std::str::from_utf8(self.header(name)?).ok()
     }
 
-    /// The headers of the framework that has written the letter.
+    /// The headers of the framework that has written the record.
     fn names(&self) -> &'static HeaderNames {
         let has_topic = |names: &&HeaderNames| self.header(names.topic).is_some();
         FRAMEWORKS.iter().find(has_topic).unwrap_or(&FRAMEWORKS[0])
@@ -105,7 +105,7 @@ impl Letter {
         self.text(self.names().topic).or_else(|| spring_original(&self.partition.topic))
     }
 
-    /// The topic under which people look for the letter: the original one, or the dead-letter topic if that is unknown.
+    /// The topic under which people look for the record: the original one, or the dead-letter topic if that is unknown.
     pub fn topic(&self) -> &str {
         self.original_topic().unwrap_or(&self.partition.topic)
     }
@@ -115,7 +115,7 @@ impl Letter {
         self.number(self.names().partition)?.try_into().ok()
     }
 
-    /// The timestamp of the original record in ms, or that of the letter if no header has it.
+    /// The timestamp of the original record in ms, or that of the record if no header has it.
     pub(crate) fn original_timestamp(&self) -> i64 {
         let original = self.names().timestamp.and_then(|name| self.number(name));
         original.filter(|timestamp| *timestamp >= 0).unwrap_or(self.timestamp)
@@ -171,7 +171,7 @@ impl Letter {
         length(&self.key) + length(&self.value) + headers.sum::<usize>()
     }
 
-    /// The letter for people and scripts. Bytes that are not UTF-8 are replaced.
+    /// The record for people and scripts. Bytes that are not UTF-8 are replaced.
     pub fn shown(&self) -> DeadLetter {
         let header =
             |(name, value): &(String, _)| vec![RecordText(Some(name.clone())), RecordText::from(value)];
@@ -202,7 +202,7 @@ pub fn format_time(ms: i64) -> String {
 pub(crate) mod tests {
     use super::*;
 
-    /// A dead letter of the topic `orders` with these headers.
+    /// A dead-lettered record of the topic `orders` with these headers.
     pub(crate) fn letter(key: &str, headers: &[(&str, &[u8])]) -> Letter {
         Letter {
             partition: TopicPartition::new("orders-dlt", 0),

@@ -1,4 +1,4 @@
-//! Reads the dead letters that a filter selects.
+//! Reads the dead-lettered records that a filter selects.
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
@@ -17,7 +17,7 @@ use crate::{
     letter::{Letter, LetterId},
 };
 
-/// Most bytes of letters that wait to be merged. The partitions share them equally, and each can exceed its share by one letter.
+/// Most bytes of records that wait to be merged. The partitions share them equally, and each can exceed its share by one record.
 const MERGE_BYTES: usize = 32 * 1024 * 1024;
 
 /// Returns the dead-letter topics among `all`. With a name, only those that contain it: `orders` selects `orders-dlt` and
@@ -31,7 +31,7 @@ pub fn dead_letter_topics(all: &[TopicDescription], name: Option<&str>) -> Vec<T
     all.iter().filter(is_selected).cloned().collect()
 }
 
-/// The order in which letters are read. Each partition keeps its own order.
+/// The order in which records are read. Each partition keeps its own order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
     /// One partition after the other.
@@ -40,9 +40,9 @@ pub enum Order {
     OriginalTime,
 }
 
-/// The selected letters that nobody has handled.
+/// The selected records that nobody has handled.
 ///
-/// Letters that arrive while it is read are left out, and so are those whose original record was replayed.
+/// Records that arrive while it is read are left out, and so are those whose original record was replayed.
 pub struct Letters {
     reader: TopicReader,
     selection: Selection,
@@ -70,7 +70,7 @@ impl Selection {
 
 /// The state of a merge of partitions.
 struct Merge {
-    /// Letters that are read and not returned, with their original timestamps. No queue is empty.
+    /// Records that are read and not returned, with their original timestamps. No queue is empty.
     queues: BTreeMap<TopicPartition, VecDeque<(i64, Letter)>>,
     /// Most bytes in one queue.
     share: usize,
@@ -87,7 +87,7 @@ impl Merge {
         Merge { queues: BTreeMap::new(), share, read: start.clone(), start }
     }
 
-    /// An unfinished partition without a queue. It may have the earliest letter.
+    /// An unfinished partition without a queue. It may have the earliest record.
     fn find_starved(&self, reader: &TopicReader) -> Option<TopicPartition> {
         reader
             .unread()
@@ -96,7 +96,7 @@ impl Merge {
             .cloned()
     }
 
-    /// Reads at most one chunk, and returns the letters that no unread one can precede.
+    /// Reads at most one chunk, and returns the records that no unread one can precede.
     async fn next(
         &mut self,
         reader: &mut TopicReader,
@@ -178,7 +178,7 @@ impl Letters {
         })
     }
 
-    /// Returns the selected letters among the next ones. There may be none. `None` at the end. It is safe to drop this
+    /// Returns the selected records among the next ones. There may be none. `None` at the end. It is safe to drop this
     /// future.
     ///
     /// # Errors
@@ -197,7 +197,7 @@ impl Letters {
         })
     }
 
-    /// Where to continue after the letters that were returned. `None` if everything was read.
+    /// Where to continue after the records that were returned. `None` if everything was read.
     pub fn position(&self) -> Option<Cursor> {
         let Some(merge) = &self.merge else {
             return Some(Cursor([self.reader.position()?.clone()].into()));
@@ -205,7 +205,7 @@ impl Letters {
         (!merge.queues.is_empty() || self.reader.unread().next().is_some()).then(|| merge.position())
     }
 
-    /// Moves a position past a letter, for a caller that may stop within the letters of one [`Letters::next`]. `None` is the start.
+    /// Moves a position past a record, for a caller that may stop within the records of one [`Letters::next`]. `None` is the start.
     pub fn advance(&self, position: &mut Option<Cursor>, letter: LetterId) {
         let cursor = match &self.merge {
             Some(merge) => position.get_or_insert_with(|| merge.start.clone()),
@@ -214,7 +214,7 @@ impl Letters {
         cursor.0.insert(letter.partition, letter.offset);
     }
 
-    /// The list of the letters that were handled.
+    /// The list of the records that were handled.
     pub fn handled(&self) -> Arc<Handled> {
         self.selection.handled.clone()
     }

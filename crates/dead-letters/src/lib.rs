@@ -1,6 +1,6 @@
-//! Finds dead letters in a Kafka cluster, and sends them back to their topics.
+//! Finds dead-lettered records in a Kafka cluster, and sends them back to their topics.
 //!
-//! A dead letter is a record that a consumer could not process. Spring Kafka, Kafka Connect, Kafka Streams and Dibs write it
+//! A dead-lettered record is a record that a consumer could not process. Spring Kafka, Kafka Connect, Kafka Streams and Dibs write it
 //! to another topic, with headers that say where it came from and what went wrong (`failure`).
 //!
 //! ```text

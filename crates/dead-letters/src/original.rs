@@ -1,4 +1,4 @@
-//! Recognises the dead letters of one original record. Each consumer group that fails writes its own.
+//! Recognises the dead-lettered records of one original record. Each consumer group that fails writes its own.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +25,7 @@ impl Original {
         value: Option<&[u8]>,
     ) -> Original {
         Original {
-            // A dead letter that was too large has no value, so it cannot stand for one that has.
+            // A dead-lettered record that was too large has no value, so it cannot stand for one that has.
             position: hash([Some(position.as_bytes()), value.map(|_| &[][..])]),
             timestamp: timestamp.unwrap_or(NO_TIMESTAMP),
             content: hash([key, value]),

@@ -1,4 +1,4 @@
-//! Sends dead letters to their original topics.
+//! Sends dead-lettered records to their original topics.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -20,35 +20,35 @@ use crate::{
     transform::{Transform, TransformError},
 };
 
-/// Most letters that are sent at once.
+/// Most records that are sent at once.
 const STEP_LETTERS: usize = 500;
-/// Most bytes of letters that are sent at once, if there are several. Kafka accepts batches of 1 MiB by default.
+/// Most bytes of records that are sent at once, if there are several. Kafka accepts batches of 1 MiB by default.
 const STEP_BYTES: usize = 256 * 1024;
-/// Header of a replayed record that names its dead letter, as `topic-partition@offset`.
+/// Header of a replayed record that names its dead-lettered record, as `topic-partition@offset`.
 const REPLAYED_HEADER: &str = "dibs-replayed-from";
 /// Beginnings of the names of topics that belong to Dibs and to Kafka.
 const RESERVED_TOPICS: [&str; 2] = ["dibs.", "__"];
 
-/// Why letters were not sent.
+/// Why records were not sent.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplayError {
     /// A topic cannot be read or written.
     #[error(transparent)]
     Kafka(#[from] ClientError),
-    /// The transformation does not fit a letter, or does not work at all.
+    /// The transformation does not fit a record, or does not work at all.
     #[error(transparent)]
     Transform(#[from] TransformError),
-    /// Nothing says from which topic the letter is.
+    /// Nothing says from which topic the record is.
     #[error(
-        "nothing says from which topic the letter {0} is. Kafka Connect writes it into a header with \
+        "the record {0} does not name its original topic. Kafka Connect writes it into a header with \
          errors.deadletterqueue.context.headers.enable=true"
     )]
     UnknownTopic(LetterId),
-    /// A header names a topic of Dibs or Kafka, but the letter is not from its dead-letter topic. Whoever may write to any
+    /// A header names a topic of Dibs or Kafka, but the record is not from its dead-letter topic. Whoever may write to any
     /// dead-letter topic could change coupons or API keys this way.
-    #[error("the letter {letter} claims to come from {topic}: drop it, or check who has written it")]
+    #[error("the record {letter} claims to come from {topic}: drop it, or check who has written it")]
     Forged {
-        /// The letter.
+        /// The record.
         letter: LetterId,
         /// The topic in its header.
         topic: String,
@@ -58,7 +58,7 @@ pub enum ReplayError {
 /// When a replay pauses.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Most letters.
+    /// Most records.
     pub letters: usize,
     /// Until when it may take.
     pub end: Option<Instant>,
@@ -67,18 +67,18 @@ pub struct Limits {
 /// What a replay has done.
 #[derive(Debug)]
 pub struct Replayed {
-    /// Number of letters that were sent.
+    /// Number of records that were sent.
     pub count: usize,
-    /// Where to continue. `None` if all letters were read, or none.
+    /// Where to continue. `None` if all records were read, or none.
     pub next: Option<Cursor>,
-    /// Why the next letter was not sent.
+    /// Why the next record was not sent.
     pub error: Option<ReplayError>,
 }
 
-/// Sends letters to their original topics, and adds them to the list of handled letters. Of the dead letters of one
+/// Sends records to their original topics, and adds them to the list of handled records. Of the dead-lettered records of one
 /// original record, it sends the first.
 ///
-/// After a failure, the last letters may be sent again: up to 500.
+/// After a failure, the last records may be sent again: up to 500.
 pub struct Replay<'a> {
     cluster: &'a Cluster,
     handled: &'a Handled,
@@ -112,7 +112,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Sends the selected letters until a limit is reached, one cannot be sent, or all were read. Calls `each` with those
+    /// Sends the selected records until a limit is reached, one cannot be sent, or all were read. Calls `each` with those
     /// that were sent.
     pub fn run<'s>(
         &'s mut self,
@@ -137,7 +137,7 @@ impl<'a> Replay<'a> {
         let is_over = || limits.end.is_some_and(|end| Instant::now() >= end);
         let mut seen = Originals::default();
         loop {
-            // Letters that the filter leaves out take time too. The first ones are waited for, so that each call gets on.
+            // Records that the filter leaves out take time too. The first ones are waited for, so that each call gets on.
             let end = limits.end.filter(|_| replayed.next.is_some());
             if end.is_some() && is_over() {
                 return Ok(());
@@ -174,12 +174,12 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Sends the first of these letters and returns their number, which is 0 only without letters. The letters of a
+    /// Sends the first of these records and returns their number, which is 0 only without records. The records of a
     /// partition must be in their order, so that each key keeps it.
     ///
     /// # Errors
-    /// If the first letter cannot be transformed, if an original topic does not exist, or if the cluster does not accept a
-    /// batch. These letters stay in their topic.
+    /// If the first record cannot be transformed, if an original topic does not exist, or if the cluster does not accept a
+    /// batch. These records stay in their topic.
     async fn send_next(&mut self, letters: &[Letter]) -> Result<usize, ReplayError> {
         let mut step = letters[..self.step_length(letters)].to_vec();
         if let Some(transform) = self.transform {
@@ -190,7 +190,7 @@ impl<'a> Replay<'a> {
         for letter in step {
             match self.target(&letter).await {
                 Ok(target) => add_to_run(&mut runs, target, letter),
-                // The next call starts with this letter, and reports it.
+                // The next call starts with this record, and reports it.
                 Err(_) if count > 0 => break,
                 Err(error) => return Err(error),
             }
@@ -208,7 +208,7 @@ impl<'a> Replay<'a> {
         Ok(count)
     }
 
-    /// Number of letters for one step. With a rate, a tenth of a second's records, so that the rate is even.
+    /// Number of records for one step. With a rate, a tenth of a second's records, so that the rate is even.
     fn step_length(&self, letters: &[Letter]) -> usize {
         let most = self.rate.map_or(STEP_LETTERS, |rate| (rate as usize / 10).clamp(1, STEP_LETTERS));
         let mut bytes = 0;
@@ -219,7 +219,7 @@ impl<'a> Replay<'a> {
         letters.iter().take(most).take_while(fits).count().max(letters.len().min(1))
     }
 
-    /// Writes the runs one after the other. Moves each letter that is written to `sent`.
+    /// Writes the runs one after the other. Moves each record that is written to `sent`.
     async fn write(&mut self, runs: Vec<Run>, sent: &mut Vec<Letter>) -> Result<(), ClientError> {
         for (target, mut letters) in runs {
             // A campaign merges its partitions by timestamp, so two runs of claims must not share one.
@@ -228,7 +228,7 @@ impl<'a> Replay<'a> {
             }
             while !letters.is_empty() {
                 let (mut count, mut batch) = (0, BatchBuilder::new());
-                // A transformation can make the letters larger.
+                // A transformation can make the records larger.
                 while count < letters.len() && batch.size() < STEP_BYTES {
                     push(&mut batch, &letters[count]);
                     count += 1;
@@ -262,10 +262,10 @@ impl<'a> Replay<'a> {
     }
 }
 
-/// Letters that are written to one partition together.
+/// Records that are written to one partition together.
 type Run = (TopicPartition, Vec<Letter>);
 
-/// Adds a letter to a run of its target. Claims compete across partitions, so a claim must not overtake the letters of another run.
+/// Adds a record to a run of its target. Claims compete across partitions, so a claim must not overtake the records of another run.
 fn add_to_run(runs: &mut Vec<Run>, target: TopicPartition, letter: Letter) {
     let reach = if letter.is_claim() { 1 } else { runs.len() };
     match runs.iter_mut().rev().take(reach).find(|(partition, _)| *partition == target) {

@@ -1,4 +1,4 @@
-//! Transforms the values of letters with a jq filter.
+//! Transforms the values of records with a jq filter.
 //!
 //! A filter can loop for ever, fill the memory or end its process. So it runs in a short-lived process with limits, which
 //! is this program with [`FILTER_COMMAND`].
@@ -21,23 +21,23 @@ use crate::{
 /// Argument that makes this program call [`run_filter_process`].
 pub const FILTER_COMMAND: &str = "transform-dead-letters";
 
-/// Processor time for up to 500 letters, in seconds.
+/// Processor time for up to 500 records, in seconds.
 const CPU_SECONDS: u64 = 5;
 /// Memory of the process, in bytes.
 const MEMORY_BYTES: u64 = 1 << 30;
-/// Largest output for up to 500 letters, in bytes.
+/// Largest output for up to 500 records, in bytes.
 const OUTPUT_BYTES: u64 = 64 << 20;
 
-/// Why letters were not transformed.
+/// Why records were not transformed.
 #[derive(Debug, thiserror::Error)]
 pub enum TransformError {
     /// The text is not a jq filter.
     #[error("the filter is not valid: {0}")]
     Invalid(String),
-    /// The filter does not fit this letter.
-    #[error("the letter {letter} cannot be transformed: {why}. It stays in its topic")]
+    /// The filter does not fit this record.
+    #[error("the record {letter} cannot be transformed: {why}. It stays in its topic")]
     Letter {
-        /// The letter.
+        /// The record.
         letter: LetterId,
         /// What went wrong.
         why: String,
@@ -47,7 +47,7 @@ pub enum TransformError {
     Process(#[from] io::Error),
 }
 
-/// A valid jq filter. Its input is the value of a letter, and its only output is the new value.
+/// A valid jq filter. Its input is the value of a record, and its only output is the new value.
 #[derive(Debug)]
 pub struct Transform(String);
 
@@ -64,7 +64,7 @@ impl Transform {
         })
     }
 
-    /// Shows what happens to these letters. Ends with the first one for which the filter takes too much time or memory.
+    /// Shows what happens to these records. Ends with the first one for which the filter takes too much time or memory.
     ///
     /// # Errors
     /// If the filter cannot be run at all.
@@ -84,10 +84,10 @@ impl Transform {
         })
     }
 
-    /// Returns the new values of the letters, up to the first one for which the filter takes too much time or memory.
-    /// Letters without a value stay as they are.
+    /// Returns the new values of the records, up to the first one for which the filter takes too much time or memory.
+    /// Records without a value stay as they are.
     async fn values(&self, letters: &[Letter]) -> Result<Vec<Transformed>, TransformError> {
-        // A value that is not UTF-8 becomes an empty text, which is not JSON either.
+        // A value that is not UTF-8 becomes an empty string, which is not JSON either.
         let text = |letter: &Letter| {
             let value = letter.value.as_deref();
             value.map(|value| std::str::from_utf8(value).unwrap_or_default().to_owned())
@@ -108,10 +108,10 @@ impl Transform {
         Ok(results)
     }
 
-    /// Transforms letters up to the first one that the filter does not fit.
+    /// Transforms records up to the first one that the filter does not fit.
     ///
     /// # Errors
-    /// [`TransformError::Letter`] if this is the first letter.
+    /// [`TransformError::Letter`] if this is the first record.
     pub(crate) async fn apply(&self, mut letters: Vec<Letter>) -> Result<Vec<Letter>, TransformError> {
         let values = self.values(&letters).await?;
         for (index, value) in values.into_iter().enumerate() {
@@ -156,7 +156,7 @@ fn own_program() -> io::Result<PathBuf> {
 /// If the limits cannot be set, or if the caller is gone.
 pub fn run_filter_process() -> io::Result<()> {
     let limits = [(Resource::Cpu, CPU_SECONDS), (Resource::As, MEMORY_BYTES), (Resource::Core, 0)];
-    // macOS refuses a limit of memory. The limit of processor time still ends a filter there.
+    // macOS rejects a limit of memory. The limit of processor time still ends a filter there.
     let is_supported =
         |(resource, _): &(Resource, u64)| cfg!(target_os = "linux") || *resource != Resource::As;
     for (resource, limit) in limits.into_iter().filter(is_supported) {

@@ -91,13 +91,13 @@ pub struct Campaign {
     orders: Orders,
     withdrawals: Withdrawals,
     grants: Grants,
-    /// Empty after the campaign is closed. No claim in it could win now, unless a draw, a `settle` or the next round is due or the coupons have ended.
+    /// Empty after the campaign is closed. No claim in it could win now, unless a draw, a `settle` or the next round is due or the coupons have expired.
     waitlist: Queue,
     parking: Parking,
     restocks: Restocks,
     history: History,
     requests: Requests,
-    /// The digests of accepted commands, by request key. They have lists of their own, because older rules depend on how long
+    /// The digests of accepted commands, by idempotency key. They have lists of their own, because older rules depend on how long
     /// `requests` keeps a key.
     digests: Requests,
     lost: Lost,

@@ -23,12 +23,12 @@ pub fn entry(campaign: &str, user: &str) -> String {
     hex(&Sha256::new().chain_update(campaign).chain_update(":").chain_update(user).finalize())
 }
 
-/// Identifies a user in the public list of a draw from rules 5 on. Numbers count the presses that joined the list, from 1.
+/// Identifies a user in the public list of a draw from rules 5 on. Numbers count the attempts that joined the list, from 1.
 pub fn numbered_entry(campaign: &str, number: u64) -> String {
     format!("{campaign}#{number}")
 }
 
-/// A press that takes part in a draw.
+/// An attempt that takes part in a draw.
 #[derive(Clone, Copy)]
 pub(crate) struct Entry {
     pub(crate) number: u64,
@@ -49,7 +49,7 @@ pub struct EntryList {
 }
 
 impl EntryList {
-    /// The quotas, and then the entries in the order of the presses.
+    /// The quotas, and then the entries in the order of the attempts.
     pub fn into_lines(self) -> impl Iterator<Item = String> {
         let EntryList { campaign, allotment, quotas, mut entries } = self;
         entries.sort_unstable_by_key(|(entry, _)| entry.number);

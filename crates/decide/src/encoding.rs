@@ -1,6 +1,6 @@
 //! The state as bytes, for snapshots and the archive. A change of any [`Encoded`] type needs a new version of the snapshot.
 //!
-//! Numbers have 64 bits, big-endian. A text is its length (32 bits) and its bytes. A list is its length and its items.
+//! Numbers have 64 bits, big-endian. A string is its length (32 bits) and its bytes. A list is its length and its items.
 
 use alloc::{
     boxed::Box,

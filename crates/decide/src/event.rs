@@ -9,7 +9,7 @@ use dibs_model::{Rank, Timestamp};
 pub struct Redemption {
     /// Who redeemed the coupon, such as a till, a shop or a person.
     pub by: Box<str>,
-    /// Request key of the `redeem`.
+    /// Idempotency key of the `redeem`.
     pub key: Box<str>,
     /// Time of the redemption, from the log.
     pub at: Timestamp,
@@ -65,7 +65,7 @@ pub enum Event {
         /// Details of the redemption.
         redemption: Redemption,
     },
-    /// The coupon ends soon and was not redeemed.
+    /// The coupon expires soon and was not redeemed.
     Remind {
         /// Rank of the win.
         rank: Rank,

@@ -41,7 +41,7 @@ struct Archived {
     id: CampaignId,
     spec: CampaignSpec,
     summary: Summary,
-    /// Only a command or the end of the coupons can change it, because nothing is due.
+    /// Only a command or the expiry of the coupons can change it, because nothing is due.
     phase: Phase,
     /// Sorted hashes of winners and waiting users. A search for a user loads only that user's campaigns.
     users: Box<[u32]>,

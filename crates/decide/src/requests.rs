@@ -1,4 +1,4 @@
-//! Request keys of applied commands, so that a late retry changes nothing (rules 2).
+//! Idempotency keys of applied commands, so that a late retry changes nothing (rules 2).
 
 use alloc::{
     collections::{BTreeMap, VecDeque},
@@ -16,7 +16,7 @@ use crate::encoding::{Encoded, Reader, encode_fields, put_bytes};
 /// Stored instead of a rank if the request did not refer to a win.
 pub(crate) const NO_RANK: Rank = 0;
 
-/// Type of a request. A request key must be unique per action and subject only.
+/// Type of a request. An idempotency key must be unique per action and subject only.
 #[derive(Clone, Copy)]
 pub(crate) enum Action<'a> {
     Claim,
@@ -41,7 +41,7 @@ pub(crate) enum Action<'a> {
     Grant,
 }
 
-/// The request keys of a campaign. The lists are separate so that requests of users cannot displace those of tills and operators.
+/// The idempotency keys of a campaign. The lists are separate so that requests of users cannot displace those of tills and operators.
 #[derive(Default)]
 pub(crate) struct Requests {
     pub(crate) users: RequestHistory,
@@ -51,7 +51,7 @@ pub(crate) struct Requests {
 
 encode_fields!(Requests { users, coupons, operators });
 
-/// A command with a request key. A claim or a redemption is none, because its win has its key and its values.
+/// A command with an idempotency key. A claim or a redemption is none, because its win has its key and its values.
 pub(crate) struct Request<'c> {
     command: &'c Command<'c>,
     action: Action<'c>,

@@ -52,7 +52,7 @@ pub struct State {
     unarchived: BTreeMap<CampaignId, CampaignIndex>,
     /// Campaigns in which time alone changes something, by the next time at which it does.
     due: BTreeSet<(Timestamp, CampaignIndex)>,
-    /// Campaigns whose draw can still happen, by the end of their presses.
+    /// Campaigns whose draw can still happen, by the end of their attempts.
     undrawn: BTreeSet<(Timestamp, CampaignIndex)>,
     /// All campaigns by [`Campaign::touched_at`].
     touched: BTreeSet<Touched>,

@@ -59,7 +59,7 @@ impl Status {
     }
 }
 
-/// A win. Its texts are borrowed from the state.
+/// A win. Its strings are borrowed from the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Win<'a> {
     /// Position in the order of wins, from 1.
@@ -68,7 +68,7 @@ pub struct Win<'a> {
     pub ordinal: u32,
     /// Winner's user id.
     pub user: &'a str,
-    /// Request key of the winning claim.
+    /// Idempotency key of the winning claim.
     pub key: &'a str,
     /// Offset of the claim.
     pub offset: Offset,
@@ -87,9 +87,9 @@ pub struct Win<'a> {
 }
 
 /// Fixed part of a win, 40 bytes. With its share of `by_user` (at most 9 × 16/7 bytes), a win needs at most
-/// 64 bytes plus its texts (see ARCHITECTURE).
+/// 64 bytes plus its strings (see ARCHITECTURE).
 struct Slot {
-    /// Start of the user id in `arena`. The request key follows it.
+    /// Start of the user id in `arena`. The idempotency key follows it.
     text: u64,
     offset: Offset,
     timestamp: Timestamp,
@@ -250,7 +250,7 @@ impl Winners {
         self.latest(user).map_or(0, |index| self.counts.get(&index).map_or(1, |count| *count as usize))
     }
 
-    /// The latest win of a user with this request key.
+    /// The latest win of a user with this idempotency key.
     pub(crate) fn win_with_key(&self, user: &str, key: &str) -> Option<Win<'_>> {
         let has_key = |index: &u32| {
             let slot = &self.slots[*index as usize];

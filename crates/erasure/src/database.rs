@@ -51,7 +51,7 @@ async fn erase<'a>(
     let (partitions, began) = (log.partitions(), now());
     let mut converter = Converter::new(erasure, partitions);
     log.convert(&mut |topic, partition, batch| converter.convert(topic, partition, batch)).await?;
-    // Before the log is replaced, because that makes the nodes drop their caches of the presses.
+    // Before the log is replaced, because that makes the nodes drop their caches of the attempts.
     let mut presses = Converter::new(erasure, partitions);
     log.convert_presses(&mut |topic, partition, batch| presses.convert(topic, partition, batch), is_dry_run)
         .await?;
@@ -65,7 +65,7 @@ async fn erase<'a>(
             log.commit(&mut |topic, partition, batch| converter.convert(topic, partition, batch)).await?;
         }
         rows = finish_log(log, eraser, &states_of(&converter, partitions)).await?;
-        // The nodes have written their last presses when they paused.
+        // The nodes have written their last attempts when they paused.
         log.convert_presses(&mut |topic, partition, batch| presses.convert(topic, partition, batch), false)
             .await?;
     }

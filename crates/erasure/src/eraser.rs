@@ -71,7 +71,7 @@ impl Eraser {
         Ok(ledger)
     }
 
-    /// Refuses the ledger of another server, because the right one would keep the ids.
+    /// Rejects the ledger of another server, because the right one would keep the ids.
     async fn check_ledger(&self, store: &Store, ledger: &AnyLedger) -> anyhow::Result<()> {
         for place in places(store) {
             let Some(next) = ledger.next_offset(place.number).await? else {
@@ -104,7 +104,7 @@ impl Eraser {
         }
     }
 
-    /// Refuses a ledger whose winners cannot be renamed now. After the commit of a conversion, such an error would prolong the pause.
+    /// Rejects a ledger whose winners cannot be renamed now. After the commit of a conversion, such an error would prolong the pause.
     pub fn check_writable(&self) -> LocalBoxFuture<'_, anyhow::Result<()>> {
         Box::pin(async move {
             self.ledger_file().map(files::check_disk_space).transpose()?;
@@ -116,7 +116,7 @@ impl Eraser {
         })
     }
 
-    /// Refuses a folder whose users can have personal links. Finding and withdrawing these needs the secret of a running server.
+    /// Rejects a folder whose users can have personal links. Finding and withdrawing these needs the secret of a running server.
     pub fn refuse_links(&self) -> anyhow::Result<()> {
         let store = self.open_log()?;
         let has_links = has_made_links(&store);
@@ -195,7 +195,7 @@ impl Eraser {
     fn open_log(&self) -> anyhow::Result<Arc<Store>> {
         (self.open)(&self.folder).map_err(|error| match error.downcast_ref() {
             Some(OpenError::Locked { .. }) => anyhow!(
-                "a process uses {} and does not answer. Run this in the server's container. Stop it first if that does not help",
+                "a process uses {} and does not respond. Run this in the server's container. Stop it first if that does not help",
                 self.folder.display()
             ),
             _ => error,
@@ -322,7 +322,7 @@ impl Eraser {
             };
             rows += renamer.rename(partition, &new_name).await?;
         }
-        // The list of refused events names their users.
+        // The list of rejected events names their users.
         dibs_relay::Errors::clear(renamer.db, &self.outbox).await?;
         Ok(rows)
     }

@@ -85,7 +85,7 @@ fn has_id(path: &Path, search: &Search) -> io::Result<bool> {
     Ok(false)
 }
 
-/// Refuses a disk on which SQLite cannot write this ledger again. That takes a temporary copy, and another one in the write-ahead log.
+/// Rejects a disk on which SQLite cannot write this ledger again. That takes a temporary copy, and another one in the write-ahead log.
 pub(crate) fn check_disk_space(ledger: &Path) -> anyhow::Result<()> {
     let failed = || format!("cannot find the free space beside {}", ledger.display());
     let needed = 2 * ledger.metadata().with_context(failed)?.len() + RESERVE_BYTES;

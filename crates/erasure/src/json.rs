@@ -3,7 +3,7 @@
 
 use std::{borrow::Cow, ops::Range};
 
-/// A text or a number.
+/// A string or a number.
 pub(crate) struct Value<'a> {
     /// The latest member name. Empty after the end of an object or a list.
     pub(crate) member: Cow<'a, str>,
@@ -12,7 +12,7 @@ pub(crate) struct Value<'a> {
     place: Range<usize>,
 }
 
-/// All texts and numbers, at any depth.
+/// All strings and numbers, at any depth.
 pub(crate) fn values(json: &[u8]) -> impl Iterator<Item = Value<'_>> {
     let (mut at, mut member) = (0, Cow::Borrowed(""));
     std::iter::from_fn(move || {
@@ -63,7 +63,7 @@ pub(crate) fn member<'a>(json: &'a [u8], name: &str) -> Option<Cow<'a, str>> {
     values(json).find(|value| value.member == name).map(|value| value.text)
 }
 
-/// Replaces values by texts. `new` gets member name and value. `None` if nothing is replaced.
+/// Replaces values by strings. `new` gets member name and value. `None` if nothing is replaced.
 pub(crate) fn replace(json: &[u8], new: impl Fn(&str, &str) -> Option<String>) -> Option<Vec<u8>> {
     let (mut out, mut copied) = (Vec::new(), 0);
     for value in values(json) {

@@ -45,7 +45,7 @@ pub(crate) async fn survey_and_cancel(flow: Arc<Flow>, request: &Request) -> any
     Ok((survey().await?, cancelled))
 }
 
-/// Refuses the pause near an opening. The conversion of a large log takes long, so the check before it is not enough.
+/// Rejects the pause near an opening. The conversion of a large log takes long, so the check before it is not enough.
 pub(crate) fn check_openings(states: &[(u32, &State)], since: Timestamp) -> anyhow::Result<()> {
     let until = now().plus_seconds(QUIET_MINUTES * 60);
     match states

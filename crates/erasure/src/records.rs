@@ -35,7 +35,7 @@ impl Erasure {
         Erasure { search: Search::new(&survey.selection.users), survey, key: Secret::new(key) }
     }
 
-    /// Replaces a text by one in the form of an alias. Equal texts of a scope stay equal.
+    /// Replaces a string by one in the form of an alias. Equal strings of a scope stay equal.
     fn hash(&self, scope: &str, text: &str) -> String {
         let hash = data_encoding::HEXLOWER.encode(&self.key.derive(scope, text)[..alias::RANDOM_DIGITS / 2]);
         format!("{}{hash}", alias::PREFIX)
@@ -75,7 +75,7 @@ impl Erasure {
         {
             *order = self.hash(&format!("order {campaign}"), order).into();
         }
-        // Shops make request keys from user ids and order numbers. So a selected user's keys go, whatever they contain.
+        // Shops make idempotency keys from user ids and order numbers. So a selected user's keys go, whatever they contain.
         let (key, scope) = match &mut new {
             Command::Claim { user, key, .. }
             | Command::Confirm { user, key, .. }

@@ -47,7 +47,7 @@ impl Selection {
 }
 
 impl Request {
-    /// Refuses campaigns that do not exist or are not closed.
+    /// Rejects campaigns that do not exist or are not closed.
     pub fn check_campaigns(&self, find: impl Fn(&str) -> Option<Summary>) -> anyhow::Result<()> {
         for id in &self.campaign {
             if find(id).with_context(|| format!("there is no campaign {id:?}"))?.closes_at > now() {
@@ -59,7 +59,7 @@ impl Request {
         Ok(())
     }
 
-    /// Refuses what only a Kafka cluster needs.
+    /// Rejects what only a Kafka cluster needs.
     pub fn check_without_kafka(&self) -> anyhow::Result<()> {
         ensure!(
             self.truncate.is_empty(),

@@ -8,7 +8,7 @@ use serde::de::IgnoredAny;
 
 use crate::json;
 
-/// Members of Dibs' own records whose texts no person has chosen.
+/// Members of Dibs' own records whose strings no person has chosen.
 const FIXED_MEMBERS: [&str; 7] =
     ["type", "verdict", "status", "state", "code", "intake_format", "traceparent"];
 
@@ -60,7 +60,7 @@ impl Search {
         !self.ids.contains(user.as_bytes()) && self.normalized.contains(&normalize(user))
     }
 
-    /// Searches a text in a record of the user `owner`, whose own id may contain a selected one.
+    /// Searches a string in a record of the user `owner`, whose own id may contain a selected one.
     pub(crate) fn in_text(&self, text: &[u8], owner: &str) -> Finding {
         let found = self.in_bytes(text);
         if found == Finding::Nothing || owner.is_empty() || self.ids.contains(owner.as_bytes()) {
@@ -79,7 +79,7 @@ impl Search {
             for id in candidates.filter(|candidate| self.ids.contains(*candidate)) {
                 let is_binary = *is_binary.get_or_insert_with(|| has_control_bytes(bytes));
                 let is_word = !is_binary && is_word(bytes, start, start + id.len());
-                // Binary formats put lengths and other fields right beside a text.
+                // Binary formats put lengths and other fields right beside a string.
                 if (is_word && is_distinct(id)) || (is_binary && is_long(id)) {
                     return Finding::Id;
                 }
@@ -119,7 +119,7 @@ impl Search {
             Format::Own => self.in_text(text, owner),
             Format::Foreign => {
                 let found = match value.is_text {
-                    // A text may be JSON again.
+                    // A string may be JSON again.
                     true => self.in_part(text, format, owner),
                     false if self.ids.contains(text) => Finding::Lookalike,
                     false => Finding::Nothing,

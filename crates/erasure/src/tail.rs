@@ -70,7 +70,7 @@ impl Converted {
     }
 }
 
-/// Refuses a ledger whose tail is not that of this log. The log may have gone through one more erasure.
+/// Rejects a ledger whose tail is not that of this log. The log may have gone through one more erasure.
 pub(crate) async fn check(store: &Store, ledger: &AnyLedger) -> anyhow::Result<()> {
     let Some(tail) = Tail::load(store, u64::MAX)? else { return Ok(()) };
     for log in places(store).filter_map(|place| store.partition(CLAIMS_TOPIC, place.number)) {

@@ -228,7 +228,7 @@ fn is_from_dibs(record: &Record<'_>) -> bool {
     is_event(record) || record.headers.iter().any(|header| header.name == "dibs-direction")
 }
 
-/// Whether the sagas treat both texts alike. They ignore inputs and replies above a size.
+/// Whether the sagas treat both strings alike. They ignore inputs and replies above a size.
 fn fits_saga(old: &[u8], new: &[u8]) -> bool {
     [MAX_INPUT, MAX_REPLY].iter().all(|limit| (old.len() <= *limit) == (new.len() <= *limit))
 }

@@ -34,7 +34,7 @@ impl VerdictCheck {
     }
 }
 
-/// Empties the texts that an erasure may replace.
+/// Empties the strings that an erasure may replace.
 fn without_texts(mut events: Vec<(CampaignIndex, Event)>) -> Vec<(CampaignIndex, Event)> {
     for (_, event) in &mut events {
         if let Event::Redeem { redemption, .. } = event {

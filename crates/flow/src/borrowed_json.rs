@@ -9,12 +9,12 @@ use serde::{
 };
 use serde_json::Value;
 
-/// A JSON value that borrows its texts. An object of texts needs one allocation, where a [`Value`] needs two for each member.
+/// A JSON value that borrows its strings. An object of strings needs one allocation, where a [`Value`] needs two for each field.
 #[derive(Debug)]
 pub enum BorrowedJson<'a> {
     /// A string.
     Text(Cow<'a, str>),
-    /// The members, in the order of their names. No name is there twice.
+    /// The fields, in the order of their names. No name is there twice.
     Object(Vec<(Cow<'a, str>, BorrowedJson<'a>)>),
     /// The items of an array.
     List(Vec<BorrowedJson<'a>>),
@@ -28,7 +28,7 @@ impl<'a> BorrowedJson<'a> {
         BorrowedJson::Object(members)
     }
 
-    /// The members of an object.
+    /// The fields of an object.
     pub fn members(&self) -> Option<&[(Cow<'a, str>, BorrowedJson<'a>)]> {
         if let BorrowedJson::Object(members) = self { Some(members) } else { None }
     }
@@ -37,7 +37,7 @@ impl<'a> BorrowedJson<'a> {
         self.members()?.iter().find(|(own, _)| own == name).map(|(_, value)| value)
     }
 
-    /// A string, a whole number or a flag as a text.
+    /// A string, a whole number or a flag as a string.
     pub(crate) fn text(&self) -> Option<Cow<'_, str>> {
         match self {
             BorrowedJson::Text(text) => Some(Cow::Borrowed(text)),
@@ -46,7 +46,7 @@ impl<'a> BorrowedJson<'a> {
         }
     }
 
-    /// Copies the texts.
+    /// Copies the strings.
     pub fn into_owned(self) -> BorrowedJson<'static> {
         self.to_value().into_owned().into()
     }

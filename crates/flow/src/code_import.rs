@@ -51,7 +51,7 @@ pub enum RemoveCodesError {
     #[error(transparent)]
     Command(#[from] CommandError),
     /// The campaign has no imported codes.
-    #[error("refused: {}", .0.name())]
+    #[error("rejected: {}", .0.name())]
     Refused(Verdict),
     /// The codes are removed, but cannot be imported again yet. Repeat the request.
     #[error(transparent)]

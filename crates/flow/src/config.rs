@@ -19,7 +19,7 @@ pub struct FlowConfig {
     /// Longest time for which coupons wait during a rush, so that claims get the processor. Without a rush, and with
     /// one of the limits above, they do not wait.
     pub issue_delay: Duration,
-    /// Commands of a partition that may be in flight. More are refused as overload.
+    /// Commands of a partition that may be in flight. More are rejected as overload.
     pub in_flight: usize,
     /// How long a claim may wait at the gate before it is refused as overload.
     pub gate_wait: Duration,

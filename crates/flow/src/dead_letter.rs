@@ -1,4 +1,4 @@
-//! Writes dead letters: copies of records that cannot be processed, with the same partition number in the topic
+//! Writes dead-lettered records: copies of records that cannot be processed, with the same partition number in the topic
 //! `<topic>-dlt`. The partition goes on.
 
 use std::{collections::BTreeSet, fmt::Display, sync::Arc};
@@ -16,14 +16,14 @@ use crate::{
     remote::RemoteLog,
 };
 
-/// Why a record is a dead letter. The name is written where Spring has the class of an exception.
+/// Why a record is a dead-lettered record. The name is written where Spring has the class of an exception.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
     /// It is not a command, or not one for this partition.
     Malformed,
     /// Its campaign does not exist.
     UnknownCampaign,
-    /// The ledger refuses its event, or the row of its campaign.
+    /// The ledger rejects its event, or the row of its campaign.
     Ledger,
     /// It does not name a user, or the campaign does not accept its choice, quantity or facts.
     User,
@@ -49,16 +49,16 @@ impl Cause {
     }
 }
 
-/// Writes the dead letters of one partition.
+/// Writes the dead-lettered records of one partition.
 pub(crate) struct DeadLetters {
     /// The original topic.
     topic: String,
     timestamp_type: &'static str,
     writer: BatchWriter,
-    /// Offsets of the original records whose dead letters are written or about to be. The caller may read these
+    /// Offsets of the original records whose dead-lettered records are written or about to be. The caller may read these
     /// records again.
     kept: BTreeSet<Offset>,
-    /// Dead letters that are not written yet.
+    /// Dead-lettered records that are not written yet.
     open: BatchBuilder,
     /// A batch whose write failed. It is written before anything else.
     unwritten: Option<Vec<u8>>,
@@ -97,8 +97,8 @@ impl DeadLetters {
         Ok(DeadLetters { topic, timestamp_type, writer, kept, open, unwritten })
     }
 
-    /// Writes dead letters of a topic that only the cluster has. A record that is read again after a restart gets another
-    /// dead letter.
+    /// Writes dead-lettered records of a topic that only the cluster has. A record that is read again after a restart gets another
+    /// dead-lettered record.
     pub(crate) fn in_cluster(
         cluster: Arc<dyn RemoteLog>,
         topic: &str,
@@ -117,7 +117,7 @@ impl DeadLetters {
         }
     }
 
-    /// Adds a dead letter. The next [`DeadLetters::flush`] writes it. Does nothing if the record has one already.
+    /// Adds a dead-lettered record. The next [`DeadLetters::flush`] writes it. Does nothing if the record has one already.
     pub(crate) fn keep(&mut self, entry: &Entry<'_>, cause: Cause, why: &str) {
         self.keep_with(entry, cause, why, None);
     }
@@ -155,7 +155,7 @@ impl DeadLetters {
         self.open.size() >= BATCH_BYTES
     }
 
-    /// Makes all dead letters durable. After an error, the next call retries.
+    /// Makes all dead-lettered records durable. After an error, the next call retries.
     pub(crate) fn flush(&mut self) -> Result<(), WriteError> {
         loop {
             if self.unwritten.is_none() && !self.open.is_empty() {
@@ -178,7 +178,7 @@ fn timestamp_type(has_append_time: bool) -> &'static str {
     if has_append_time { "LogAppendTime" } else { "CreateTime" }
 }
 
-/// Offsets, from one on, of the records whose dead letters are in a partition.
+/// Offsets, from one on, of the records whose dead-lettered records are in a partition.
 fn originals(log: &Arc<PartitionLog>, from: Offset) -> Result<BTreeSet<Offset>, RecordError> {
     let mut found = BTreeSet::new();
     RecordReader::new(log.clone(), 0, Isolation::All).pass_all(|letter| {

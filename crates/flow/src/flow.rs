@@ -45,9 +45,9 @@ use crate::{
     transit::Publish,
 };
 
-/// Most unwritten records for which a stop waits. The limits of load lower it to one transaction.
+/// Most unwritten records for which a stop waits. The rate limits lower it to one transaction.
 const BACKLOG_RECORDS: usize = 5_000;
-/// How long a stop waits in spite of a backlog. Customers are refused meanwhile.
+/// How long a stop waits in spite of a backlog. Customers are rejected meanwhile.
 const BACKLOG_GRACE: Duration = Duration::from_millis(250);
 
 const RESTORE_ADVICE: &str = "Restore the data folder from a backup; see docs/failure-model.md";
@@ -424,7 +424,7 @@ impl Flow {
         self.partitions.iter().any(|p| p.is_broken())
     }
 
-    /// Refuses a ledger that was written from another log, unless a restore explains it. Accepts a ledger that cannot be read
+    /// Rejects a ledger that was written from another log, unless a restore explains it. Accepts a ledger that cannot be read
     /// now. In a cluster, where the copy of the log may be behind, it checks only the installation. The issuer checks all again.
     ///
     /// Returns whether the ledger has records of the lost end of the log.

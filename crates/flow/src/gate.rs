@@ -54,7 +54,7 @@ pub fn judge(
         Admission::Refuse(verdict) => return Gate::Refuse(verdict),
         Admission::Win | Admission::Waitlist => {}
     }
-    // Older rules would let the claim win a coupon that has ended.
+    // Older rules would let the claim win a coupon that has expired.
     if !campaign.spec().has(Rule::CouponsAreUsable) && campaign.have_coupons_ended(latest) {
         return Gate::Refuse(Verdict::Closed);
     }

@@ -69,16 +69,16 @@ pub enum Mismatch {
         /// See [`Identity::restored_at`].
         restored_at: Timestamp,
     },
-    /// A server has continued the ledger from a copy.
+    /// A server has continued the ledger from a backup.
     #[error(
-        "another server has taken over this ledger from a copy, {0} minutes ago. This one must stay stopped. To use this machine \
+        "another server has taken over this ledger from a backup, {0} minutes ago. This one must stay stopped. To use this machine \
          again, restore a new backup of that server into an empty folder"
     )]
     TakenOver(i64),
     /// The ledger keeps records that the log lacks, and nobody has given them up.
     #[error(
         "the ledger keeps records of {0} that this log lacks, and the log has gone on without them, as in a drill. Nothing was \
-         changed. Restore the copy again into an empty folder, which then gets them. For an older snapshot of the disk, run \
+         changed. Restore the backup again into an empty folder, which then gets them. For an older snapshot of the disk, run \
          `dibs take-over declare` first. See docs/disaster-recovery.md"
     )]
     Records(Box<str>),
@@ -91,7 +91,7 @@ pub enum Mismatch {
     /// The server of the ledger has stopped cleanly, so a standby has no failure to recover from.
     #[error(
         "the server of this ledger has stopped cleanly, as for an upgrade, and its folder has the whole log. Nothing was changed. \
-         Start that server again. To continue on this copy instead, start once with --displace. See docs/disaster-recovery.md"
+         Start that server again. To continue on this backup instead, start once with --displace. See docs/disaster-recovery.md"
     )]
     Stopped,
     /// A ledger without an identity has campaigns in a partition that the log does not have.
@@ -122,7 +122,7 @@ impl Mismatch {
         }
     }
 
-    /// Lets the folder remember a take-over, because the ledger may be away at the next start.
+    /// Lets the folder remember a failover, because the ledger may be away at the next start.
     pub(crate) fn remember(self, store: &Store) -> Mismatch {
         if matches!(self, Mismatch::TakenOver(_))
             && let Err(error) = store.put(REPLACED_FILE, b"")

@@ -258,7 +258,7 @@ impl Intake {
         self.command_at(campaign, command, actor, None)
     }
 
-    /// Like [`Intake::command`]. The log refuses the command if the campaign has another revision.
+    /// Like [`Intake::command`]. The log rejects the command if the campaign has another revision.
     pub(crate) fn command_at(
         &mut self,
         campaign: &str,

@@ -20,7 +20,7 @@ const STALL: Duration = Duration::from_secs(10);
 /// The measured rate is an average over about this time.
 const RATE_SECONDS: f64 = 5.0;
 
-/// Why the database has refused each coupon, by campaign and rank.
+/// Why the database has rejected each coupon, by campaign and rank.
 type Refusals = BTreeMap<Arc<str>, BTreeMap<Rank, Arc<str>>>;
 
 /// How far a partition's issuer is.
@@ -60,12 +60,12 @@ impl Issuance {
         self.issued_of(campaign).coupons.saturating_sub(refused as u64)
     }
 
-    /// Whether a coupon waits, because the database has refused its row. The state must not be locked.
+    /// Whether a coupon waits, because the database has rejected its row. The state must not be locked.
     pub fn is_refused(&self, campaign: &str, rank: Rank) -> bool {
         self.refusals().get(campaign).is_some_and(|ranks| ranks.contains_key(&rank))
     }
 
-    /// Number of coupons that wait, because the database has refused their rows.
+    /// Number of coupons that wait, because the database has rejected their rows.
     pub fn refused_count(&self) -> u64 {
         self.refusals().values().map(|ranks| ranks.len() as u64).sum()
     }
@@ -181,7 +181,7 @@ impl Issuance {
         self.publish(next);
     }
 
-    /// Adds what one transaction has written. `campaigns` has an entry for each new coupon, also a refused one.
+    /// Adds what one transaction has written. `campaigns` has an entry for each new coupon, also a rejected one.
     pub(crate) fn add(&self, next: Offset, campaigns: &[Arc<str>], coupons: u64, took: Duration) {
         {
             let written_at = Some(now());

@@ -467,7 +467,7 @@ impl<L: Ledger> Issuer<L> {
         partition.inspect(|p| p.counters.ledger_retries.increment(1));
     }
 
-    /// Commits a batch, and retries until it is committed. Coupons that the ledger refuses wait. Other refused changes
+    /// Commits a batch, and retries until it is committed. Coupons that the ledger rejects wait. Other rejected changes
     /// are left out.
     async fn commit(
         &mut self,
@@ -494,11 +494,11 @@ impl<L: Ledger> Issuer<L> {
                     return Err(self.displaced(expected, found));
                 }
                 Err(error @ LedgerError::Closed) => return Err(IssueError::Ledger(error)),
-                // One row that the database refuses must not hold up all others.
+                // One row that the database rejects must not hold up all others.
                 Err(ref error @ LedgerError::Permanent { offset, ref reason })
                     if batch.changes.iter().any(|change| is_of(offset, change)) =>
                 {
-                    // A recovery from the log would also publish the event of the refused row.
+                    // A recovery from the log would also publish the event of the rejected row.
                     self.use_outbox(batch)?;
                     if !self.defer_refused(batch, offset, reason, &mut refusals) {
                         tracing::error!(partition = self.place.number, %error, "left out; `dibs audit` names it");

@@ -25,7 +25,7 @@ const TAKE_BACK_DELAY: Duration = Duration::from_secs(10);
 
 /// How often a single server that was fenced looks whether another log has continued its ledger.
 const FENCED_POLL: Duration = Duration::from_millis(100);
-/// How often an issuer looks whether the take-over has rewound the ledger.
+/// How often an issuer looks whether the failover has rewound the ledger.
 const TAKE_OVER_POLL: Duration = Duration::from_millis(500);
 
 /// Shortest time between two reads of the coupons that wait for the issuer of another node.
@@ -110,7 +110,7 @@ impl<L: Ledger> Issuers<L> {
                 ended = self.run(&partition, &mut issuing) => match ended {
                     Ok(()) => return,
                     Err(error) => {
-                        // The take-over or the end of the process reports a mismatch.
+                        // The failover or the end of the process reports a mismatch.
                         if !matches!(error, IssueError::Mismatch(_)) {
                             tracing::error!(partition = number, %error, "issuing was interrupted");
                         }
@@ -128,7 +128,7 @@ impl<L: Ledger> Issuers<L> {
         }
     }
 
-    /// Reads which coupons the database has refused to the issuer of another node. Never returns.
+    /// Reads which coupons the database has rejected to the issuer of another node. Never returns.
     async fn follow_waiting(&self, partition: &Partition) {
         loop {
             let seen = partition.issuance.next_offset();
@@ -146,7 +146,7 @@ impl<L: Ledger> Issuers<L> {
     /// Waits until another issuer may continue after an error. Never returns after the few errors that no time can heal.
     async fn recover(&self, partition: &Partition, error: &IssueError, backoff: &mut Backoff) {
         match error {
-            // The take-over gives the log the lost wins, and rewinds the ledger.
+            // The failover gives the log the lost wins, and rewinds the ledger.
             IssueError::Mismatch(mismatch) if partition.is_restored_from(mismatch).await => {
                 tokio::time::sleep(TAKE_OVER_POLL).await;
             }

@@ -65,7 +65,7 @@ impl Flow {
         allotment.conditions().iter().try_for_each(|condition| check(condition, asked.facts.as_ref()))?;
         let choice = asked.choice.as_ref().map_or(Some(Keys::new()), |choice| keys_of(choice, allotment));
         let choice = choice
-            .ok_or_else(|| invalid("choice", "choice must be an object with a text for each choice"))?;
+            .ok_or_else(|| invalid("choice", "choice must be an object with a string for each choice"))?;
         // 0 is out of range, so the message names the right one.
         let quantity =
             asked.quantity.as_ref().map_or(Some(1), |number| number.as_u64()?.try_into().ok()).unwrap_or(0);
@@ -106,7 +106,7 @@ fn check(condition: &Condition, facts: Option<&BorrowedJson<'_>>) -> Result<(), 
 
 /// Searches all that `path` can lead to, or all of `given` without a path. A value that is overlooked would let the customer in.
 ///
-/// Logins write roles as `[{"authority":"staff"}]` or as `{"staff":true}`. So the name of a member counts too, unless it is turned off.
+/// Logins write roles as `[{"authority":"staff"}]` or as `{"staff":true}`. So the name of a field counts too, unless it is turned off.
 fn has_forbidden(condition: &Condition, given: &BorrowedJson<'_>, path: Option<&str>) -> bool {
     let is_forbidden =
         |value: &BorrowedJson<'_>| !condition.accepts(Some(&wide_readings(condition.fact(), value)));
@@ -171,7 +171,7 @@ fn wide_readings(fact: &str, value: &BorrowedJson<'_>) -> Value {
     all.into()
 }
 
-/// [`YES`] or [`NO`]. It is empty for a text that is no flag.
+/// [`YES`] or [`NO`]. It is empty for a string that is no flag.
 fn spellings_of_flag(text: &str) -> &'static [&'static str] {
     [YES, NO].into_iter().find(|all| all.iter().any(|one| one.eq_ignore_ascii_case(text))).unwrap_or_default()
 }

@@ -347,7 +347,7 @@ impl Partition {
         self.answer(waiter).await
     }
 
-    /// The result of a `cancel` or a `grant` with this verdict. It stays [`Verdict::Withdrawing`] only if the shop's table does not answer in time.
+    /// The result of a `cancel` or a `grant` with this verdict. It stays [`Verdict::Withdrawing`] only if the shop's table does not respond in time.
     pub async fn finish_cancel(&self, campaign: &str, verdict: Verdict) -> Verdict {
         let Verdict::Withdrawing { rank } = verdict else { return verdict };
         let result =

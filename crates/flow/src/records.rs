@@ -19,7 +19,7 @@ const CLAIM: &[u8] = br#"{"type":"claim","#;
 const OF_PARTITION: [&[u8]; 3] =
     [br#"{"type":"restore","#, br#"{"type":"checkout","#, br#"{"type":"outage","#];
 
-/// Members of JSON objects that name a user.
+/// Fields of JSON objects that name a user.
 pub const USER_MEMBERS: [&str; 3] = ["user", "userId", "user_id"];
 
 /// Header with the name of the API key that sent a command.

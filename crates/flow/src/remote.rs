@@ -28,7 +28,7 @@ pub trait RemoteLog: Send + Sync {
     /// too. Blocks. After an error the batch may be written or not.
     fn write(&self, topic: &str, partition: u32, batch: Vec<u8>) -> Result<(), String>;
 
-    /// The offset after the last record that the cluster has now. `None` if it does not answer.
+    /// The offset after the last record that the cluster has now. `None` if it does not respond.
     fn end_offset<'a>(&'a self, topic: &'static str, partition: u32) -> BoxFuture<'a, Option<Offset>>;
 
     /// Whether the cluster has answered recently and the copy is nearly up to date.

@@ -39,7 +39,7 @@ const SECRET: &str = "secret";
 const PARTITIONS: &str = "partitions";
 /// Record key of the time by which the test clock is ahead, in ms.
 const TEST_CLOCK: &str = "test-clock";
-/// Precedes the fingerprint in a log with a test clock. So releases that know no test clock refuse this log too.
+/// Precedes the fingerprint in a log with a test clock. So releases that know no test clock reject this log too.
 const TEST_MARK: &str = "test-clock:";
 /// An API key's record key is this and the name of the API key.
 const API_KEY: &str = "api-key/";
@@ -47,7 +47,7 @@ const API_KEY: &str = "api-key/";
 const NODE_NOTE: &str = "node/";
 
 /// Version of the defaults that a new installation gets. Existing installations keep theirs, so that an update does not
-/// change what they accept or answer. Version 1 refuses JWTs for an audience that is not configured. Version 2 leaves old campaigns
+/// change what they accept or answer. Version 1 rejects JWTs for an audience that is not configured. Version 2 leaves old campaigns
 /// out of the default list. Version 3 lists campaigns that have not opened only for staff. Version 4 keeps the users of several
 /// JWT issuers apart.
 const DEFAULTS: u32 = 4;
@@ -213,7 +213,7 @@ impl Settings {
         self.write::<()>(&format!("{API_KEY}{name}"), None).map_err(KeyError::Log)
     }
 
-    /// The refusal that [`Settings::create_key`] would give now.
+    /// The rejection that [`Settings::create_key`] would give now.
     pub fn check_new_key(&self, name: &KeyName, role: Role, admin_exists: bool) -> Result<(), KeyError> {
         let keys = &self.current().keys;
         if keys.get(name).is_some() {
@@ -223,7 +223,7 @@ impl Settings {
         if has_admin { Ok(()) } else { Err(KeyError::NoAdmin) }
     }
 
-    /// The refusal that [`Settings::revoke_key`] would give now.
+    /// The rejection that [`Settings::revoke_key`] would give now.
     pub fn check_revocation(&self, name: &KeyName, admin_exists: bool) -> Result<(), KeyError> {
         let keys = &self.current().keys;
         let key = keys.get(name).ok_or_else(|| KeyError::Unknown(name.clone()))?;
@@ -315,7 +315,7 @@ impl Current {
     }
 }
 
-/// Refuses a secret that is not the log's. A log without a fingerprint accepts every secret.
+/// Rejects a secret that is not the log's. A log without a fingerprint accepts every secret.
 pub(crate) fn check_secret(store: &Store, secret: &Secret) -> Result<(), FlowError> {
     match read_fingerprint(store)? {
         Some(recorded) if recorded != secret.fingerprint() => Err(WrongSecret.into()),

@@ -267,7 +267,7 @@ async fn user_ids_in_an_intake_topic_become_claims_in_the_same_order() {
     assert_eq!((failures.len(), failures[1].0), (2, 101));
     flow.stop().await;
 
-    // Without the stored position, all records are read again. Their request keys prevent second wins.
+    // Without the stored position, all records are read again. Their idempotency keys prevent second wins.
     let flow = start(&storage);
     flow.store().remove("intake.positions").unwrap();
     flow.issue_into(&ledger_a).unwrap();

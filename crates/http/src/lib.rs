@@ -85,13 +85,13 @@ pub struct App {
     pub flow: Arc<Flow>,
     /// The order of arrival, over all ports.
     line: Arc<Line>,
-    /// `None` if presses are not recorded.
+    /// `None` if attempts are not recorded.
     pub presses: Option<Presses>,
     /// Where the user of a request is named.
     pub users: UserSource,
     is_backend_only: bool,
     admin_key: RwLock<Option<TokenHash>>,
-    /// Signs links for a wall, and hides request keys. All nodes have the same one.
+    /// Signs links for a wall, and hides idempotency keys. All nodes have the same one.
     pub secret: Secret,
     allowed_origins: Vec<WebOrigin>,
     /// How long a client may take.
@@ -151,7 +151,7 @@ impl App {
         App { shop, ..self }
     }
 
-    /// Records the presses of this server.
+    /// Records the attempts of this server.
     pub fn with_presses(self, presses: Option<Presses>) -> App {
         App { presses, ..self }
     }

@@ -62,7 +62,7 @@ pub struct Endpoint {
 /// Serves until `stop` is true, then answers the requests in flight and returns. The connections run in the current runtime.
 /// `routes` answers everything but plain claims.
 ///
-/// They are accepted in a thread of their own. A press on a new connection gets its place only then, and a task could wait behind
+/// They are accepted in a thread of their own. A claim on a new connection gets its place only then, and a task could wait behind
 /// thousands of others.
 pub fn serve(
     listener: net::TcpListener,
@@ -103,7 +103,7 @@ impl Door {
             () = limiter.close_idle_connections() => {}
             _ = stop.wait_for(|s| *s) => {}
         }
-        // After a take-over, the other server sells the same units.
+        // After a failover, the other server sells the same units.
         let last_request = if self.site.app.flow.is_superseded() { Duration::ZERO } else { LAST_REQUEST };
         let overdue = async { tokio::join!(limiter.close(last_request), tokio::time::sleep(GRACE)) };
         tokio::select! {

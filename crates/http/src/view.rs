@@ -177,7 +177,7 @@ pub(crate) fn round(spec: &CampaignSpec, number: u32) -> Option<Round> {
     })
 }
 
-/// The refusal of a win that is recalled.
+/// The rejection of a win that is recalled.
 pub fn recalled(app: &App, id: &str) -> Problem {
     let reason = app
         .flow

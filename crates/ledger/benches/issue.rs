@@ -85,7 +85,7 @@ async fn compare(url: &str, coupons: u64, size: u64) {
     );
 }
 
-/// Adds the records of the coupons. Each has a random request key, which does not compress.
+/// Adds the records of the coupons. Each has a random idempotency key, which does not compress.
 fn add_claims(batch: &mut LedgerBatch) {
     let mut bytes = Vec::new();
     for group in batch.changes.chunks(CLAIMS_PER_COMMIT) {

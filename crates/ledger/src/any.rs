@@ -73,7 +73,7 @@ impl AnyLedger {
         }))
     }
 
-    /// Why the shop's table would refuse every coupon of a campaign with this `data`. `None` also until the database is open.
+    /// Why the shop's table would reject every coupon of a campaign with this `data`. `None` also until the database is open.
     pub fn misfit(&self, data: &str) -> Option<String> {
         self.coupon_table()?.misfit(data)
     }
@@ -102,7 +102,7 @@ impl AnyLedger {
         }
     }
 
-    /// Writes these issued or cancelled coupons to the shop's table, in their order, and rolls back. Returns why the table refuses one.
+    /// Writes these issued or cancelled coupons to the shop's table, in their order, and rolls back. Returns why the table rejects one.
     ///
     /// Only a write finds every unique index, foreign key and trigger. It can use up a generated id.
     pub fn try_rows(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, Option<Poison>> {

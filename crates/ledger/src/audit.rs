@@ -126,7 +126,7 @@ mod tests {
         ] {
             assert_eq!(coupon_hash(campaign, 3, user, code, 9), by_hand(campaign, 3, user, code, 9));
         }
-        // Texts must not run together, and an empty code differs from no code.
+        // Strings must not run together, and an empty code differs from no code.
         assert_ne!(coupon_hash("ab", 1, "c", None, 0), coupon_hash("a", 1, "bc", None, 0));
         assert_ne!(coupon_hash("a", 1, "b", None, 0), coupon_hash("a", 1, "b", Some(""), 0));
     }

@@ -5,7 +5,7 @@
 //! withdraws a use, and `comparison` tells what the rows say. They only build statements, so all databases share them.
 //!
 //! The statements have literals instead of parameters. PostgreSQL gives a literal the type of its column, also an enum, and
-//! refuses a long text that a cast would cut.
+//! rejects a long text that a cast would cut.
 
 mod column;
 mod comparison;

@@ -30,7 +30,7 @@ pub enum LedgerError {
         /// Message of the database.
         detail: Box<str>,
     },
-    /// The database refuses one record of the batch. Nothing was changed. Send the batch without it, and let its
+    /// The database rejects one record of the batch. Nothing was changed. Send the batch without it, and let its
     /// coupons [wait](crate::Waiting).
     #[error("the record at offset {offset} cannot be written: {reason}")]
     Permanent {

@@ -34,7 +34,7 @@ pub trait Ledger: Send + Sync + 'static {
     /// # Errors
     ///
     /// [`LedgerError::Fenced`] if the ledger has another epoch or next offset than the batch.
-    /// [`LedgerError::Permanent`] with the offset of the record if the database refuses a change. After
+    /// [`LedgerError::Permanent`] with the offset of the record if the database rejects a change. After
     /// [`LedgerError::Transient`] the outcome is unknown: send the same batch again.
     fn commit<'a>(&'a self, batch: &'a LedgerBatch) -> LedgerFuture<'a, ()>;
 

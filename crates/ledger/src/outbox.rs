@@ -339,7 +339,7 @@ struct CampaignPayload<'a> {
     tracestate: Option<Cow<'a, str>>,
 }
 
-/// The `data` of a campaign. Its members are sorted, so their order does not depend on the database.
+/// The `data` of a campaign. Its fields are sorted, so their order does not depend on the database.
 type Members = BTreeMap<String, serde_json::Value>;
 
 fn members(data: Option<&str>) -> Option<Members> {
@@ -403,7 +403,7 @@ impl Payload<'_> {
     }
 }
 
-const ALWAYS_JSON: &str = "a flat struct of texts and numbers is always JSON";
+const ALWAYS_JSON: &str = "a flat struct of strings and numbers is always JSON";
 
 fn to_json(payload: &impl Serialize) -> Box<str> {
     // Room for the usual payload, so that it is not moved while it grows.
@@ -418,10 +418,10 @@ pub(crate) fn write_payload(into: &mut Vec<u8>, kind: EventKind, coupon: &Coupon
     serde_json::to_writer(into, &Payload::of_change(kind, coupon)).expect(ALWAYS_JSON);
 }
 
-/// Begins the last members of a payload that has a trace.
+/// Begins the last fields of a payload that has a trace.
 const TRACE_MEMBER: &str = r#","traceparent":"#;
 
-/// Adds the members of a trace to the end of a payload.
+/// Adds the fields of a trace to the end of a payload.
 pub(crate) fn add_trace(payload: &mut Vec<u8>, trace: &[(&str, String)]) {
     payload.pop();
     for (name, value) in trace {

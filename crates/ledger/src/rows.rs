@@ -111,7 +111,7 @@ impl TermColumns {
         })
     }
 
-    /// A text that somebody has damaged gives no keys, so that the audit reports the row.
+    /// A string that somebody has damaged gives no keys, so that the audit reports the row.
     pub(crate) fn into_terms(self) -> Option<Box<Terms>> {
         let [round, round_rank, quantity] = self.numbers;
         let [choice, facts] =

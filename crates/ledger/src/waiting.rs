@@ -9,7 +9,7 @@ use dibs_model::{Partition, Rank};
 pub struct Waiting {
     /// Campaign id.
     pub campaign: Arc<str>,
-    /// Rank of a coupon that the database has refused, or [`Waiting::ALL`].
+    /// Rank of a coupon that the database has rejected, or [`Waiting::ALL`].
     pub rank: Rank,
     /// Why it waits, in at most [`Waiting::REASON_CHARS`] characters. It has no user id, so an erasure need not change it.
     pub reason: Arc<str>,
@@ -46,7 +46,7 @@ pub(crate) fn adopt_coupon_table(
     (fingerprint != 0).then_some(wait).into_iter().chain([record]).collect()
 }
 
-/// Replaces a user id wherever it is a whole word. Databases quote the values that they refuse.
+/// Replaces a user id wherever it is a whole word. Databases quote the values that they reject.
 pub fn without_word(text: &str, user: &str) -> String {
     let (mut rest, mut out) = (0, String::new());
     for (start, _) in text.match_indices(user) {

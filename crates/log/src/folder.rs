@@ -57,7 +57,7 @@ pub const COPIED_POSITION_FILE: &str = "copied.position";
 pub const LAST_SEEN: &str = "last-seen";
 /// The latest keys of the identity provider.
 pub const JWT_KEYS_FILE: &str = "jwt.keys";
-/// The state of the writer of presses. Exists only after a process has recorded all of them.
+/// The state of the writer of attempts. Exists only after a process has recorded all of them.
 pub const PRESSES_FILE: &str = "presses.state";
 /// A line `campaign partition topic-id offset progress` for each partition of an intake topic.
 pub const INTAKE_FILE: &str = "intake.positions";
@@ -96,7 +96,7 @@ pub const GENERATION: &str = ".generation";
 
 /// What a copied folder remembers of its source.
 pub const COPY_STATE: &str = "copy.state";
-/// [`COPY_STATE`] after a take-over, until the log has recorded it.
+/// [`COPY_STATE`] after a failover, until the log has recorded it.
 pub const RESTORED: &str = "copy.restored";
 /// Folder with the files of a round that is not complete.
 pub const INCOMING: &str = "copy.incoming";

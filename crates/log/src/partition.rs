@@ -159,7 +159,7 @@ impl PartitionLog {
         *current = config.clone();
     }
 
-    /// Refuses new appends, discards pending ones, and completes the files. Returns the high watermark.
+    /// Rejects new appends, discards pending ones, and completes the files. Returns the high watermark.
     pub(crate) fn close(&self) -> Result<Offset, CommitError> {
         let mut writer = self.writer();
         {

@@ -15,7 +15,7 @@ use crate::{
 /// The log cannot be read any further. What follows cannot be trusted.
 #[derive(Debug, thiserror::Error)]
 pub enum RecordError {
-    /// The log refuses the read, or found damage.
+    /// The log rejects the read, or found damage.
     #[error("{topic}-{partition} cannot be read at offset {offset}: {source}")]
     Log {
         /// The topic.

@@ -11,7 +11,7 @@ pub const ENTRY_SEPARATOR: char = '.';
 pub const REDEEMER: &str = "erased";
 /// Digits of an entry of a draw.
 const ENTRY_DIGITS: usize = 64;
-/// Length from which an id does not occur in other texts by chance.
+/// Length from which an id does not occur in other strings by chance.
 const LONG_BYTES: usize = 8;
 /// The same length for a whole word that is no number.
 const WORD_BYTES: usize = 3;
@@ -46,7 +46,7 @@ pub fn is_distinct(user: &[u8]) -> bool {
     is_long(user) || (user.len() >= WORD_BYTES && !user.iter().all(u8::is_ascii_digit))
 }
 
-/// Whether no letter or digit continues these bytes of a text.
+/// Whether no letter or digit continues these bytes of a string.
 pub fn is_word(text: &[u8], start: usize, end: usize) -> bool {
     ![text[..start].last(), text.get(end)].into_iter().flatten().any(u8::is_ascii_alphanumeric)
 }

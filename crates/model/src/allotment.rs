@@ -62,7 +62,7 @@ pub struct Demand<'a> {
     pub cell: u32,
     /// Number of units.
     pub quantity: u32,
-    /// The values of [`Allotment::persons`], and then empty texts.
+    /// The values of [`Allotment::persons`], and then empty strings.
     pub persons: [&'a str; limits::FACTS],
 }
 

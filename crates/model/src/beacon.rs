@@ -8,7 +8,7 @@ use crate::Timestamp;
 const KEY_DIGITS: usize = 192;
 /// Longest period of a beacon, in seconds.
 const MAX_PERIOD: u32 = 3_600;
-/// Shortest time between the last press and the round, in ms. The clocks of server and beacon can differ.
+/// Shortest time between the last attempt and the round, in ms. The clocks of server and beacon can differ.
 const MARGIN_MS: i64 = 10_000;
 
 /// What is needed to find and to verify the rounds of a chain.
@@ -34,7 +34,7 @@ impl<'a> Beacon<'a> {
     pub const DRAND_URL: &'static str =
         "https://api.drand.sh/52db9ba70e0cc0f6eaf7803dd07447a1f5477735fd3f661792ba94600c84e971";
 
-    /// Reads `PUBLIC_KEY:GENESIS_TIME:PERIOD`, the members of the chain's `/info`.
+    /// Reads `PUBLIC_KEY:GENESIS_TIME:PERIOD`, the fields of the chain's `/info`.
     pub fn parse(text: &'a str) -> Option<Beacon<'a>> {
         let (key, rest) = text.split_once(':')?;
         let (genesis, period) = rest.split_once(':')?;

@@ -24,7 +24,7 @@ pub use self::{
 pub use crate::json::{write_json_number, write_json_string};
 use crate::{CampaignSpec, ClaimParams, Keys, Rank, SpecChange, Timestamp};
 
-/// A command to one campaign. Borrows its texts from the record unless the JSON has escapes.
+/// A command to one campaign. Borrows its strings from the record unless the JSON has escapes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command<'a> {
     /// Creates the campaign.
@@ -33,7 +33,7 @@ pub enum Command<'a> {
     Claim {
         /// User id, already validated.
         user: Cow<'a, str>,
-        /// Request key, already validated. Empty if there is none.
+        /// Idempotency key, already validated. Empty if there is none.
         key: Cow<'a, str>,
         /// `None` asks for one unit, without a choice.
         params: Option<Box<ClaimParams>>,
@@ -42,7 +42,7 @@ pub enum Command<'a> {
     Grant {
         /// User id, already validated.
         user: Cow<'a, str>,
-        /// Request key. A retry issues no second coupon.
+        /// Idempotency key. A retry issues no second coupon.
         key: Cow<'a, str>,
         /// What it issues.
         grant: Box<Grant>,
@@ -54,7 +54,7 @@ pub enum Command<'a> {
         /// Rank of the win. Rules 2 default to the user's latest win, but find none while the user is on the
         /// waitlist. Rules 1 default to the latest reservation, or else the latest win.
         rank: Option<Rank>,
-        /// Request key. Under rules 2, a retry never confirms another win.
+        /// Idempotency key. Under rules 2, a retry never confirms another win.
         key: Cow<'a, str>,
         /// The shop's name of the order that pays for the win. Empty if there is none.
         order: Cow<'a, str>,
@@ -67,7 +67,7 @@ pub enum Command<'a> {
         rank: Option<Rank>,
         /// Time from now on in which it can be confirmed, at least 1.
         seconds: u32,
-        /// Request key. A retry gives no more time.
+        /// Idempotency key. A retry gives no more time.
         key: Cow<'a, str>,
     },
     /// Gives up a win or a place on the waitlist.
@@ -77,7 +77,7 @@ pub enum Command<'a> {
         /// Rank of the win. Rules 2 default to the user's latest claim. Rules 1 default to the place on the
         /// waitlist, or else the latest live win.
         rank: Option<Rank>,
-        /// Request key. Under rules 2, a retry never gives up anything else.
+        /// Idempotency key. Under rules 2, a retry never gives up anything else.
         key: Cow<'a, str>,
         /// Who cancels, if that is known.
         by: Option<Canceller>,
@@ -109,7 +109,7 @@ pub enum Command<'a> {
         rank: Rank,
         /// Who redeems the coupon, such as a till, a shop or a person. 1 to 128 bytes.
         by: Cow<'a, str>,
-        /// Request key. The same key again is a retry.
+        /// Idempotency key. The same key again is a retry.
         key: Cow<'a, str>,
         /// Name of the API key. It tells the requests of two tills apart. Commands up to format 4 have none.
         sender: Option<Cow<'a, str>>,
@@ -118,7 +118,7 @@ pub enum Command<'a> {
     Unredeem {
         /// Rank of the win.
         rank: Rank,
-        /// Request key. Under rules 2, a retry does not undo a later redemption.
+        /// Idempotency key. Under rules 2, a retry does not undo a later redemption.
         key: Cow<'a, str>,
     },
     /// Marks a coupon as used by an order. The same order again is a retry, and may redeem it again after an undo.
@@ -140,7 +140,7 @@ pub enum Command<'a> {
         by: Cow<'a, str>,
         /// Its order. Empty for any.
         order: Cow<'a, str>,
-        /// Request key, as in `unredeem`.
+        /// Idempotency key, as in `unredeem`.
         key: Cow<'a, str>,
         /// As in `redeem`. With it, an undo that overtakes the redemption of its order blocks that redemption.
         sender: Option<Cow<'a, str>>,
@@ -149,7 +149,7 @@ pub enum Command<'a> {
     Restock {
         /// Number of additional coupons, at least 1.
         units: u64,
-        /// Request key. The same key again is a retry. Without a key, every restock counts.
+        /// Idempotency key. The same key again is a retry. Without a key, every restock counts.
         key: Cow<'a, str>,
         /// Also raises the counter of each limit whose keys all have a value here.
         per: Keys,
@@ -172,24 +172,24 @@ pub enum Command<'a> {
     Change {
         /// New values.
         change: SpecChange,
-        /// Request key. A retry does not undo a later change.
+        /// Idempotency key. A retry does not undo a later change.
         key: Cow<'a, str>,
     },
     /// Pauses the campaign. Claims are refused until `resume`.
     Pause {
-        /// Request key. Under rules 2, a retry does not pause the campaign again after a `resume`.
+        /// Idempotency key. Under rules 2, a retry does not pause the campaign again after a `resume`.
         key: Cow<'a, str>,
     },
     /// Ends a pause.
     Resume {
-        /// Request key. Under rules 2, a retry does not end a later pause.
+        /// Idempotency key. Under rules 2, a retry does not end a later pause.
         key: Cow<'a, str>,
     },
     /// Corrects a campaign that runs.
     Brake {
         /// What it does.
         brake: Brake,
-        /// Request key. A retry changes nothing.
+        /// Idempotency key. A retry changes nothing.
         key: Cow<'a, str>,
     },
     /// Cancels the next coupons of a recall. Dibs sends it.
@@ -201,11 +201,11 @@ pub enum Command<'a> {
     Open,
     /// Records that the closing time has come. Dibs sends it, so that others learn of the end. Claims do not need it.
     End,
-    /// Reminds of coupons that end soon. Dibs sends it.
+    /// Reminds of coupons that expire soon. Dibs sends it.
     Remind,
     /// Draws the order of those who pressed in time for the draw.
     Draw {
-        /// A text that nobody could know or choose before, such as a value of a public beacon. 16 to 128 bytes.
+        /// A string that nobody could know or choose before, such as a value of a public beacon. 16 to 128 bytes.
         seed: Cow<'a, str>,
         /// The beacon's signature in hexadecimal digits, whose SHA-256 is the seed. Empty if there is none. It never changes a
         /// verdict, and readers must verify it.
@@ -213,7 +213,7 @@ pub enum Command<'a> {
     },
     /// Closes the campaign permanently.
     Close {
-        /// Request key. Has no effect on the result, because a second `close` changes nothing.
+        /// Idempotency key. Has no effect on the result, because a second `close` changes nothing.
         key: Cow<'a, str>,
     },
     /// Deletes a draft that has no wins. Its id is free again.

@@ -41,7 +41,7 @@ impl Timestamp {
     }
 }
 
-/// Why a text is not a valid id.
+/// Why a string is not a valid id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IdError {
     /// The text is empty.
@@ -161,15 +161,15 @@ text_id!(
 );
 
 text_id!(
-    /// Request key (`Idempotency-Key`) that tells a retry from a new request of the same user. At most 64
+    /// Idempotency key (`Idempotency-Key`) that tells a retry from a new request of the same user. At most 64
     /// bytes of UTF-8 without control characters. Empty by default.
     IdempotencyKey,
     |text| {
         if text.is_empty() {
             return Ok(());
         }
-        check_length("request key", text, limits::REQUEST_KEY_BYTES)?;
-        check_no_control("request key", text)
+        check_length("idempotency key", text, limits::REQUEST_KEY_BYTES)?;
+        check_no_control("idempotency key", text)
     }
 );
 
@@ -189,7 +189,7 @@ fn check_name(what: &'static str, text: &str, max: usize) -> Result<(), IdError>
     }
 }
 
-/// Checks that a text has 1 to `max` bytes and no control characters.
+/// Checks that a string has 1 to `max` bytes and no control characters.
 pub(crate) fn check_text(what: &'static str, text: &str, max: usize) -> Result<(), IdError> {
     check_length(what, text, max)?;
     check_no_control(what, text)

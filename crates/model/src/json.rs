@@ -1,4 +1,4 @@
-//! Appends texts and numbers to JSON that is written by hand.
+//! Appends strings and numbers to JSON that is written by hand.
 
 use alloc::vec::Vec;
 

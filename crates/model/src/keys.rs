@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 
 use crate::json::write_json_string;
 
-/// Values in the order of their names. Each claim makes several of these, so all texts share one allocation.
+/// Values in the order of their names. Each claim makes several of these, so all strings share one allocation.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Keys {
     texts: String,
@@ -131,7 +131,7 @@ impl<'de> Deserialize<'de> for Keys {
 
 struct KeysVisitor;
 
-/// A text that is borrowed unless it has escapes.
+/// A string that is borrowed unless it has escapes.
 #[derive(Deserialize)]
 pub struct Text<'a>(#[serde(borrow)] pub Cow<'a, str>);
 

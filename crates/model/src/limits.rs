@@ -6,7 +6,7 @@ pub const CAMPAIGN_ID_BYTES: usize = 64;
 pub const KEY_NAME_BYTES: usize = 64;
 /// Longest user id, in bytes of UTF-8.
 pub const USER_ID_BYTES: usize = 128;
-/// Longest request key (`Idempotency-Key`), in bytes of UTF-8.
+/// Longest idempotency key (`Idempotency-Key`), in bytes of UTF-8.
 pub const REQUEST_KEY_BYTES: usize = 64;
 /// Longest campaign title, in bytes of UTF-8.
 pub const TITLE_BYTES: usize = 256;
@@ -81,9 +81,9 @@ pub const LABELS: usize = 10;
 pub const LABEL_BYTES: usize = 40;
 /// Coupons that one `remind` announces.
 pub const REMINDERS: usize = 1_000;
-/// Request keys of restocks that a campaign remembers. The oldest are dropped first.
+/// Idempotency keys of restocks that a campaign remembers. The oldest are dropped first.
 pub const RESTOCK_KEYS: usize = 1_024;
-/// Requests that a campaign remembers by request key, each for users, coupons, orders and operators. The oldest are
+/// Requests that a campaign remembers by idempotency key, each for users, coupons, orders and operators. The oldest are
 /// dropped first. One takes about 130 bytes and at most 300, so a list stays below 20 MB.
 pub const REQUEST_KEYS: usize = 65_536;
 /// Longest `by` of a redemption, in bytes of UTF-8.
@@ -109,7 +109,7 @@ pub const MIN_OUTAGE_MS: i64 = 2_000;
 // The decider stores the index of a win as a u32. Released units use up ranks too, so ranks can exceed the
 // stock.
 const _: () = assert!(STOCK < u32::MAX as u64 / 2);
-// The decider stores the lengths of user ids and request keys in one byte each.
+// The decider stores the lengths of user ids and idempotency keys in one byte each.
 const _: () = assert!(USER_ID_BYTES <= u8::MAX as usize);
 const _: () = assert!(REQUEST_KEY_BYTES <= u8::MAX as usize);
 // The longest claim and the longest redeem fit into a command. A test shows this for `create`.

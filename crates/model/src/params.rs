@@ -66,7 +66,7 @@ impl Terms {
 
     /// Writes the JSON.
     pub fn to_json(&self) -> Vec<u8> {
-        serde_json::to_vec(self).expect("texts and numbers are JSON")
+        serde_json::to_vec(self).expect("strings and numbers are JSON")
     }
 
     /// Appends its fields to an open JSON object that has fields already.

@@ -13,13 +13,13 @@ pub enum Rule {
     ClosedBeforeOpening,
     /// `confirm` and `cancel` without a rank refer to the user's latest claim.
     LatestClaimIsMeant,
-    /// A late retry with the same request key changes nothing.
+    /// A late retry with the same idempotency key changes nothing.
     RetriesHaveNoEffect,
     /// An expired win does not count towards `per_user_limit`. A cancelled one does not if the campaign says so.
     SecondChance,
     /// A reservation gets its imported code only when it is confirmed.
     CodeComesWithCoupon,
-    /// From `valid_until` on, nobody wins or leaves the waitlist with a win. A reservation whose coupon has ended cannot be confirmed.
+    /// From `valid_until` on, nobody wins or leaves the waitlist with a win. A reservation whose coupon has expired cannot be confirmed.
     CouponsAreUsable,
     /// The log refuses commands that open a campaign after `closes_at`, move the result of a draw, or draw too early.
     Safeguards,
@@ -29,7 +29,7 @@ pub enum Rule {
     OwnBeacon,
     /// A campaign can have rounds, choices, limits and quantities, and what depends on them.
     Allotment,
-    /// A request key that a command has used refuses every other command of its kind, and wins at most once.
+    /// An idempotency key that a command has used refuses every other command of its kind, and wins at most once.
     KeyNamesOneRequest,
     /// The event of a coupon that returns unused names its end as the canceller.
     ExpiryIsNamed,

@@ -19,7 +19,7 @@ pub enum SpecError {
         /// Largest allowed value.
         max: u64,
     },
-    /// A text is empty, too long or has control characters.
+    /// A string is empty, too long or has control characters.
     #[error("{problem}")]
     Text {
         /// Name of the field.
@@ -46,7 +46,7 @@ pub enum SpecError {
     Intake(&'static str),
     /// A label is invalid, or there are too many.
     #[error(
-        "labels must be up to {} different texts of 1 to {} bytes, without commas and without spaces around them",
+        "labels must be up to {} different strings of 1 to {} bytes, without commas and without spaces around them",
         limits::LABELS,
         limits::LABEL_BYTES
     )]
@@ -54,7 +54,7 @@ pub enum SpecError {
     /// The campaign closes before the draw.
     #[error("closes_at must be at least draw_seconds after opens_at")]
     Draw,
-    /// The coupons end before anybody can win one.
+    /// The coupons expire before anybody can win one.
     #[error("valid_until must be later than opens_at")]
     Validity,
     /// A reminder without an end.

@@ -14,16 +14,16 @@ pub enum Verdict {
     Malformed,
     /// The partition has no campaign with this id.
     UnknownCampaign,
-    /// The user already has a win for this request key, or has reached `per_user_limit`.
+    /// The user already has a win for this idempotency key, or has reached `per_user_limit`.
     AlreadyWon {
-        /// Rank of the win with this request key, or else of the user's latest win.
+        /// Rank of the win with this idempotency key, or else of the user's latest win.
         rank: Rank,
     },
     /// The campaign is not open yet. The user can claim again later.
     NotOpen,
     /// The campaign is paused.
     Paused,
-    /// The campaign or its coupons have ended, or an operator has closed it.
+    /// The campaign or its coupons have expired, or an operator has closed it.
     Closed,
     /// The claim won.
     Won {
@@ -54,7 +54,7 @@ pub enum Verdict {
         rank: Rank,
     },
     /// `cancel`: the win was given up and its unit released, or the claim left the waitlist. `claim`: a claim
-    /// with this request key has left the waitlist.
+    /// with this idempotency key has left the waitlist.
     Cancelled,
     /// `expire`, `confirm`: the reservation was not confirmed in time, and its unit was released.
     Expired {
@@ -101,7 +101,7 @@ pub enum Verdict {
     InUse,
     /// `cancel`, and from rules 5 `restock`, `close` and a `change` of the waitlist: a draw is due. Its result must not change any more.
     DrawPending,
-    /// From rules 7: the request key belongs to a command with other values.
+    /// From rules 7: the idempotency key belongs to a command with other values.
     KeyReused,
     /// The record expects another revision of the campaign.
     Stale,

@@ -10,7 +10,7 @@ pub enum CallError {
     /// A URL, a header, a variable or a file is invalid. A retry cannot succeed.
     #[error("{0}")]
     Config(String),
-    /// The host refuses the connection. Contains the URL.
+    /// The host rejects the connection. Contains the URL.
     #[error("cannot reach {0}: nothing listens there. Start the server, or correct the URL")]
     NotListening(String),
     /// There is no connection, so the server has not processed the request.
@@ -51,7 +51,7 @@ impl Route {
             Error::HostNotFound => unreachable("the host name is unknown"),
             Error::ConnectionFailed => unreachable("the connection failed"),
             Error::ConnectProxyFailed(cause) if cause.contains("407") => unreachable(
-                "the proxy refuses the login (407). Give it as http://USER:PASSWORD@HOST:PORT, with characters such as # percent-encoded",
+                "the proxy rejects the login (407). Give it as http://USER:PASSWORD@HOST:PORT, with characters such as # percent-encoded",
             ),
             Error::ConnectProxyFailed(cause) => unreachable(&cause),
             Error::Timeout(Timeout::Resolve | Timeout::Connect) => unreachable("connecting takes too long"),
@@ -91,16 +91,19 @@ pub fn explain_tls(error: &rustls::Error) -> String {
     use rustls::{AlertDescription::CertificateRequired, CertificateError::UnknownIssuer, Error::*};
     match error {
         InvalidCertificate(UnknownIssuer) => {
-            "its certificate comes from an unknown authority. Add the authority to the system's, or name its PEM file in \
+            "its certificate comes from an unknown CA. Add the CA to the system's, or name its PEM file in \
              SSL_CERT_FILE"
                 .to_owned()
         }
         // `openssl req -x509` makes such certificates. rustls has no variant for it.
         InvalidCertificate(cause) if format!("{cause:?}").contains("CaUsedAsEndEntity") => {
-            "its certificate is that of an authority. Make it with `-addext basicConstraints=critical,CA:FALSE`".to_owned()
+            "its certificate is that of a CA. Make it with `-addext basicConstraints=critical,CA:FALSE`"
+                .to_owned()
         }
         InvalidCertificate(_) => format!("{error}. Check the URL and the server's certificate"),
-        InvalidMessage(_) => "the server does not speak TLS on this port. Check the port, or use http://".to_owned(),
+        InvalidMessage(_) => {
+            "the server does not speak TLS on this port. Check the port, or use http://".to_owned()
+        }
         AlertReceived(CertificateRequired) => "the server requires a client certificate".to_owned(),
         _ => format!("{error}. Check the server's TLS settings"),
     }
@@ -128,7 +131,7 @@ mod tests {
         let route =
             Route { url: "https://shop.example".into(), proxy: Some("proxy:3128".into()), timeout: None };
         let error = route.explain(Error::ConnectProxyFailed("proxy server responded 407/407".into()));
-        assert!(error.to_string().contains("the proxy refuses the login"), "{error}");
+        assert!(error.to_string().contains("the proxy rejects the login"), "{error}");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Authorities and client certificates.
+//! CAs and client certificates.
 
 use std::{
     env, fs,
@@ -21,7 +21,7 @@ use crate::CallError;
 /// The PEM files with which a client or a server proves who it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// The certificate, followed by those of intermediate authorities.
+    /// The certificate, followed by those of intermediate CAs.
     pub certificate: PathBuf,
     /// The private key, not encrypted.
     pub key: PathBuf,
@@ -48,7 +48,7 @@ pub fn system_certificates() -> Result<Vec<CertificateDer<'static>>, CallError> 
     }
 }
 
-/// The settings of a TLS client that trusts the same authorities as [`crate::Client`].
+/// The settings of a TLS client that trusts the same CAs as [`crate::Client`].
 ///
 /// # Errors
 /// As [`system_certificates`].
@@ -84,7 +84,7 @@ fn read_pem(file: &Path) -> Result<Vec<u8>, CallError> {
         .into())
 }
 
-/// Trusts `system`, the file `authorities`, and Mozilla's public authorities, which an image without certificates needs.
+/// Trusts `system`, the file `authorities`, and Mozilla's public CAs, which an image without certificates needs.
 pub(crate) fn config(
     system: Vec<CertificateDer<'static>>,
     authorities: Option<&Path>,
@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn public_authorities_are_trusted_on_a_system_without_certificates() {
         let config = config(Vec::new(), Some(&file("cluster/testdata/ca.pem")), None).unwrap();
-        let RootCerts::Specific(trusted) = config.root_certs() else { panic!("no list of authorities") };
+        let RootCerts::Specific(trusted) = config.root_certs() else { panic!("no list of CAs") };
         assert!(trusted.iter().any(|root| String::from_utf8_lossy(root.der()).contains("ISRG Root X1")));
     }
 

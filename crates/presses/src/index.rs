@@ -1,4 +1,4 @@
-//! Tells which parts of the topic can have the presses of a user, so that a look-up does not read those of everybody.
+//! Tells which parts of the topic can have the attempts of a user, so that a look-up does not read those of everybody.
 //!
 //! The writer adds what it writes. The reader adds what it finds missing: records of earlier processes and of other nodes.
 
@@ -83,7 +83,7 @@ impl Index {
         missing
     }
 
-    /// The parts of these offsets that can have a gap, or a press of one of these users.
+    /// The parts of these offsets that can have a gap, or an attempt of one of these users.
     pub(crate) fn candidates(&self, offsets: Range<i64>, users: &[&str]) -> Vec<Range<i64>> {
         let wanted = Vec::from_iter(users.iter().map(|user| bits_of(self.hasher.hash_one(user))));
         let is_wanted = |block: &Block| {

@@ -5,19 +5,19 @@ use std::{collections::HashMap, hash::BuildHasher};
 
 use foldhash::quality::RandomState;
 
-/// Number of people after which the older half is forgotten. Both halves need about 30 MB, and only after so many presses.
+/// Number of people after which the older half is forgotten. Both halves need about 30 MB, and only after so many attempts.
 const HALF: usize = 450_000;
 
-/// A press that came after the last coupon.
+/// An attempt that came after the last coupon.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LatePress {
     /// When it arrived, in microseconds since the epoch.
     pub at_us: i64,
-    /// Place among the presses for the coupons of the campaign that this server has answered, from 1.
+    /// Place among the attempts for the coupons of the campaign that this server has answered, from 1.
     pub number: u64,
 }
 
-/// The latest late presses, by the hash of campaign and user.
+/// The latest late attempts, by the hash of campaign and user.
 #[derive(Default)]
 pub(crate) struct LatePresses {
     newer: HashMap<u64, LatePress, RandomState>,

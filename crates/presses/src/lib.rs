@@ -2,10 +2,10 @@
 //! came too late.
 //!
 //! ```text
-//! answer ─> Recorder ─> Writer (Line) ─> dibs.presses ─> PressReader ─> Opening, presses of a user
+//! answer ─> Recorder ─> Writer (Line) ─> dibs.presses ─> PressReader ─> Opening, attempts of a user
 //! ```
 //!
-//! No verdict depends on the topic, and no answer waits for it. If the writer is too slow, presses are left out. A record says
+//! No verdict depends on the topic, and no response waits for it. If the writer is too slow, attempts are left out. A record says
 //! so, because "never pressed" must not be claimed for that time.
 
 mod index;

@@ -1,4 +1,4 @@
-//! Numbers the presses of each campaign, and counts repeated ones instead of listing them.
+//! Numbers the attempts of each campaign, and counts repeated ones instead of listing them.
 
 use std::{collections::HashMap, hash::BuildHasher};
 
@@ -12,10 +12,10 @@ use crate::{
 /// Number of latest answers whose repetitions are recognised. A user who presses on and on stays among them.
 const REMEMBERED: usize = 65_536;
 
-/// Verdicts of presses that were in line for a coupon.
+/// Verdicts of attempts that were in line for a coupon.
 pub(crate) const IN_LINE: [&str; 3] = ["won", "waitlisted", TOO_LATE];
 
-/// The presses of all campaigns, in the order of their arrival.
+/// The attempts of all campaigns, in the order of their arrival.
 #[derive(Default)]
 pub(crate) struct Line {
     /// Last number of each campaign.
@@ -42,10 +42,10 @@ impl Line {
         Line { numbers, ..Line::default() }
     }
 
-    /// Adds a press. Returns its record, unless the user has had this answer already. Two presses can get the same win: the second
+    /// Adds an attempt. Returns its record, unless the user has had this answer already. Two attempts can get the same win: the second
     /// one arrives before the first one is answered.
     pub(crate) fn add<'p>(&mut self, press: &'p Press) -> Option<PressRecord<'p>> {
-        // A script that tries each store must not fill the disk, so the choice is that of the first press.
+        // A bot that tries each store must not fill the disk, so the choice is that of the first attempt.
         let hash = self.hasher.hash_one((&press.campaign, &press.user, press.answer));
         if self.is_repeated(hash, press) {
             return None;
@@ -65,7 +65,7 @@ impl Line {
         *number
     }
 
-    /// Counts the press if the user has had this answer already.
+    /// Counts the attempt if the user has had this answer already.
     fn is_repeated(&mut self, hash: u64, press: &Press) -> bool {
         if let Some(answer) = self.older.remove(&hash) {
             self.answers.insert(hash, answer);
@@ -77,12 +77,12 @@ impl Line {
         true
     }
 
-    /// Whether the repeated presses should be taken, because there is no room for more.
+    /// Whether the repeated attempts should be taken, because there is no room for more.
     pub(crate) fn is_full(&self) -> bool {
         self.answers.len() >= REMEMBERED
     }
 
-    /// Returns the presses that were repeated, with their campaigns and new counts. Makes room for others.
+    /// Returns the attempts that were repeated, with their campaigns and new counts. Makes room for others.
     pub(crate) fn take_repeated(&mut self) -> Vec<(Box<str>, PressRecord<'static>)> {
         let answers = &self.answers;
         let record = |(hash, press): (u64, Press)| {
@@ -117,7 +117,7 @@ mod tests {
         Press { at_us, answer, campaign: "c".into(), user: user.into(), choice: Keys::new() }
     }
 
-    /// Returns the records of repeated presses.
+    /// Returns the records of repeated attempts.
     fn repeated(line: &mut Line) -> Vec<PressRecord<'static>> {
         line.take_repeated().into_iter().map(|(_, record)| record).collect()
     }

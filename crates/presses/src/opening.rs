@@ -1,4 +1,4 @@
-//! The first moments of a campaign: who pressed when, and who won.
+//! The first moments of a campaign: who claimed when, and who won.
 
 use crate::record::{Gap, PressRecord};
 
@@ -6,7 +6,7 @@ use crate::record::{Gap, PressRecord};
 pub const STEP_MS: i64 = 10;
 /// Number of steps: ten seconds.
 const STEPS: usize = 1_000;
-/// Largest number of first presses.
+/// Largest number of first attempts.
 const MAX_PRESSES: usize = 1_500;
 /// How long after the first refusal a win still belongs to the opening, in µs. Later ones got a coupon that somebody gave back.
 const SETTLED_US: i64 = 5_000_000;
@@ -18,32 +18,32 @@ pub struct Opening {
     pub opened_at_us: i64,
     /// Since when the records are complete. `None` if there is no record.
     pub recorded_from_us: Option<i64>,
-    /// Until when the records of this process are complete, in µs since the epoch. A win is recorded some time after its press.
+    /// Until when the records of this process are complete, in µs since the epoch. A win is recorded some time after its attempt.
     pub recorded_until_us: i64,
-    /// How many people one of the first presses stands for.
+    /// How many people one of the first attempts stands for.
     pub each: u64,
-    /// The first presses, about 1.3 times as many as coupons.
+    /// The first attempts, about 1.3 times as many as coupons.
     pub presses: Vec<FirstPress>,
     /// Number of people who pressed in each step.
     pub crowd: Vec<u32>,
     last_win: Option<LastCoupon>,
     first_refusal_us: Option<i64>,
-    /// Number of first presses to keep.
+    /// Number of first attempts to keep.
     wanted: usize,
 }
 
-/// One of the first presses.
+/// One of the first attempts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FirstPress {
     /// Microseconds after the opening.
     pub after_us: i64,
     /// Place in the line.
     pub number: u64,
-    /// Whether the press won.
+    /// Whether the attempt won.
     pub verdict: &'static str,
 }
 
-/// The press that got the last coupon.
+/// The attempt that got the last coupon.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LastCoupon {
     /// Microseconds after the opening.
@@ -72,12 +72,12 @@ impl Opening {
         }
     }
 
-    /// The press that got the last coupon, if somebody came too late or `is_sold_out`.
+    /// The attempt that got the last coupon, if somebody came too late or `is_sold_out`.
     pub fn last_coupon(&self, is_sold_out: bool) -> Option<LastCoupon> {
         self.last_win.filter(|_| is_sold_out || self.first_refusal_us.is_some())
     }
 
-    /// Numbers the presses by their arrival. Needed if several nodes have numbered their own presses.
+    /// Numbers the attempts by their arrival. Needed if several nodes have numbered their own attempts.
     pub(crate) fn renumber(&mut self) {
         let number = |index: usize| index as u64 * self.each + 1;
         for (index, press) in self.presses.iter_mut().enumerate() {
@@ -101,7 +101,7 @@ impl Opening {
         let after_us = press.at_us - self.opened_at_us;
         // Repetitions replace a record that was added already.
         let (Some(number), 1) = (press.number, press.count) else { return };
-        // A press that arrived just before the opening was decided after it.
+        // An attempt that arrived just before the opening was decided after it.
         let after_us = after_us.max(0);
         if let Some(step) = self.crowd.get_mut((after_us / 1_000 / STEP_MS) as usize) {
             *step += 1;

@@ -29,16 +29,16 @@ use crate::{
 
 /// How long the same opening is shown before the topic is read again. Many screens may show it during a rush.
 const SHARED: Duration = Duration::from_secs(1);
-/// Longest wait for the presses of other nodes. The copying continues after it.
+/// Longest wait for the attempts of other nodes. The copying continues after it.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Number of openings that are remembered.
 const OPENINGS: usize = 64;
 
-/// Reads the presses of all nodes.
+/// Reads the attempts of all nodes.
 pub struct PressReader {
     client: ClientConfig,
     recorder: Arc<Recorder>,
-    /// Whether several nodes write to the topic. Each of them numbers its own presses only.
+    /// Whether several nodes write to the topic. Each of them numbers its own attempts only.
     is_shared: bool,
     shared: Option<Arc<dyn SharedPresses>>,
     /// Connects on first use.
@@ -56,12 +56,12 @@ struct Followed {
     is_final: bool,
 }
 
-/// The presses of a user in a campaign.
+/// The attempts of a user in a campaign.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UserPresses {
     /// In the order of their arrival.
     pub presses: Vec<PressRecord<'static>>,
-    /// Since when all presses are recorded, in µs since the epoch. `None` if none are.
+    /// Since when all attempts are recorded, in µs since the epoch. `None` if none are.
     pub complete_since_us: Option<i64>,
 }
 
@@ -70,12 +70,12 @@ pub struct UserPresses {
 pub struct Crowd {
     /// Their number by round. Round 0 is the whole campaign.
     pub people: BTreeMap<u32, u64>,
-    /// Since when all presses are recorded, in µs since the epoch.
+    /// Since when all attempts are recorded, in µs since the epoch.
     pub complete_since_us: i64,
 }
 
 impl PressReader {
-    /// `recorder` takes the presses of this process. `is_shared` says that other nodes write to the topic too.
+    /// `recorder` takes the attempts of this process. `is_shared` says that other nodes write to the topic too.
     pub fn new(client: ClientConfig, recorder: Arc<Recorder>, is_shared: bool) -> PressReader {
         PressReader {
             client,
@@ -163,7 +163,7 @@ impl PressReader {
         Ok(())
     }
 
-    /// Returns the campaigns in which a user has pressed, with the time of the latest press in µs. `user` has the spellings of the id.
+    /// Returns the campaigns in which a user has pressed, with the time of the latest attempt in µs. `user` has the spellings of the id.
     ///
     /// # Errors
     /// If the topic cannot be read.
@@ -223,7 +223,7 @@ impl PressReader {
             .await
     }
 
-    /// Finds the presses of these users, and all gaps. Returns false if there is no topic.
+    /// Finds the attempts of these users, and all gaps. Returns false if there is no topic.
     async fn search(
         &self,
         users: &[&str],
@@ -288,7 +288,7 @@ impl PressReader {
         Ok(())
     }
 
-    /// Returns the presses of a user since a time, in µs since the epoch.
+    /// Returns the attempts of a user since a time, in µs since the epoch.
     ///
     /// # Errors
     /// If the topic cannot be read.
@@ -316,7 +316,7 @@ impl PressReader {
             }
             let mut presses: Vec<_> = presses.into_values().collect();
             if self.is_shared && presses.iter().any(|press| press.number.is_some()) {
-                // Each node has numbered its own presses, so count those of all.
+                // Each node has numbered its own attempts, so count those of all.
                 presses.iter_mut().filter_map(|press| press.number.as_mut()).for_each(|number| *number = 1);
                 self.read_campaign(campaign, since_us, |found| {
                     let Found::Press(_, other) = found else { return };

@@ -5,12 +5,12 @@ use std::borrow::Cow;
 use dibs_model::Keys;
 use serde::{Deserialize, Serialize};
 
-/// Topic of all answered presses. The key of a record is the campaign's id.
+/// Topic of all answered attempts. The key of a record is the campaign's id.
 pub const PRESSES_TOPIC: &str = "dibs.presses";
-/// Verdict of presses after the last coupon.
+/// Verdict of attempts after the last coupon.
 pub(crate) const TOO_LATE: &str = "sold_out";
 
-/// A press, or several presses of one user with the same answer. The JSON is a format.
+/// An attempt, or several attempts of one user with the same answer. The JSON is a format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PressRecord<'a> {
     /// The user.
@@ -21,28 +21,28 @@ pub struct PressRecord<'a> {
     pub verdict: Cow<'a, str>,
     /// When the (first) press arrived, in microseconds since the epoch.
     pub at_us: i64,
-    /// Place among the presses for the coupons of the campaign that this server has answered, from 1. `None` for presses that were
+    /// Place among the attempts for the coupons of the campaign that this server has answered, from 1. `None` for attempts that were
     /// not in line, such as those before the opening.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u64>,
-    /// Number of presses. A later record with the same user, verdict and `at_us` replaces this one.
+    /// Number of attempts. A later record with the same user, verdict and `at_us` replaces this one.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub count: u64,
-    /// When the last press arrived, if there were several.
+    /// When the last attempt arrived, if there were several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_at_us: Option<i64>,
-    /// Index of the limit per fact that other users had filled, if that refused the press.
+    /// Index of the limit per fact that other users had filled, if that refused the attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit_of_others: Option<u8>,
     /// What the user chose.
     #[serde(default, skip_serializing_if = "Keys::is_empty")]
     pub choice: Keys,
-    /// Index of the limit without a person that had no capacity for the press.
+    /// Index of the limit without a person that had no capacity for the attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub full_limit: Option<u8>,
 }
 
-/// Why a token that once proved its user is refused. Its record is no press, and tells support why there is none.
+/// Why a token that once proved its user is refused. Its record is no attempt, and tells support why there is none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TokenRefusal {
     /// The JWT has expired.
@@ -97,7 +97,7 @@ fn is_one(count: &u64) -> bool {
     *count == 1
 }
 
-/// A record without a key: presses that arrived in this time may be missing. Times are in microseconds since the epoch.
+/// A record without a key: attempts that arrived in this time may be missing. Times are in microseconds since the epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Gap {
     pub(crate) missing_from_us: i64,

@@ -1,4 +1,4 @@
-//! Takes presses from the threads that answer them.
+//! Takes attempts from the threads that answer them.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -19,22 +19,22 @@ use crate::{
     record::{PressRecord, TOO_LATE, TokenRefusal},
 };
 
-/// How long the writer waits for the answers to earlier presses, in µs. A win is answered later than a refusal, because it must be
+/// How long the writer waits for the answers to earlier attempts, in µs. A win is answered later than a refusal, because it must be
 /// on disk first.
 pub(crate) const LATE_ANSWERS_US: i64 = 500_000;
-/// Presses in a chunk.
+/// Attempts in a chunk.
 const CHUNK: usize = 1_024;
-/// Full chunks that can wait for the writer. It gets little processor time during a rush, so they have capacity for a million presses.
+/// Full chunks that can wait for the writer. It gets little processor time during a rush, so they have capacity for a million attempts.
 /// These need about 50 MB.
 const WAITING_CHUNKS: usize = 1_024;
 
-/// Takes presses without waiting. Each thread has a chunk of its own, because a shared one would cost more than a refusal can
+/// Takes attempts without waiting. Each thread has a chunk of its own, because a shared one would cost more than a refusal can
 /// afford.
 pub struct Recorder {
     open: Box<[OpenChunk]>,
     full: SyncSender<Chunk>,
     lost: AtomicU64,
-    /// The writer counts the presses of each campaign, so that the threads that answer have no work with it.
+    /// The writer counts the attempts of each campaign, so that the threads that answer have no work with it.
     counts: Mutex<HashMap<Box<str>, PressCounts>>,
     late: Mutex<LatePresses>,
     index: Mutex<Index>,
@@ -44,12 +44,12 @@ pub struct Recorder {
     started_us: i64,
 }
 
-/// The presses of a campaign that this process has answered.
+/// The attempts of a campaign that this process has answered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PressCounts {
     /// Number of people by the answer that they got.
     pub people: BTreeMap<&'static str, u64>,
-    /// Number of presses of people who had the same answer, or their coupon, already.
+    /// Number of attempts of people who had the same answer, or their coupon, already.
     pub repeated: u64,
 }
 
@@ -58,11 +58,11 @@ pub struct PressCounts {
 #[repr(align(128))]
 struct OpenChunk(Mutex<Chunk>);
 
-/// Some presses. Their texts are together, so that a press needs no allocation.
+/// Some attempts. Their strings are together, so that an attempt needs no allocation.
 #[derive(Default)]
 pub(crate) struct Chunk {
     presses: Vec<ChunkEntry>,
-    /// Campaign, user and choice of each press. A NUL ends each name and value of the choice.
+    /// Campaign, user and choice of each attempt. A NUL ends each name and value of the choice.
     texts: String,
 }
 
@@ -74,7 +74,7 @@ struct ChunkEntry {
     choice_bytes: u16,
 }
 
-/// The recorded outcome of a press.
+/// The recorded outcome of an attempt.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct PressAnswer {
     /// Name of the verdict.
@@ -87,7 +87,7 @@ pub struct PressAnswer {
     pub full_limit: Option<u8>,
 }
 
-/// A press that was answered.
+/// An attempt that was answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Press {
     pub(crate) at_us: i64,
@@ -140,7 +140,7 @@ impl Recorder {
         self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Since when presses are taken, in µs since the epoch.
+    /// Since when attempts are taken, in µs since the epoch.
     pub fn started_us(&self) -> i64 {
         self.started_us
     }
@@ -151,7 +151,7 @@ impl Recorder {
         counts.get(campaign).cloned().unwrap_or_default()
     }
 
-    /// Counts presses, and remembers those that came too late. A repeated press has no record.
+    /// Counts attempts, and remembers those that came too late. A repeated attempt has no record.
     pub(crate) fn note(&self, presses: &[(&Press, Option<PressRecord<'_>>)]) {
         let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
         for same in presses.chunk_by(|a, b| a.0.campaign == b.0.campaign) {
@@ -174,12 +174,12 @@ impl Recorder {
         }
     }
 
-    /// Returns the press of a user who came too late. It is known about a second after its answer, as long as this process runs.
+    /// Returns the attempt of a user who came too late. It is known about a second after its answer, as long as this process runs.
     pub fn late_press(&self, campaign: &str, user: &str) -> Option<LatePress> {
         self.late.lock().unwrap_or_else(PoisonError::into_inner).find(campaign, user)
     }
 
-    /// Until when the topic has all presses of this process, in µs since the epoch. 0 before the first write.
+    /// Until when the topic has all attempts of this process, in µs since the epoch. 0 before the first write.
     pub(crate) fn recorded_until_us(&self) -> i64 {
         *self.recorded_until_us.borrow()
     }
@@ -188,7 +188,7 @@ impl Recorder {
         self.recorded_until_us.send_replace(until_us);
     }
 
-    /// Wakes the writer, and waits until it has written the presses that are due now.
+    /// Wakes the writer, and waits until it has written the attempts that are due now.
     pub async fn flush(&self) {
         let due_us = now_us() - LATE_ANSWERS_US;
         self.wake.notify_one();
@@ -196,7 +196,7 @@ impl Recorder {
         let _ = self.recorded_until_us.subscribe().wait_for(|until| *until >= due_us).await;
     }
 
-    /// Records a press that arrived at this time. Campaign and user must be valid ids.
+    /// Records an attempt that arrived at this time. Campaign and user must be valid ids.
     pub fn record(
         &self,
         campaign: &str,
@@ -221,12 +221,12 @@ impl Recorder {
         }
     }
 
-    /// Takes the presses that fill no chunk yet.
+    /// Takes the attempts that fill no chunk yet.
     pub(crate) fn take_open(&self) -> impl Iterator<Item = Chunk> {
         self.open.iter().map(|open| std::mem::take(&mut *open.lock()))
     }
 
-    /// Number of presses that were left out since the last call.
+    /// Number of attempts that were left out since the last call.
     pub(crate) fn take_lost(&self) -> u64 {
         self.lost.swap(0, Ordering::Relaxed)
     }
@@ -279,7 +279,7 @@ impl Chunk {
 static THREADS: AtomicUsize = AtomicUsize::new(0);
 
 thread_local! {
-    /// Number of this thread among those that record presses.
+    /// Number of this thread among those that record attempts.
     static THREAD: usize = THREADS.fetch_add(1, Ordering::Relaxed);
 }
 

@@ -1,11 +1,11 @@
-//! Presses of a cluster without Kafka. The topic of each node is then only a cache.
+//! Attempts of a cluster without Kafka. The topic of each node is then only a cache.
 
 use dibs_client::batch::BatchBuilder;
 use futures_util::future::BoxFuture;
 
 use crate::record::Gap;
 
-/// Stores the presses of all nodes.
+/// Stores the attempts of all nodes.
 pub trait SharedPresses: Send + Sync {
     /// Queues a batch of records. Returns false if the queue is full.
     fn push(&self, batch: Vec<u8>) -> bool;

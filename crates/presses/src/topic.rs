@@ -62,9 +62,9 @@ pub(crate) async fn create(cluster: &Cluster, limits: TopicLimits) -> Result<(),
 
 /// A record of the topic.
 pub(crate) enum Found<'r> {
-    /// A press in the campaign with this id.
+    /// An attempt in the campaign with this id.
     Press(&'r str, PressRecord<'r>),
-    /// Presses may be missing.
+    /// Attempts may be missing.
     Gap(Gap),
 }
 
@@ -77,7 +77,7 @@ pub(crate) struct Position {
     start: Option<u64>,
 }
 
-/// Reads the records that the topic has now behind a position, from a time on (ms). Skips what is no press, and the presses of
+/// Reads the records that the topic has now behind a position, from a time on (ms). Skips what is no attempt, and the attempts of
 /// other campaigns if `campaign` names one.
 ///
 /// # Errors
@@ -123,7 +123,7 @@ pub(crate) async fn read(
     read
 }
 
-/// Leaves out what is no press, and the presses of other campaigns if `campaign` names one.
+/// Leaves out what is no attempt, and the attempts of other campaigns if `campaign` names one.
 pub(crate) fn decode<'r>(record: &'r Record<'_>, campaign: Option<&str>) -> Option<Found<'r>> {
     let Some(key) = record.key else { return serde_json::from_slice(record.value?).ok().map(Found::Gap) };
     let key = std::str::from_utf8(key).ok().filter(|key| campaign.is_none_or(|campaign| campaign == *key))?;

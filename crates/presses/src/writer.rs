@@ -1,4 +1,4 @@
-//! Writes the presses to the topic, in the order of their arrival.
+//! Writes the attempts to the topic, in the order of their arrival.
 
 use std::{
     collections::HashMap,
@@ -22,13 +22,13 @@ use crate::{
     topic::{self, Found, TopicLimits},
 };
 
-/// Delay between two looks at the presses.
+/// Delay between two looks at the attempts.
 const INTERVAL: Duration = Duration::from_millis(250);
-/// Largest number of full chunks that are taken at once. Their presses need more memory than in the chunks.
+/// Largest number of full chunks that are taken at once. Their attempts need more memory than in the chunks.
 const CHUNKS_AT_ONCE: usize = 64;
-/// Presses that go through each table together. The tables are large, and the cache misses of a short loop overlap.
+/// Attempts that go through each table together. The tables are large, and the cache misses of a short loop overlap.
 const GROUP: usize = 128;
-/// Delay between two records about the repeated presses of a user, in µs.
+/// Delay between two records about the repeated attempts of a user, in µs.
 const REPEATED_EVERY_US: i64 = 10_000_000;
 /// Delay before a failed connection is tried again.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -47,7 +47,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Returns the writer, and the recorder for the threads that answer presses.
+    /// Returns the writer, and the recorder for the threads that answer attempts.
     pub fn new(client: ClientConfig, limits: TopicLimits) -> (Writer, Arc<Recorder>) {
         let (recorder, chunks) = Recorder::new();
         let recorder = Arc::new(recorder);
@@ -60,10 +60,10 @@ impl Writer {
         Writer { shared, ..self }
     }
 
-    /// Writes until `stop` is true and all presses are written. `last_end` is the result of the previous process. Without it, a
-    /// record says that earlier presses may be missing.
+    /// Writes until `stop` is true and all attempts are written. `last_end` is the result of the previous process. Without it, a
+    /// record says that earlier attempts may be missing.
     ///
-    /// Returns `None` if presses are missing at the end, too.
+    /// Returns `None` if attempts are missing at the end, too.
     pub fn run(
         self,
         last_end: Option<Vec<u8>>,
@@ -125,7 +125,7 @@ impl Writer {
         })
     }
 
-    /// Adds new presses to those that wait, and sorts them by their arrival. Returns whether these are all.
+    /// Adds new attempts to those that wait, and sorts them by their arrival. Returns whether these are all.
     fn take(&self, waiting: &mut Vec<Press>) -> bool {
         let mut taken = 0;
         for chunk in self.chunks.try_iter().take(CHUNKS_AT_ONCE) {
@@ -153,9 +153,9 @@ struct Output {
     recorder: Arc<Recorder>,
     /// Most records that the topic can keep. The index needs no older ones.
     most_records: i64,
-    /// When presses may be missing, if the topic does not say so yet.
+    /// When attempts may be missing, if the topic does not say so yet.
     gap: Option<Gap>,
-    /// Until when all presses are in the topic or in a gap.
+    /// Until when all attempts are in the topic or in a gap.
     written_until_us: i64,
 }
 
@@ -186,7 +186,7 @@ impl Output {
                     };
                 }
                 Err(error) if !std::mem::replace(&mut is_reported, true) => {
-                    tracing::warn!(%error, "presses are not recorded yet: the topic {PRESSES_TOPIC} cannot be created");
+                    tracing::warn!(%error, "attempts are not recorded yet: the topic {PRESSES_TOPIC} cannot be created");
                 }
                 Err(_) => {}
             }
@@ -219,7 +219,7 @@ impl Output {
     }
 
     async fn push(&mut self, campaign: &str, record: &PressRecord<'_>) {
-        let value = serde_json::to_vec(record).expect("a press is JSON");
+        let value = serde_json::to_vec(record).expect("an attempt is JSON");
         self.batch.push_at(record.at_us / 1_000, Some(campaign.as_bytes()), Some(&value));
         self.contents.users.push(self.hasher.hash_one(&*record.user));
         if self.batch.size() >= BATCH_BYTES {
@@ -242,7 +242,7 @@ impl Output {
         }
     }
 
-    /// Writes the batch. If this fails, its presses are lost, and the result is false.
+    /// Writes the batch. If this fails, its attempts are lost, and the result is false.
     async fn write(&mut self) -> bool {
         let now = now_us();
         if let Some(gap) = &self.gap {
@@ -263,7 +263,7 @@ impl Output {
                 true
             }
             Err(error) => {
-                tracing::warn!(%error, presses, "presses are missing in {PRESSES_TOPIC}: it cannot be written");
+                tracing::warn!(%error, presses, "attempts are missing in {PRESSES_TOPIC}: it cannot be written");
                 self.note_lost(presses);
                 false
             }

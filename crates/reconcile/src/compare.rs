@@ -249,10 +249,10 @@ async fn without_equal_values(
     Ok(differences)
 }
 
-/// The values of a row, so that equal values have equal texts.
+/// The values of a row, so that equal values have equal strings.
 pub(crate) fn meaning(values: &Values, pairs: &[Pair], zone: Option<&Zone>) -> Values {
     let meaning = |(value, pair): (&Option<String>, &Pair)| match (value, pair.meaning) {
-        // A time without a zone stays a text, which no time equals.
+        // A time without a zone stays a string, which no time equals.
         (Some(text), Some(kind)) => {
             hash::text(&text.as_str().into(), kind, zone).unwrap_or_else(|_| Some(text.clone()))
         }

@@ -114,7 +114,10 @@ impl CouponSource {
                 (200, body) => body.map_err(|e| format!("the response is not JSON ({e}). Check the URL")),
                 (_, body) => {
                     let body = body.unwrap_or_default();
-                    Err(format!("{} ({status})", body["title"].as_str().unwrap_or("the request was refused")))
+                    Err(format!(
+                        "{} ({status})",
+                        body["title"].as_str().unwrap_or("the request was rejected")
+                    ))
                 }
             }
         };

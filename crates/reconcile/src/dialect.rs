@@ -1,4 +1,4 @@
-//! SQL that gives the same texts and hashes in PostgreSQL and in MySQL.
+//! SQL that gives the same strings and hashes in PostgreSQL and in MySQL.
 
 use dibs_sql::{Dialect, Table};
 
@@ -50,18 +50,18 @@ impl Hashing {
     }
 }
 
-/// What is hashed as numbers, which is faster than as texts.
+/// What is hashed as numbers, which is faster than as strings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Numbers {
     #[default]
     None,
-    /// The key is one number, and the row a text.
+    /// The key is one number, and the row a string.
     Key,
     /// Key and columns.
     All,
 }
 
-/// What hashes texts. Both sides must use the later one of their two.
+/// What hashes strings. Both sides must use the later one of their two.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum TextHash {
     /// The faster one.
@@ -92,7 +92,7 @@ impl HashDialect {
     }
 
     /// A literal for a column of this kind. `text` is in the form of [`HashDialect::text`]. `None` if the column cannot have
-    /// the value; PostgreSQL refuses even to look for it.
+    /// the value; PostgreSQL rejects even to look for it.
     pub(crate) fn literal(&self, text: Option<&str>, kind: Kind) -> Option<String> {
         let Some(text) = text else { return Some("NULL".to_owned()) };
         let is_hex = text.chars().all(|c| c.is_ascii_hexdigit());
@@ -155,7 +155,7 @@ impl HashDialect {
         is_possible.then(|| format!("'{}{rest}{zone}'", local.strftime("%Y-%m-%d %H:%M:%S.%3f")))
     }
 
-    /// Expression for the microseconds after the millisecond of a time, as a text.
+    /// Expression for the microseconds after the millisecond of a time, as a string.
     pub(crate) fn microseconds(&self, column: &str) -> String {
         let column = self.quote(column);
         match self.sql {
@@ -195,7 +195,7 @@ impl HashDialect {
             (Dialect::Postgres, Kind::Bytes) => format!("encode({column}, 'hex')"),
             (Dialect::Postgres, Kind::TextBytes) => format!("encode(convert_to({text}, 'UTF8'), 'hex')"),
             (Dialect::Postgres, Kind::Json | Kind::JsonArray) => {
-                // `jsonb` refuses this character.
+                // `jsonb` rejects this character.
                 let nul = self.sql.quote_text(r"\u0000");
                 format!(
                     "CASE WHEN strpos({text}, {nul}) > 0 THEN {text} ELSE to_jsonb({column})::jsonb::text END"
@@ -221,12 +221,12 @@ impl HashDialect {
         }
     }
 
-    /// Expressions for the texts of columns, separated by commas.
+    /// Expressions for the strings of columns, separated by commas.
     pub(crate) fn texts<'a>(&self, columns: impl IntoIterator<Item = &'a Column>) -> String {
         columns.into_iter().map(|(name, kind)| self.text(name, *kind)).collect::<Vec<_>>().join(", ")
     }
 
-    /// Expression for a text in which each UUID has lower case and dashes. Does the same as [`uuid`]. A regular expression would
+    /// Expression for a string in which each UUID has lower case and dashes. Does the same as [`uuid`]. A regular expression would
     /// take several times as long.
     fn uuid_text(&self, text: &str) -> String {
         let digits = format!("REPLACE({text}, '-', '')");
@@ -308,7 +308,7 @@ impl HashDialect {
         }
     }
 
-    /// The first 60 bits of the hash of a text. Both databases can compute it without an extension.
+    /// The first 60 bits of the hash of a string. Both databases can compute it without an extension.
     fn hash(&self, text: &str, function: TextHash) -> String {
         let hex = match (function, self.sql) {
             (TextHash::Md5, _) => format!("md5({text})"),
@@ -336,7 +336,7 @@ impl HashDialect {
             Dialect::Postgres => ("chr(1)", "chr(2)"),
             _ => ("CHAR(1 USING utf8mb4)", "CHAR(2 USING utf8mb4)"),
         };
-        // NULL has a text of its own, and no value runs into the next one.
+        // NULL has a string of its own, and no value runs into the next one.
         let present = |(name, kind): &Column| format!("COALESCE({}, {char_1})", self.text(name, *kind));
         // The same string as `Key::hash_input`.
         let with_length = |(name, kind): &Column| {

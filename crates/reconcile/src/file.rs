@@ -64,7 +64,7 @@ fn json(value: ValueRef<'_>) -> Value {
         ValueRef::Integer(number) => number.into(),
         ValueRef::Real(number) => number.into(),
         ValueRef::Text(text) => String::from_utf8_lossy(text).into(),
-        // Some applications store texts as bytes.
+        // Some applications store strings as bytes.
         ValueRef::Blob(bytes) => std::str::from_utf8(bytes).map_or_else(|_| hex(bytes), str::to_owned).into(),
     }
 }
@@ -92,7 +92,7 @@ mod tests {
         let report = compare(&left, &right, &options, None).await.unwrap();
         let keys: Vec<String> =
             report.differences.iter().map(|difference| difference.key.to_string()).collect();
-        // Only UUIDs ignore case, and an empty text is not NULL.
+        // Only UUIDs ignore case, and an empty string is not NULL.
         assert_eq!(keys, ["Lee", "han", "lee"]);
     }
 }

@@ -1,4 +1,4 @@
-//! The texts and hashes that a database computes in SQL (`dialect`), for rows that it does not have.
+//! The strings and hashes that a database computes in SQL (`dialect`), for rows that it does not have.
 
 use jiff::{Timestamp, civil::DateTime};
 use md5::{Digest, Md5};
@@ -166,7 +166,7 @@ impl Hashing {
         }
     }
 
-    /// The first 60 bits of the hash of a text.
+    /// The first 60 bits of the hash of a string.
     fn of(self, text: &str) -> u64 {
         let first_bits =
             |hash: &[u8]| hash.iter().take(8).fold(0, |bits, byte| bits << 8 | u64::from(*byte)) >> 4;

@@ -2,7 +2,7 @@
 
 use dibs_sql::Column;
 
-/// How the values of a column become texts. Equal values of two columns have equal texts.
+/// How the values of a column become strings. Equal values of two columns have equal strings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Integer,
@@ -23,13 +23,13 @@ pub(crate) enum Kind {
     Uuid,
     /// A UUID in 16 bytes, as Hibernate stores it in MySQL.
     BinaryUuid,
-    /// A text that can have UUIDs. They are compared in lower case and with dashes.
+    /// A string that can have UUIDs. They are compared in lower case and with dashes.
     UuidText,
     /// Hexadecimal.
     Bytes,
-    /// MySQL's `varbinary`, which can have texts. Like `Bytes`.
+    /// MySQL's `varbinary`, which can have strings. Like `Bytes`.
     Binary,
-    /// A text that is compared with bytes: hexadecimal.
+    /// A string that is compared with bytes: hexadecimal.
     TextBytes,
     /// As `jsonb` is printed.
     Json,
@@ -66,7 +66,7 @@ pub(crate) enum Precision {
 pub(crate) struct Pair {
     pub(crate) left: Kind,
     pub(crate) right: Kind,
-    /// Set if equal values can have different texts. Then Dibs reads them as this kind and compares them again.
+    /// Set if equal values can have different strings. Then Dibs reads them as this kind and compares them again.
     pub(crate) meaning: Option<Kind>,
     /// Whether nobody has named the zone of the times, so that it is that of the database. Then a repair does not write them.
     pub(crate) zone_is_assumed: bool,
@@ -120,7 +120,7 @@ impl Kind {
         }
     }
 
-    /// Whether the texts are whole numbers. Their hash is several times as fast as that of a text.
+    /// Whether the strings are whole numbers. Their hash is several times as fast as that of a string.
     pub(crate) fn is_number(self) -> bool {
         matches!(self, Kind::Integer | Kind::Bool | Kind::Bits) || self.is_time()
     }
@@ -183,7 +183,7 @@ impl Pair {
         left == right || is_rounded && distance().is_some_and(|ms| ms <= 1_000)
     }
 
-    /// Whether a value of the left side can be written on the right. A text can have a time or a truth value in many forms.
+    /// Whether a value of the left side can be written on the right. A string can have a time or a truth value in many forms.
     pub(crate) fn can_write(self) -> bool {
         !(self.right.is_text() && (self.left.is_time() || self.left == Kind::Bool))
     }

@@ -49,7 +49,7 @@ pub enum ReconcileError {
     /// A table or a column does not exist, or a name is not supported.
     #[error("{0}")]
     Table(String),
-    /// A database cannot be reached, or refuses a query.
+    /// A database cannot be reached, or rejects a query.
     #[error("{side}: {error}")]
     Database {
         /// The table.

@@ -106,7 +106,7 @@ impl Source {
         }
     }
 
-    /// The fastest hash of texts that this side can compute.
+    /// The fastest hash of strings that this side can compute.
     fn text_hash(&self) -> TextHash {
         match self {
             Source::Table(table) => table.hashing.text,
@@ -192,7 +192,7 @@ pub(crate) fn prepare(
     let key_columns = count_key_columns(left_name, right_name)?;
     let (left_columns, right_columns): (Vec<_>, Vec<_>) = columns.iter().cloned().unzip();
     let (left_kinds, right_kinds) = (left.kinds(&left_columns)?, right.kinds(&right_columns)?);
-    // A stream takes the kinds of the other side. Its arrays are JSON. Two streams have texts, perhaps UUIDs.
+    // A stream takes the kinds of the other side. Its arrays are JSON. Two streams have strings, perhaps UUIDs.
     let in_stream = |kinds: &Option<Vec<Kind>>| {
         let kind = |kind: &Kind| if *kind == Kind::Array { Kind::Json } else { *kind };
         let any = || vec![Kind::UuidText; key_columns + columns.len()];

@@ -129,7 +129,7 @@ impl TableSource {
             let rules = self.rules(&column.name);
             let kind = match Kind::of(column) {
                 _ if rules.is_json_text => Kind::Json,
-                // PostgreSQL would also find texts in other cases.
+                // PostgreSQL would also find strings in other cases.
                 kind if kind.is_text() && rules.ignores_case && !self.dialect.sql.is_mysql() => Kind::Other,
                 kind => kind,
             };

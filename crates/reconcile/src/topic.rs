@@ -138,7 +138,7 @@ impl TopicSource {
     }
 }
 
-/// A record's key: a text, or a number as Java's serializers write it.
+/// A record's key: a string, or a number as Java's serializers write it.
 fn record_key(key: Option<&[u8]>) -> Value {
     let Some(key) = key else { return Value::Null };
     match std::str::from_utf8(key) {

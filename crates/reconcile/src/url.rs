@@ -56,7 +56,7 @@ impl<'a> Url<'a> {
         [self.address, mark, &parameters.join("&")].concat()
     }
 
-    /// Refuses unknown parameters.
+    /// Rejects unknown parameters.
     pub(crate) fn finish(self) -> Result<(), String> {
         match self.parameters.first() {
             Some((name, _)) => Err(format!("{name} is not a parameter of {}", self.address)),

@@ -12,11 +12,11 @@ pub(crate) struct Column {
     form: Form,
 }
 
-/// How a value becomes a text.
+/// How a value becomes a string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Form {
     Number,
-    /// Also for types that the database converts from a text.
+    /// Also for types that the database converts from a string.
     Text,
     /// 16 bytes with a UUID, as Hibernate stores it in MySQL.
     Uuid,
@@ -48,7 +48,7 @@ impl Column {
         self.form == Form::Number
     }
 
-    /// Expression for the value as a text.
+    /// Expression for the value as a string.
     pub(crate) fn text(&self, dialect: Dialect) -> String {
         let name = &self.quoted;
         match (dialect, self.form) {
@@ -69,7 +69,7 @@ impl Column {
         }
     }
 
-    /// Condition for rows whose value has one of these texts.
+    /// Condition for rows whose value has one of these strings.
     pub(crate) fn is_among(&self, dialect: Dialect, texts: &[&str]) -> Sql<'static> {
         let column = match (dialect, self.form) {
             (Dialect::Sqlite, Form::Hex) => self.text(dialect),
@@ -85,7 +85,7 @@ impl Column {
         let is_number =
             !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit() || b == b'-' || b == b'.');
         match (dialect, self.form) {
-            // MySQL would compare a large number with a text as two floating-point numbers.
+            // MySQL would compare a large number with a string as two floating-point numbers.
             (_, Form::Number) if is_number => Sql::new(text),
             (Dialect::Postgres, _) => param.text("::").text(&self.kind),
             (_, Form::Uuid) => Sql::new("UNHEX(REPLACE(").append(param).text(", '-', ''))"),
@@ -94,7 +94,7 @@ impl Column {
         }
     }
 
-    /// Condition that leaves out rows whose value has one of these texts. `texts` is not empty.
+    /// Condition that leaves out rows whose value has one of these strings. `texts` is not empty.
     pub(crate) fn is_not_among(&self, dialect: Dialect, texts: &[&str]) -> Sql<'static> {
         let text = self.text(dialect);
         let sql = Sql::new(format!("({} IS NULL OR ", self.quoted));
@@ -103,7 +103,7 @@ impl Column {
                 let all = array(texts.iter().copied());
                 sql.text(&text).text(" <> ALL (").param(all).text("::text[]))")
             }
-            // Collations find texts equal that differ in capitals or accents. Bytes have no collation.
+            // Collations find strings equal that differ in capitals or accents. Bytes have no collation.
             Dialect::Mysql | Dialect::MariaDb => {
                 let all: Vec<String> = texts.iter().map(|text| hex_literal(text)).collect();
                 sql.text(&format!(

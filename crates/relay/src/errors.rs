@@ -1,4 +1,4 @@
-//! The table `dibs_relay_errors`, beside the outbox: events that the target refuses.
+//! The table `dibs_relay_errors`, beside the outbox: events that the target rejects.
 //!
 //! The active relay adds rows. A row that someone deletes tells it to try the event again.
 
@@ -30,14 +30,14 @@ const MAX_REASON: usize = 1_000;
 /// Most ids in one statement.
 const IDS: usize = 1_000;
 
-/// An event that the target refuses. Later events of its aggregate wait for it.
+/// An event that the target rejects. Later events of its aggregate wait for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlockedEvent {
     /// Id of its row in the outbox.
     pub id: String,
     /// The aggregate whose events wait.
     pub aggregate: String,
-    /// Why the target refuses the event.
+    /// Why the target rejects the event.
     pub reason: String,
     /// Number of deliveries that failed.
     pub attempts: i64,
@@ -45,10 +45,10 @@ pub struct BlockedEvent {
     pub failed_at: String,
 }
 
-/// Refused events with the same reason.
+/// Rejected events with the same reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RefusalCause {
-    /// Why the target refuses them.
+    /// Why the target rejects them.
     pub reason: String,
     /// Number of events.
     pub count: i64,
@@ -58,7 +58,7 @@ pub struct RefusalCause {
     pub event: String,
 }
 
-/// The refused events of one outbox.
+/// The rejected events of one outbox.
 pub struct Errors<'a> {
     db: &'a mut Connection,
     /// Name of the table, quoted.
@@ -181,7 +181,7 @@ impl<'a> Errors<'a> {
         self.db.query(&sql).await?.into_iter().next().map(event).transpose()
     }
 
-    /// Groups the refused events by reason, the most frequent first. Each group has its oldest event.
+    /// Groups the rejected events by reason, the most frequent first. Each group has its oldest event.
     pub(crate) async fn causes(&mut self, limit: usize) -> Result<Vec<RefusalCause>, SqlError> {
         let sql = Sql::new(format!(
             "SELECT reason, COUNT(*), MIN(failed_at), MIN(event_id) FROM {} WHERE outbox = ",
@@ -200,7 +200,7 @@ impl<'a> Errors<'a> {
         self.db.query(&sql).await?.into_iter().map(cause).collect()
     }
 
-    /// Deletes or marks a refused event, so that the next one of its aggregate is delivered. Returns whether it was refused.
+    /// Deletes or marks a rejected event, so that the next one of its aggregate is delivered. Returns whether it was rejected.
     ///
     /// # Errors
     /// If the database cannot be used.
@@ -218,7 +218,7 @@ impl<'a> Errors<'a> {
         })
     }
 
-    /// All refused events, oldest failure first.
+    /// All rejected events, oldest failure first.
     ///
     /// # Errors
     /// If the database cannot be used.

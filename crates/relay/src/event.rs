@@ -30,7 +30,7 @@ pub struct Event {
 }
 
 impl Event {
-    /// Names and values of the row's own headers. The error is the reason to refuse the event.
+    /// Names and values of the row's own headers. The error is the reason to reject the event.
     pub(crate) fn own_headers(&self) -> Result<Map<String, Value>, String> {
         let headers: Result<Option<_>, _> = self.headers.as_deref().map_or(Ok(None), serde_json::from_str);
         headers.map(Option::unwrap_or_default).map_err(|_| {
@@ -39,7 +39,7 @@ impl Event {
     }
 }
 
-/// Finds the trace of a row: in its column, or as the member `traceparent` of its payload.
+/// Finds the trace of a row: in its column, or as the field `traceparent` of its payload.
 pub(crate) fn find_trace(column: Option<&str>, payload: Option<&[u8]>) -> Option<Trace> {
     if !dibs_trace::is_on() {
         return None;
@@ -91,7 +91,7 @@ impl Delivery {
 /// A row of the table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RowId {
-    /// The column with the id, as a text.
+    /// The column with the id, as a string.
     pub(crate) id: String,
     /// Changes with the row: its place in PostgreSQL (`ctid`), or else a hash. Empty if rows never change.
     pub(crate) version: String,
@@ -101,7 +101,7 @@ pub(crate) struct RowId {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Delivered,
-    /// The target refuses this event. Contains the reason.
+    /// The target rejects this event. Contains the reason.
     Refused(String),
     /// Not sent, or the target may not have it.
     Skipped,

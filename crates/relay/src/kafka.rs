@@ -131,7 +131,7 @@ impl KafkaTarget {
         config.batch_size = config.batch_size.max(BATCH_BYTES);
         config.holds_back = true;
         if !config.idempotent {
-            // Otherwise a batch could be written although an earlier one was refused.
+            // Otherwise a batch could be written although an earlier one was rejected.
             config.max_in_flight = 1;
         }
         let topic = topic.to_owned();
@@ -221,7 +221,7 @@ impl KafkaTarget {
                 for (sent, result) in topic.finish().await? {
                     match result {
                         Ok(_) => sent.into_iter().for_each(|index| outcomes[index] = Outcome::Delivered),
-                        // After a refused record, the producer sends no others to its partition.
+                        // After a rejected record, the producer sends no others to its partition.
                         Err(ClientError::HeldBack) => left.extend(sent),
                         Err(error) if is_of_event(&error) => {
                             let is_first = |index: &usize| refused.insert(&*events[*index].aggregate);
@@ -332,7 +332,7 @@ async fn find_deleted(cluster: &Cluster, topics: watch::Receiver<Vec<TopicDescri
         sleep(TOPIC_CHECK).await;
         let topics = topics.borrow().clone();
         for topic in topics {
-            // The producer reports a cluster that does not answer.
+            // The producer reports a cluster that does not respond.
             let found = cluster.find_topic(&topic.name).await;
             if found.is_ok_and(|found| found.is_none_or(|found| found.id != topic.id)) {
                 return topic.name;

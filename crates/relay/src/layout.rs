@@ -18,9 +18,9 @@ pub(crate) const INLINE_BYTES: usize = 16 << 10;
 /// Columns that other relays set after publishing, or that tell the state of a row. Capitals and underscores do not matter.
 const MARKERS: [&str; 7] =
     ["published", "processed", "sent", "delivered", "dispatched", "completed", "completion"];
-/// Texts in such a column for events that are not published.
+/// Strings in such a column for events that are not published.
 const UNPUBLISHED: [&str; 7] = ["", "0", "f", "false", "n", "no", "\0"];
-/// Parts of the texts for events that are published.
+/// Parts of the strings for events that are published.
 const PUBLISHED: [&str; 7] = ["publish", "process", "sent", "done", "complete", "deliver", "success"];
 
 /// An outbox table.
@@ -37,7 +37,7 @@ pub(crate) struct Layout {
     pub(crate) select: String,
     /// Expression for the payload, whatever its size.
     pub(crate) payload: String,
-    /// Expression for a text that changes with a row. `None` if rows never change.
+    /// Expression for a string that changes with a row. `None` if rows never change.
     pub(crate) version: Option<String>,
     /// Condition for the events to publish.
     pub(crate) condition: Option<String>,

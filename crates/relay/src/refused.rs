@@ -1,4 +1,4 @@
-//! Events that the target refuses. Each holds back the later events of its aggregate.
+//! Events that the target rejects. Each holds back the later events of its aggregate.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -10,16 +10,16 @@ use tokio::time::Instant;
 
 use crate::{Event, errors::BlockedEvent, source::Source};
 
-/// Longest delay before a refused event is tried again. The first one is a second, and it doubles.
+/// Longest delay before a rejected event is tried again. The first one is a second, and it doubles.
 const MAX_BACKOFF: Duration = Duration::from_secs(300);
 /// How often the list is read, to find events that someone has taken off it.
 const READ_LIST_EVERY: Duration = Duration::from_secs(1);
 
-/// The refused events, by their aggregates.
+/// The rejected events, by their aggregates.
 #[derive(Default)]
 pub(crate) struct Refused {
     by_aggregate: HashMap<String, Refusal>,
-    /// Refusals and their ends that are not in the list yet.
+    /// Rejections and their ends that are not in the list yet.
     added: Vec<BlockedEvent>,
     removed: Vec<String>,
     /// Whether the list exists in the database.
@@ -49,7 +49,7 @@ impl Refused {
         };
         self.has_list = listed.is_ok();
         let listed = listed.unwrap_or_else(|error| {
-            tracing::warn!(%error, "refused events cannot be listed");
+            tracing::warn!(%error, "rejected events cannot be listed");
             Vec::new()
         });
         for event in listed {
@@ -86,7 +86,7 @@ impl Refused {
         let earlier = self.by_aggregate.get(&event.aggregate).filter(|earlier| earlier.row == event.row.id);
         let attempts = earlier.map_or(0, |earlier| earlier.attempts) + 1;
         // The aggregate can be a user id, which an erasure could not remove from these messages.
-        tracing::warn!(event = event.row.id, reason, attempts, "an event is refused");
+        tracing::warn!(event = event.row.id, reason, attempts, "an event is rejected");
         let backoff = Duration::from_secs(1 << (attempts - 1).min(16)).min(MAX_BACKOFF);
         let refusal = Refusal {
             row: event.row.id.clone(),
@@ -129,7 +129,7 @@ impl Refused {
             return;
         }
         if let Err(error) = source.change_errors(&added, &removed).await {
-            tracing::warn!(%error, "refused events cannot be listed");
+            tracing::warn!(%error, "rejected events cannot be listed");
             for event in added {
                 if let Some(refusal) = self.by_aggregate.get_mut(&event.aggregate) {
                     refusal.is_listed = false;

@@ -1,11 +1,11 @@
-//! The refused events of one outbox, for a server that people ask about them.
+//! The rejected events of one outbox, for a server that people ask about them.
 
 use dibs_sql::Connection;
 use futures_util::future::BoxFuture;
 
 use crate::{BlockedEvent, Errors, Outbox, RefusalCause, RelayError, table::has_event};
 
-/// Refused events of an outbox. Each call opens a connection, because calls are rare.
+/// Rejected events of an outbox. Each call opens a connection, because calls are rare.
 #[derive(Clone, Debug)]
 pub struct RefusedEvents(Outbox);
 
@@ -21,7 +21,7 @@ pub enum Retry {
 /// What became of an event that was sent again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RetriedEvent {
-    /// The target refused it again.
+    /// The target rejected it again.
     Refused(BlockedEvent),
     /// The relay has not sent it yet.
     Waiting,
@@ -39,7 +39,7 @@ impl RefusedEvents {
         Ok(Connection::open(&self.0.url, self.0.password.as_deref()).await?)
     }
 
-    /// Groups the refused events by reason, the most frequent first. Returns at most `limit` groups.
+    /// Groups the rejected events by reason, the most frequent first. Returns at most `limit` groups.
     ///
     /// # Errors
     /// If the database cannot be used.
@@ -50,7 +50,7 @@ impl RefusedEvents {
         })
     }
 
-    /// Sends refused events again. Returns how many.
+    /// Sends rejected events again. Returns how many.
     ///
     /// # Errors
     /// If the database cannot be used.
@@ -72,7 +72,7 @@ impl RefusedEvents {
     pub fn find<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<RetriedEvent, RelayError>> {
         Box::pin(async move {
             let mut db = self.connect().await?;
-            // First the outbox: an event that is refused in between is found in the list.
+            // First the outbox: an event that is rejected in between is found in the list.
             let is_waiting = has_event(&mut db, &self.0, id).await?;
             let refused = Errors::open(&mut db, &self.0).await?.find(id).await?;
             Ok(match refused {
@@ -83,7 +83,7 @@ impl RefusedEvents {
         })
     }
 
-    /// Deletes a refused event without sending it. Returns whether it was refused.
+    /// Deletes a rejected event without sending it. Returns whether it was rejected.
     ///
     /// # Errors
     /// If the database cannot be used.

@@ -29,7 +29,7 @@ pub const MAX_DUPLICATES: usize = 2 * BATCH;
 const RETRY: Duration = Duration::from_secs(1);
 /// If more aggregates are blocked, the fault is not in the events. Then new ones are tried slowly.
 const MAX_REFUSED: usize = 10_000;
-/// Delay between two batches if too many events are refused.
+/// Delay between two batches if too many events are rejected.
 const PAUSE_IF_REFUSED: Duration = Duration::from_secs(60);
 /// How long a delivery may go on after the relay was told to stop.
 const GRACE: Duration = Duration::from_secs(5);
@@ -111,7 +111,7 @@ impl Relay {
     }
 
     /// Sets a function that returns the JSON of a payload as the service wrote it, or `None` to keep the text. MySQL changes the
-    /// spaces and the order of members in its type `json`.
+    /// spaces and the order of fields in its type `json`.
     #[must_use]
     pub fn restore_payloads(mut self, restore: fn(&str) -> Option<String>) -> Relay {
         self.knowledge.restore = Some(restore);
@@ -129,7 +129,7 @@ impl Relay {
     }
 
     /// Publishes events until `stop` is true. Waits while another relay has the outbox, and while the database or the target
-    /// is not available. Ends some seconds after `stop`, even if the target does not answer.
+    /// is not available. Ends some seconds after `stop`, even if the target does not respond.
     ///
     /// # Errors
     /// If the table cannot be used.
@@ -230,7 +230,7 @@ impl Relay {
         source: &mut Source,
         stop: &mut watch::Receiver<bool>,
     ) -> Result<Option<Duration>, RelayError> {
-        // An aggregate that is released meanwhile starts in the next pass. Otherwise its refused event could be left out.
+        // An aggregate that is released meanwhile starts in the next pass. Otherwise its rejected event could be left out.
         let mut waiting = self.refused.waiting_aggregates();
         let mut due = self.refused.due_rows();
         let mut batch = source.read(None, &waiting).await?;
@@ -267,7 +267,7 @@ impl Relay {
                 return Ok(Some(Duration::ZERO));
             }
             if self.refused.len() >= MAX_REFUSED {
-                tracing::error!("more than {MAX_REFUSED} events are refused, so new ones are tried slowly");
+                tracing::error!("more than {MAX_REFUSED} events are rejected, so new ones are tried slowly");
                 return Ok(Some(PAUSE_IF_REFUSED));
             }
             batch = next?;
@@ -302,7 +302,7 @@ impl Relay {
                 outcomes = self.target.deliver(batch, &name, &is_lost) => outcomes,
                 () = grace_is_over(stop) => Delivered {
                     outcomes: vec![Outcome::Skipped; batch.len()],
-                    failure: Some(Failure { reason: "it did not answer before the relay stopped".into(), retry_after: None }),
+                    failure: Some(Failure { reason: "it did not respond before the relay stopped".into(), retry_after: None }),
                 },
             };
             delivered.notify_one();

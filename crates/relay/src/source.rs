@@ -505,19 +505,19 @@ impl Source {
         }
     }
 
-    /// Creates the list of refused events unless it exists.
+    /// Creates the list of rejected events unless it exists.
     pub(crate) async fn create_errors(&mut self) -> Result<(), SqlError> {
         let created = Errors::new(&mut self.db, &self.outbox).prepare(&self.outbox).await;
         self.lock.finish(&mut self.db, created).await
     }
 
-    /// Reads the list of refused events.
+    /// Reads the list of rejected events.
     pub(crate) async fn read_errors(&mut self) -> Result<Vec<BlockedEvent>, SqlError> {
         let listed = Errors::new(&mut self.db, &self.outbox).list().await;
         self.lock.finish(&mut self.db, listed).await
     }
 
-    /// Changes the list of refused events.
+    /// Changes the list of rejected events.
     pub(crate) async fn change_errors(
         &mut self,
         added: &[BlockedEvent],

@@ -198,7 +198,7 @@ pub(crate) async fn end_transaction<T, E: From<SqlError>>(
     ended
 }
 
-/// The refusal of a table in which an id does not name one event.
+/// The rejection of a table in which an id does not name one event.
 pub(crate) fn shared_ids(outbox: &Outbox) -> RelayError {
     RelayError::Table(format!(
         "several rows of the table {} have the same id, so their events cannot be told apart. Give each row an id of its own, \

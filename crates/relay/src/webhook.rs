@@ -109,7 +109,7 @@ enum Problem {
     Endpoint(Failure),
     /// An error of the server. Its reason can be the event or the endpoint.
     Server(String),
-    /// The endpoint refuses this event.
+    /// The endpoint rejects this event.
     Event(String),
 }
 
@@ -279,7 +279,7 @@ impl Endpoint {
             Err(error) => return Err(Problem::Server(error.to_string())),
         };
         let status = answer.status();
-        let reason = format!("{} answers with status {status}", self.client.shown_url());
+        let reason = format!("{} responds with status {status}", self.client.shown_url());
         match status {
             200..=299 => Ok(()),
             410 => failure(reason, Some(RETRY_GONE)),
@@ -304,7 +304,7 @@ fn body(event: &Event) -> Result<String, String> {
     Ok(format!(r#"{{"data":{},{headers}"timestamp":{time},"type":{}}}"#, payload.trim(), text(&event.kind)))
 }
 
-/// A text as the value of a header. Characters that are not allowed there are percent-encoded.
+/// A string as the value of a header. Characters that are not allowed there are percent-encoded.
 fn header_value(text: &str) -> String {
     let mut value = String::with_capacity(text.len());
     for byte in text.bytes() {

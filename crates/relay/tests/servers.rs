@@ -23,7 +23,7 @@ fn postgres() -> Database {
     }
 }
 
-/// The order of these ids is not the order of their texts.
+/// The order of these ids is not the order of their strings.
 fn postgres_with_numbers() -> Database {
     Database {
         create: "CREATE TABLE TABLE_ (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, aggregatetype text, aggregateid text, \

@@ -147,7 +147,7 @@ async fn run_until_accepted(events: usize, outbox: &Outbox, receiver: &Receiver,
 async fn an_endpoint_that_wants_a_rest_gets_no_more_requests() {
     let folder = tempfile::tempdir().unwrap();
     let (outbox, mut db) = outbox(&folder, 500).await;
-    // The first answers ask for a rest of a second.
+    // The first responses ask for a rest of a second.
     let receiver = Receiver::start(Box::new(|number, _| match number {
         0..2 => (429, "retry-after: 1\r\n".into()),
         _ => (204, String::new()),

@@ -23,11 +23,11 @@ pub struct Host {
     pub auditor: Auditor,
     /// Reads something small from the ledger.
     pub ping_ledger: Box<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>,
-    /// Why the shop's coupon table would refuse every coupon with this `data`.
+    /// Why the shop's coupon table would reject every coupon with this `data`.
     pub misfit: Misfit,
     /// Whether that table takes the whole life of a coupon. `None` without such a table.
     pub inspect_table: OfCoupon<Option<Result<(), String>>>,
-    /// Writes coupons to that table, and rolls back. Returns why it refuses one. The error says why it cannot be asked.
+    /// Writes coupons to that table, and rolls back. Returns why it rejects one. The error says why it cannot be asked.
     pub try_rows: OfCoupons<Option<String>>,
     /// What a person should check in the settings of that table.
     pub table_warning: Box<dyn Fn() -> Option<String> + Send + Sync>,
@@ -45,7 +45,7 @@ pub struct Host {
     pub count_nodes: Option<Box<dyn Fn() -> u64 + Send + Sync>>,
     /// Time up to which a standby has the log. `None` if none has followed this server.
     pub last_followed: Box<dyn Fn() -> Option<Timestamp> + Send + Sync>,
-    /// Events that their target refuses. `None` if this server publishes none.
+    /// Events that their target rejects. `None` if this server publishes none.
     pub refused_events: Option<RefusedEvents>,
     /// Id of the event that issued a coupon, from its partition, offset and rank.
     pub issued_event: fn(u32, Offset, Rank) -> Box<str>,
@@ -59,7 +59,7 @@ pub struct Host {
     pub erasures: Arc<ErasureQueue>,
     /// `None` if operators draw.
     pub ask_beacon: Option<AskBeacon>,
-    /// Tells why an address does not give a page with a text.
+    /// Tells why an address does not give a page with a string.
     pub follow_link: fn(String, String) -> BoxFuture<'static, Result<(), String>>,
     /// The protections that an earlier start had, and that nobody has given up.
     pub lost_protections: Box<dyn Fn() -> Vec<String> + Send + Sync>,
@@ -84,7 +84,7 @@ impl Host {
 /// Moves the time of a server for tests.
 pub struct TestClock {
     /// Moves it to a time, and does everything that is due until then. Returns the number of coupons whose rows the database
-    /// refuses. The error says what was not done.
+    /// rejects. The error says what was not done.
     pub(crate) advance: Box<dyn Fn(Timestamp) -> BoxFuture<'static, Result<u64, String>> + Send + Sync>,
     /// One call moves the clock at a time.
     pub(crate) moving: Mutex<()>,

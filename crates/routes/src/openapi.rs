@@ -54,8 +54,8 @@ pub fn openapi_document() -> String {
             "title": "Dibs",
             "version": env!("CARGO_PKG_VERSION"),
             "summary": "First-come-first-served events that never oversell.",
-            "description": "Errors and refusals are problem details (RFC 9457) with a stable `type`. Unknown paths return 404 \
-                `no_such_route`, and unsupported methods 405 `method_not_allowed`. Later versions can add members to answers, and \
+            "description": "Errors and rejections are problem details (RFC 9457) with a stable `type`. Unknown paths return 404 \
+                `no_such_route`, and unsupported methods 405 `method_not_allowed`. Later versions can add fields to responses, and \
                 values to an `x-extensible-enum`. `docs/api.md` is a guide to this API.",
             "license": { "name": "Apache-2.0", "identifier": "Apache-2.0" },
         },
@@ -83,7 +83,7 @@ fn security_schemes() -> Value {
             "scheme": "bearer",
             "bearerFormat": "JWT",
             "description": "With `--jwt-key`, a JWT identifies the user: `sub` or the claim of `--jwt-user-claim` is the user's ID, \
-                and `exp` is required. With `--user-header`, a header of the gateway identifies the user. Otherwise the body or the \
+                and `exp` is required. With `--user-header`, a header of the reverse proxy identifies the user. Otherwise the body or the \
                 path does. The token of a personal link is accepted too, for its campaign.",
         },
     })
@@ -112,7 +112,7 @@ fn operation(route: &Route, examples: &Value, schemas: &mut Schemas) -> Value {
         operation["requestBody"] = json!({ "required": !about.is_body_optional, "content": content });
     }
     let answer = about.answer.expect("the table says what each operation answers");
-    let usual = [(200, if let Content::Other(_, what) = answer { what } else { "The answer." })];
+    let usual = [(200, if let Content::Other(_, what) = answer { what } else { "The response." })];
     for (status, meaning) in if about.statuses.is_empty() { &usual[..] } else { &about.statuses } {
         let status = status.to_string();
         let content =
@@ -153,13 +153,13 @@ fn parameters(route: &Route, schemas: &mut Schemas) -> Vec<Value> {
     }
     if matches!(route.kind, RouteKind::Claim | RouteKind::Command | RouteKind::Write) {
         let description = "Identifies the request: at most 64 bytes, with or without quotes. A retry has no further effect, and \
-            another request with this key is refused.";
+            another request with this key is rejected.";
         let schema =
             json!({ "type": "string", "maxLength": limits::REQUEST_KEY_BYTES, "pattern": schema::ONE_LINE });
         all.push(parameter("header", "Idempotency-Key", description, schema));
     }
     if route.kind == RouteKind::Write {
-        let description = "Changes nothing, and answers with 200 and `trial`, or with the refusal. A JSON body can have it too.";
+        let description = "Changes nothing, and responds with 200 and `trial`, or with the rejection. A JSON body can have it too.";
         all.push(parameter("query", DRY_RUN, description, json!({ "type": "boolean", "default": false })));
         if route.operation.is_revised {
             let description = r#"The `ETag` of an earlier answer. `"0"` expects that nothing exists yet."#;

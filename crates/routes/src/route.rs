@@ -29,9 +29,9 @@ pub enum RouteKind {
     Question,
     /// A claim. It comes through the router only if its path is percent-encoded.
     Claim,
-    /// Another step of a customer's order. The log has its request key and its sender, and it has no trial.
+    /// Another step of a customer's order. The log has its idempotency key and its sender, and it has no dry run.
     Command,
-    /// A write of staff: it has a trial, a stored answer for its request key, and an entry in the journal.
+    /// A write of staff: it has a dry run, a stored response for its idempotency key, and an entry in the journal.
     Write,
 }
 
@@ -54,7 +54,7 @@ impl FromRef<Shared> for Arc<App> {
 /// Makes the schema of a type.
 pub(crate) type Describe = fn(&mut SchemaGenerator) -> Schema;
 
-/// A body of a request or an answer.
+/// A body of a request or a response.
 #[derive(Clone, Copy)]
 pub(crate) enum Content {
     Json(Describe),
@@ -154,7 +154,7 @@ impl Route {
         self.set(|operation| operation.note = note)
     }
 
-    /// Takes the members of a type as parameters.
+    /// Takes the fields of a type as parameters.
     pub(crate) fn query<T: JsonSchema>(self) -> Route {
         self.set(|operation| operation.queries.push(T::json_schema))
     }
@@ -182,7 +182,7 @@ impl Route {
         self.set(|operation| operation.answer = Some(Content::Json(SchemaGenerator::subschema_for::<T>)))
     }
 
-    /// Its answer is no JSON.
+    /// Its response is no JSON.
     pub(crate) fn sends(self, media: &'static str, what: &'static str) -> Route {
         self.set(|operation| operation.answer = Some(Content::Other(media, what)))
     }
@@ -200,7 +200,7 @@ impl Route {
         self.problems(&[ProblemType::Overloaded, ProblemType::OutcomeUnknown])
     }
 
-    /// Its answer has an `ETag`. A write also takes `If-Match`.
+    /// Its response has an `ETag`. A write also takes `If-Match`.
     pub(crate) fn revised(self) -> Route {
         self.set(|operation| operation.is_revised = true)
     }

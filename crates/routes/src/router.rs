@@ -39,7 +39,7 @@ use crate::{
 /// The files of the console. Everybody may read them, because the data come from the API.
 async fn console(uri: Uri, headers: HeaderMap) -> Response {
     let Some(file) = uri.path().strip_prefix("/console/") else {
-        // Relative, because a gateway may add a prefix.
+        // Relative, because a reverse proxy may add a prefix.
         return Redirect::permanent("console/").into_response();
     };
     match dibs_console::respond(file, &headers) {
@@ -104,7 +104,7 @@ async fn enter(State(entrance): State<Arc<Entrance>>, mut request: Request, next
     with_time(request_id::identify(method, path, answer).await)
 }
 
-/// Adds the time by which event pages set their clocks. An answer that a cache may keep has none, because it would be old.
+/// Adds the time by which event pages set their clocks. A response that a cache may keep has none, because it would be old.
 fn with_time(mut response: Response) -> Response {
     if !response.headers().contains_key(header::CACHE_CONTROL) {
         response.headers_mut().insert("dibs-time", dibs_flow::now().0.into());
@@ -121,7 +121,7 @@ impl Entrance {
         Ok(next.run(request).await)
     }
 
-    /// Reads the body, checks all names, and lists the ignored ones in the answer.
+    /// Reads the body, checks all names, and lists the ignored ones in the response.
     async fn receive(&self, mut request: Request, next: Next) -> Result<Response, Problem> {
         let (route, timeouts) = (&self.route, &self.app.timeouts);
         let Some(names) = self.names else { return self.run(request, next).await };
@@ -161,7 +161,7 @@ impl Entrance {
 /// Lists the ignored names of a read, whose answer need not be JSON.
 fn with_header(mut response: Response, ignored: &[String]) -> Response {
     if !ignored.is_empty() {
-        // Gateways allow only a few KB for all headers.
+        // Reverse proxies allow only a few KB for all headers.
         let listed: String = ignored.join(", ").escape_default().take(1_000).collect();
         response.headers_mut().insert("dibs-ignored", HeaderValue::try_from(listed).expect("it is escaped"));
     }

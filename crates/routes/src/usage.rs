@@ -1,6 +1,6 @@
 //! The one answer to "is this coupon used?" (docs/decisions/0046).
 //!
-//! The log has the answer, unless the shop uses coupons in its own table. Then the row of each coupon that the log knows as
+//! The log has the response, unless the shop uses coupons in its own table. Then the row of each coupon that the log knows as
 //! unused decides. A row that cannot be read gives [`Usage::Unknown`](dibs_flow::rows::Usage::Unknown).
 
 use std::{

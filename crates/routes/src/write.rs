@@ -51,7 +51,7 @@ pub(crate) struct Write {
     pub(crate) app: Arc<RouteState>,
     pub(crate) caller: Caller,
     pub(crate) peer: Peer,
-    /// The variable of the path, or an empty text.
+    /// The variable of the path, or an empty string.
     pub(crate) variable: String,
     /// The body without `dry_run`.
     pub(crate) bytes: Bytes,
@@ -112,7 +112,7 @@ impl Write {
         parse(&self.bytes)
     }
 
-    /// The body. A request without one has no members.
+    /// The body. A request without one has no fields.
     pub(crate) fn optional_body<T: DeserializeOwned>(&self) -> Result<T, Problem> {
         parse(if self.bytes.is_empty() { b"{}" } else { &self.bytes })
     }
@@ -178,7 +178,7 @@ impl Write {
         self.app.with_settings(move |settings| settings.write_journal(&entry)).await
     }
 
-    /// The entry of the request that has this one's key. Refuses this one if it is another request.
+    /// The entry of the request that has this one's key. Rejects this one if it is another request.
     async fn first_try(&self) -> Result<Option<Journaled>, Problem> {
         let Some(RequestMark { key, digest, .. }) = self.key.as_ref().map(IdempotencyKey::mark) else {
             return Ok(None);
@@ -220,7 +220,7 @@ pub(crate) async fn run(
         let answer = key.open(stored)?;
         if answer.is_personal && write.may_be_erased_since(first).await? {
             return Err(not_repeated(
-                "it was carried out. Its answer can name a customer who has been erased since",
+                "it was carried out. Its response can name a customer who has been erased since",
             ));
         }
         let answer = if is_dry_run { answer.into_dry_run(first.work.clone(), true) } else { answer };
@@ -230,7 +230,7 @@ pub(crate) async fn run(
     let plan = match planner(write.clone()).await {
         Ok(plan) => plan,
         Err(refusal) if write.is_resumed() && refusal.is_refusal() => {
-            return Err(interrupted("would be refused now"));
+            return Err(interrupted("would be rejected now"));
         }
         Err(problem) => return Err(problem),
     };
@@ -293,7 +293,7 @@ async fn carry_out(write: &Write, plan: Plan, mut entry: Journaled) -> Result<Do
     done
 }
 
-/// A request whose key is known is not carried out again, and has no answer to repeat.
+/// A request whose key is known is not carried out again, and has no response to repeat.
 fn not_repeated(why: impl ToString) -> Problem {
     Problem::new(ProblemType::NotRepeated).detail(why)
 }

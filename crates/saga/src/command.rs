@@ -42,7 +42,7 @@ impl Command {
         let (stored, version) = (StoredSaga(&saga.bytes), &saga.version);
         let (id, step) = (stored.id(), version.step_name(task.step));
         // Only the id can have characters that JSON escapes.
-        let quoted = serde_json::to_string(id).expect("a text is JSON");
+        let quoted = serde_json::to_string(id).expect("a string is JSON");
         let (name, number) = (&version.definition.name, version.definition.version);
         let (direction, input) = (task.direction.name(), stored.input(&version.dictionary));
         let mut value = Vec::with_capacity(input.len() + 512);

@@ -104,7 +104,7 @@ impl Step {
     }
 }
 
-/// Declares a text that is checked when it is read.
+/// Declares a string that is checked when it is read.
 macro_rules! checked_text {
     ($(#[$doc:meta])* $name:ident, $check:expr) => {
         $(#[$doc])*

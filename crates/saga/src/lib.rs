@@ -12,7 +12,7 @@
 //! In reading order:
 //!
 //! - [`Definition`]: what a saga does. `draw` makes a diagram of it.
-//! - [`ReplyRules`]: what a success, a refusal and an error look like. `reply` classifies a reply with them.
+//! - [`ReplyRules`]: what a success, a rejection and an error look like. `reply` classifies a reply with them.
 //! - [`LogRecord`]: the records of `dibs.sagas`.
 //! - [`Machine`]: all sagas of one partition. `saga` has the rules of one saga, `stored` its bytes, `holds` the paused
 //!   topics. `texts` replaces inputs and replies for an erasure.

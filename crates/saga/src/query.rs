@@ -51,7 +51,7 @@ pub struct Summary {
     pub started: u64,
     /// When something happened last, in ms.
     pub changed: u64,
-    /// The last refusal, error or timeout.
+    /// The last rejection, error or timeout.
     pub error: Option<String>,
 }
 

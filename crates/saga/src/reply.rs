@@ -1,4 +1,4 @@
-//! Decides whether a reply is a success, a refusal or an error.
+//! Decides whether a reply is a success, a rejection or an error.
 
 use std::borrow::Cow;
 
@@ -15,7 +15,7 @@ use crate::{
 const NEST_ERROR_HEADER: &str = "kafka_nest-err";
 /// Marks the last reply of a NestJS handler to a command.
 const NEST_DISPOSED_HEADER: &str = "kafka_nest-is-disposed";
-/// Longest reason of a refusal or an error that is kept, in characters.
+/// Longest reason of a rejection or an error that is kept, in characters.
 const MAX_REASON: usize = 300;
 
 /// How a partition reads replies. A record of the log changes it, so the replies before that record keep their outcome.
@@ -26,7 +26,7 @@ pub(crate) enum RulesVersion {
     V1,
     /// Also reads the headers of NestJS, objects that were serialised twice, nested fields and `false`.
     V2,
-    /// A declared refusal takes precedence over the default error. A mark with `equals` gives the whole reply as the reason.
+    /// A declared rejection takes precedence over the default error. A mark with `equals` gives the whole reply as the reason.
     V3,
 }
 

@@ -19,7 +19,7 @@ pub struct ReplyRules {
     /// Marks a success. With it, a reply without any mark is an error. Without it, such a reply is a success.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub success: Option<Mark>,
-    /// Marks a business refusal: the saga is compensated.
+    /// Marks a business rejection: the saga is compensated.
     pub refused: Option<Mark>,
     /// Marks an error: the command is repeated.
     pub error: Option<Mark>,
@@ -39,7 +39,7 @@ impl ReplyRules {
         }
     }
 
-    /// Whether the refusal differs from its default, and the error does not. A stored definition includes the defaults.
+    /// Whether the rejection differs from its default, and the error does not. A stored definition includes the defaults.
     pub(crate) fn declares_only_refusal(&self) -> bool {
         self.refused != DEFAULT_RULES.refused && self.error == DEFAULT_RULES.error
     }

@@ -49,7 +49,7 @@ pub enum EventKind {
     Held,
     /// A reply reported success.
     Done,
-    /// A reply refused the command.
+    /// A reply rejected the command.
     Refused,
     /// A reply reported an error.
     Failed,
@@ -109,7 +109,7 @@ pub(crate) struct Event<'a> {
     pub kind: EventKind,
     /// To which command.
     pub task: Task,
-    /// The reply of a command that was done, the reason of a refusal or an error, or the name of the operator.
+    /// The reply of a command that was done, the reason of a rejection or an error, or the name of the operator.
     pub text: &'a [u8],
 }
 

@@ -1,4 +1,4 @@
-//! Finds and replaces the texts of sagas, for an erasure: inputs, replies and dictionaries.
+//! Finds and replaces the strings of sagas, for an erasure: inputs, replies and dictionaries.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::{
     stored::{Event, StoredSaga, put_event},
 };
 
-/// Where a text is. Sagas only add events, so a place keeps its meaning.
+/// Where a string is. Sagas only add events, so a place keeps its meaning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TextPlace<'a> {
     /// Id of the saga. Empty for a dictionary, which is the input of a definition's first saga.
@@ -34,7 +34,7 @@ impl Machine {
         }
     }
 
-    /// Replaces the texts for which `convert` returns another one.
+    /// Replaces the strings for which `convert` returns another one.
     pub fn convert_texts(&mut self, convert: &mut ConvertText<'_>) {
         let mut changes = Vec::new();
         self.texts(&mut |place, text| {
@@ -45,7 +45,7 @@ impl Machine {
         }
     }
 
-    /// Replaces a text, if it exists and the new one can take its place.
+    /// Replaces a string, if it exists and the new one can take its place.
     pub(crate) fn replace_text(&mut self, place: TextPlace<'_>, new: &[u8]) {
         if place.saga.is_empty() {
             return self.replace_dictionary(place.number, new);

@@ -125,13 +125,13 @@ pub(crate) async fn in_thread<T: Send + 'static>(
     result.await?
 }
 
-/// What Dibs needs of the answer to `/public/ROUND`.
+/// What Dibs needs of the response to `/public/ROUND`.
 #[derive(Deserialize)]
 struct Published {
     signature: String,
 }
 
-/// What Dibs needs of the answer to `/public/latest`.
+/// What Dibs needs of the response to `/public/latest`.
 #[derive(Deserialize)]
 struct Latest {
     round: u64,
@@ -148,9 +148,9 @@ fn fetch(client: &Client, spec: &CampaignSpec, round: u64) -> anyhow::Result<Com
 fn get<T: DeserializeOwned>(client: &Client, round: &str) -> anyhow::Result<T> {
     let url = client.shown_url();
     let response = client.get(&format!("/public/{round}"), &[])?;
-    ensure!(response.status() == 200, "{url} answers with status {}", response.status());
+    ensure!(response.status() == 200, "{url} responds with status {}", response.status());
     serde_json::from_slice(&response.read(ANSWER_BYTES)?)
-        .with_context(|| format!("{url} does not answer like drand"))
+        .with_context(|| format!("{url} does not respond like drand"))
 }
 
 /// Returns the seed of a round.

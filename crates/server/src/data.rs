@@ -45,7 +45,8 @@ pub(crate) fn open_copy(folder: &Path) -> anyhow::Result<Arc<Store>> {
                 && folder.join(COPIED_TOPICS_FILE).is_file() =>
         {
             tracing::warn!("{error:#}. Perhaps the power was cut. The log is copied from the cluster again");
-            delete_copy(folder).with_context(|| format!("cannot delete the copy in {}", folder.display()))?;
+            delete_copy(folder)
+                .with_context(|| format!("cannot delete the replica in {}", folder.display()))?;
             open_with(folder, config())
         }
         opened => opened,
@@ -72,12 +73,12 @@ fn delete_copy(folder: &Path) -> std::io::Result<()> {
 fn open_with(folder: &Path, config: StoreConfig) -> anyhow::Result<Arc<Store>> {
     if needs_tail(folder) {
         bail!(
-            "{} is a copy, and its ledger has the end of its log. Start `dibs serve` on it first (docs/disaster-recovery.md)",
+            "{} is a backup, and its ledger has the end of its log. Start `dibs serve` on it first (docs/disaster-recovery.md)",
             folder.display()
         );
     }
     let store = open_unconverted(folder, config)?;
-    note_restore(folder, &store, &Clock::default()).context("cannot take over the copy")?;
+    note_restore(folder, &store, &Clock::default()).context("cannot recover from the backup")?;
     Ok(store)
 }
 
@@ -86,15 +87,15 @@ pub fn needs_tail(folder: &Path) -> bool {
     dibs_backup::may_lack_end(folder) && folder.join(TAIL_KEY_FILE).exists()
 }
 
-/// Opens a data folder, and appends nothing to a copy. It accepts no further copies.
+/// Opens a data folder, and appends nothing to a backup. It accepts no further backups.
 pub(crate) fn open_as_it_is(folder: &Path) -> anyhow::Result<Arc<Store>> {
     open_unconverted(folder, StoreConfig::default())
 }
 
-/// Takes a copy over as it is.
+/// Takes a backup over as it is.
 pub(crate) fn record_restore(folder: &Path, clock: &Clock) -> anyhow::Result<()> {
     let store = open_as_it_is(folder)?;
-    note_restore(folder, &store, clock).context("cannot take over the copy")?;
+    note_restore(folder, &store, clock).context("cannot recover from the backup")?;
     Ok(store.close()?)
 }
 
@@ -132,7 +133,7 @@ fn open_while_converted(folder: &Path, config: StoreConfig) -> anyhow::Result<Ar
         .with_context(|| format!("cannot open the log in {}", folder.display()))?;
     let store = Arc::new(store);
     follow_test_clock(&store);
-    dibs_backup::take_over(folder).context("cannot take over the copy")?;
+    dibs_backup::take_over(folder).context("cannot recover from the backup")?;
     for found in store.recovery() {
         tracing::debug!(?found, "recovered");
     }
@@ -140,21 +141,21 @@ fn open_while_converted(folder: &Path, config: StoreConfig) -> anyhow::Result<Ar
     Ok(store)
 }
 
-/// If the folder is a copy, tells its log that it may lack its end. The copy of a cluster's log gets its end from the cluster.
+/// If the folder is a backup, tells its log that it may lack its end. The copy of a cluster's log gets its end from the cluster.
 fn note_restore(folder: &Path, store: &Arc<Store>, clock: &Clock) -> anyhow::Result<()> {
     let Some(mark) = dibs_backup::restored(folder)? else { return Ok(()) };
     if store.topic(CLAIMS_TOPIC).is_some() && !folder.join(COPIED_TOPICS_FILE).exists() {
-        // A copy from a machine whose clock is ahead is only as new as its last record.
+        // A backup from a machine whose clock is ahead is only as new as its last record.
         let since = Some(Timestamp(mark.time)).filter(|time| *time <= clock.now());
         dibs_takeover::record_restore(store, since, clock.now())?;
         tracing::warn!(
-            "this data folder is a copy, and may lack the last wins of the original. See `dibs take-over show`"
+            "this data folder is a backup, and may lack the last wins of the original. See `dibs take-over show`"
         );
     }
     Ok(dibs_backup::forget_restore(folder)?)
 }
 
-/// Tells the log of a stopped server that it may lack its end, unless the folder is a copy that knows this.
+/// Tells the log of a stopped server that it may lack its end, unless the folder is a backup that knows this.
 pub fn declare_restored(folder: &Path) -> anyhow::Result<()> {
     check_clock(folder)?;
     if folder.join(COPIED_TOPICS_FILE).exists() {
@@ -189,7 +190,7 @@ pub fn is_in_use(folder: &Path) -> bool {
 
 /// Opens the data folder of an existing `dibs serve` installation. Fails if there is none, and creates nothing.
 ///
-/// Takes a copy over. Commands that only read use [`open_to_read`].
+/// Takes a backup over. Commands that only read use [`open_to_read`].
 pub fn open_existing(folder: &Path) -> anyhow::Result<Arc<Store>> {
     dibs_backup::prepare_folder(folder)?;
     if !folder.join(TOPICS_FILE).is_file() {
@@ -198,7 +199,7 @@ pub fn open_existing(folder: &Path) -> anyhow::Result<Arc<Store>> {
     with_claims(folder, open(folder, BTreeMap::new())?)
 }
 
-/// Like [`open_existing`], but leaves a copy unchanged, and returns its view too. Later copies may arrive meanwhile.
+/// Like [`open_existing`], but leaves a backup unchanged, and returns its view too. Later backups may arrive meanwhile.
 pub fn open_to_read(folder: &Path) -> anyhow::Result<(Arc<Store>, Option<Arc<View>>)> {
     if !dibs_backup::is_copy(folder) && !needs_tail(folder) {
         return Ok((open_existing(folder)?, None));
@@ -207,7 +208,7 @@ pub fn open_to_read(folder: &Path) -> anyhow::Result<(Arc<Store>, Option<Arc<Vie
     Ok((with_claims(folder, store)?, Some(view)))
 }
 
-/// Opens the log of a copy as a server does after a power cut. All changes stay in memory.
+/// Opens the log of a backup as a server does after a power cut. All changes stay in memory.
 pub fn view_copy(folder: &Path) -> anyhow::Result<(Arc<Store>, Arc<View>)> {
     let view = Arc::new(View::open(folder)?);
     let store = Store::open(view.clone(), StoreConfig::default())
@@ -245,7 +246,7 @@ fn follow_test_clock(store: &Store) {
     }
 }
 
-/// Refuses a real log with a test clock, and a log for tests without one. A new folder can become either.
+/// Rejects a real log with a test clock, and a log for tests without one. A new folder can become either.
 pub fn check_kind(store: &Store, folder: &Path, wants_test_clock: bool) -> anyhow::Result<()> {
     let (has_test_clock, folder) = (read_test_clock(store)?.is_some(), folder.display());
     let checked = || {

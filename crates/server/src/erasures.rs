@@ -150,7 +150,7 @@ impl Erasures {
             if let Some(running) = &mut self.running {
                 let ended = running.await;
                 self.running = None;
-                // After a panic, the command gets no answer.
+                // After a panic, the command gets no response.
                 ended.into_iter().for_each(|(task, result)| self.conclude(task, result));
             }
             flow.replayed().await;
@@ -168,7 +168,7 @@ impl Erasures {
                 if !request.dry_run {
                     timeout(2 * INTERVAL, self.eraser.check_writable())
                         .await
-                        .context("the ledger does not answer")??;
+                        .context("the ledger does not respond")??;
                 }
                 let config = next_config().context("the server could not continue after its pause")?;
                 end_links(&mut request, app).await?;
@@ -323,7 +323,7 @@ pub(crate) fn eraser_of(config: &ServerConfig) -> Eraser {
     data::eraser(&config.data, config.ledger.clone(), config.ledger_server.password.clone())
 }
 
-/// Withdraws the personal links of the users, because a press would store an id again. Adds the ids as the links spell them.
+/// Withdraws the personal links of the users, because an attempt would store an id again. Adds the ids as the links spell them.
 async fn end_links(request: &mut Request, app: &App) -> anyhow::Result<()> {
     app.flow.refresh_settings().await?;
     let users =
@@ -338,7 +338,7 @@ async fn end_links(request: &mut Request, app: &App) -> anyhow::Result<()> {
     withdrawn.map_err(anyhow::Error::msg).context("cannot withdraw the personal links")
 }
 
-/// Refuses a pause that would disturb an event or have no result.
+/// Rejects a pause that would disturb an event or have no result.
 async fn check(request: &Request, flow: &Flow, ledger: &AnyLedger, app: &App) -> anyhow::Result<()> {
     if !flow.is_in_cluster() {
         request.check_without_kafka()?;
@@ -360,6 +360,6 @@ async fn check(request: &Request, flow: &Flow, ledger: &AnyLedger, app: &App) ->
             text: "many people are claiming. The server can pause when the rush is over".into()
         });
     }
-    let position = timeout(INTERVAL, ledger.next_offset(0)).await.context("the ledger does not answer")?;
+    let position = timeout(INTERVAL, ledger.next_offset(0)).await.context("the ledger does not respond")?;
     position.map(drop).context("the ledger is not available")
 }

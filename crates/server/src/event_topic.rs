@@ -74,7 +74,7 @@ impl EventTopic {
     }
 }
 
-/// Writes batches until one is refused. Returns how many are durable.
+/// Writes batches until one is rejected. Returns how many are durable.
 fn write(log: &PartitionLog, batches: impl Iterator<Item = Vec<u8>>) -> usize {
     let appended: Vec<_> =
         batches.map_while(|batch| log.produce(&batch, None, Origin::Client).ok()).collect();

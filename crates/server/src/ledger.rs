@@ -14,7 +14,7 @@ pub fn open_ledger(
     AnyLedger::open_later_with(url, options, table).map_err(|error| anyhow!("the ledger {url}: {error}"))
 }
 
-/// Refuses a coupon table with more rows than the ledger has coupons. They may be real, and a log with a test clock would end them.
+/// Rejects a coupon table with more rows than the ledger has coupons. They may be real, and a log with a test clock would end them.
 pub async fn check_table_for_tests(
     url: &LedgerUrl,
     password: Option<&str>,

@@ -77,11 +77,11 @@ pub fn needed_flags(folder: &Path) -> Vec<(&'static str, String)> {
         .collect()
 }
 
-/// Refuses a folder whose log has moved, and settings that do not mention its ledger or its coupon table. Changes nothing.
+/// Rejects a folder whose log has moved, and settings that do not mention its ledger or its coupon table. Changes nothing.
 pub(crate) fn check(config: &ServerConfig) -> anyhow::Result<()> {
     if let (None, Ok(url)) = (&config.cluster, std::fs::read_to_string(config.data.join(MOVED_FILE))) {
         bail!(
-            "{} is only a copy of the log in {url}. On its own, this server would give out the same coupons as the nodes there. Start \
+            "{} is only a replica of the log in {url}. On its own, this server would give out the same coupons as the nodes there. Start \
              with --log, or move the log with `dibs migrate` (docs/database-log.md)",
             config.data.display()
         );
@@ -120,7 +120,7 @@ pub(crate) fn has_own_ledger(config: &ServerConfig) -> bool {
     matches!(&config.ledger, DatabaseUrl::Sqlite(file) if resolved(file) == resolved(&config.data.join(LEDGER_FILE)))
 }
 
-/// Records the ledger and the coupon table of a server whose ledger has not been refused.
+/// Records the ledger and the coupon table of a server whose ledger has not been rejected.
 pub(crate) fn note(store: &Store, config: &ServerConfig) -> anyhow::Result<()> {
     let notes = [
         (OTHER_LEDGER_FILE, (!has_own_ledger(config)).then(|| config.ledger_name.clone())),
@@ -137,7 +137,7 @@ pub(crate) fn note(store: &Store, config: &ServerConfig) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Gives the folder the shared files that it lacks, and refuses settings that do not fit them.
+/// Gives the folder the shared files that it lacks, and rejects settings that do not fit them.
 pub(crate) fn adopt_shared(flow: &Flow, config: &ServerConfig) -> anyhow::Result<()> {
     for name in SHARED_FILES {
         if let (None, Some(note)) = (flow.store().get(name)?, flow.settings().node_note(name)) {

@@ -1,4 +1,4 @@
-//! Records the presses of `dibs serve`, on a thread with a low priority.
+//! Records the attempts of `dibs serve`, on a thread with a low priority.
 
 use std::{sync::Arc, thread::JoinHandle, time::Duration};
 
@@ -11,10 +11,10 @@ use dibs_log::folder::PRESSES_FILE;
 use dibs_presses::{PressReader, SharedPresses, TopicLimits, Writer};
 use tokio::sync::watch;
 
-/// How long a stopping server waits for the last presses to be written.
+/// How long a stopping server waits for the last attempts to be written.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The thread that writes the presses. `None` if they are not recorded.
+/// The thread that writes the attempts. `None` if they are not recorded.
 pub(crate) struct PressThread(Option<(watch::Sender<bool>, JoinHandle<()>)>);
 
 impl PressThread {
@@ -38,7 +38,7 @@ impl PressThread {
             if let Some(state) = runtime.block_on(writer.run(state, stopped))
                 && let Err(error) = store.put(PRESSES_FILE, &state)
             {
-                tracing::warn!(%error, "cannot write {PRESSES_FILE}: the last presses will count as incomplete");
+                tracing::warn!(%error, "cannot write {PRESSES_FILE}: the last attempts will count as incomplete");
             }
             runtime.shutdown_background();
         };
@@ -47,16 +47,16 @@ impl PressThread {
         Ok((PressThread(Some((stop, thread))), Some(Presses { recorder, reader })))
     }
 
-    /// Writes the last presses. Call it after all requests are answered.
+    /// Writes the last attempts. Call it after all requests are answered.
     pub(crate) async fn stop(self) -> anyhow::Result<()> {
         let Some((stop, thread)) = self.0 else { return Ok(()) };
         stop.send_replace(true);
         // A cluster that does not answer must not hold up the stop.
         if tokio::time::timeout(FLUSH_TIMEOUT, stop.closed()).await.is_err() {
-            tracing::warn!("the last presses are not recorded: Kafka does not answer");
+            tracing::warn!("the last attempts are not recorded: Kafka does not respond");
             return Ok(());
         }
         let joined = tokio::task::spawn_blocking(move || thread.join()).await?;
-        joined.map_err(|_| anyhow!("recording presses failed"))
+        joined.map_err(|_| anyhow!("recording attempts failed"))
     }
 }

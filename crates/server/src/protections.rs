@@ -87,7 +87,7 @@ const PROTECTIONS: [Protection; 19] = [
     },
     Protection {
         name: "user_header",
-        effect: "--user-header no longer names the header that your gateway overwrites",
+        effect: "--user-header no longer names the header that your reverse proxy overwrites",
         read: |setup| setup.settings.user_header.iter().map(|name| name.to_ascii_lowercase()).collect(),
         is_replaced: |_, setup| has_jwts(setup),
     },
@@ -107,7 +107,7 @@ const PROTECTIONS: [Protection; 19] = [
     },
     Protection {
         name: "jwt_require",
-        effect: "--jwt-require takes tokens for a login that it has refused",
+        effect: "--jwt-require takes tokens for a login that it has rejected",
         read: |setup| {
             let claims = required_claims(setup).into_iter();
             claims.map(|(claim, values)| format!("{claim}={}", Vec::from_iter(values).join(","))).collect()

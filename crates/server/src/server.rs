@@ -30,7 +30,7 @@ use crate::{
     take_over::{RETRY, save_receipts},
 };
 
-const ERASING: &str = "the server pauses to erase personal data; ask again";
+const ERASING: &str = "the server pauses to erase personal data; retry the request";
 
 /// A server that has started and listens. It has its own async runtime, so use it outside of async code.
 #[must_use = "connections wait until `run` is called, and only `run` closes the log"]
@@ -218,7 +218,8 @@ impl Lasting {
 
     /// Starts the services as soon as the ledger answers. Returns `None` after a stop.
     async fn wait_for_ledger(&self) -> anyhow::Result<Option<Running>> {
-        let answering = self.answer_in_pause("the server waits for its ledger to take over; ask again")?;
+        let answering =
+            self.answer_in_pause("the server waits for its ledger to take over; retry the request")?;
         let mut reported = String::new();
         loop {
             tokio::select! {

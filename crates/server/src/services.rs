@@ -202,7 +202,7 @@ impl Services {
             drawing.await.context("drawing failed")?;
         }
         if let Some(taking_over) = taking_over {
-            taking_over.await.context("the take-over failed")?;
+            taking_over.await.context("the failover failed")?;
         }
         flow.stop().await;
         if let Some(cluster) = cluster {
@@ -246,8 +246,8 @@ async fn open_folder(config: &mut ServerConfig) -> anyhow::Result<(Arc<Store>, O
     Ok((store, shared))
 }
 
-/// Refuses a single server whose ledger belongs to nodes that keep their log beside it. The ledger's own checks would take
-/// them for a failed server, and suggest a take-over. A ledger that does not respond is checked later, as usual.
+/// Rejects a single server whose ledger belongs to nodes that keep their log beside it. The ledger's own checks would take
+/// them for a failed server, and suggest a failover. A ledger that does not respond is checked later, as usual.
 async fn check_ledger_has_no_nodes(config: &ServerConfig) -> anyhow::Result<()> {
     let url = &config.ledger;
     if config.cluster.is_some() || matches!(url, LedgerUrl::Sqlite(_)) {
@@ -280,7 +280,7 @@ fn start_flow(
     ))
 }
 
-/// Makes sure that log and ledger belong together, and starts the issuers. Returns the task that finishes a take-over.
+/// Makes sure that log and ledger belong together, and starts the issuers. Returns the task that finishes a failover.
 async fn start_issuing(
     flow: &Arc<Flow>,
     ledger: &Arc<AnyLedger>,
@@ -382,7 +382,7 @@ fn cancel_coupon(flow: Arc<Flow>) -> CancelCoupon {
                     None => Ok(()),
                 },
                 Verdict::Withdrawing { .. } => {
-                    Err(CancelError::Unavailable("the coupon table does not answer".into()))
+                    Err(CancelError::Unavailable("the coupon table does not respond".into()))
                 }
                 refusal => Err(CancelError::Refused(format!("the coupon: {}", refusal.name()))),
             }

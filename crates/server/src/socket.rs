@@ -22,7 +22,7 @@ use crate::error::message;
 
 /// More than a command line can have.
 const REQUEST_BYTES: u64 = 16 << 20;
-/// Time to send a request or to read an answer.
+/// Time to send a request or to read a response.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 fn name(folder: &Path) -> io::Result<String> {
@@ -72,7 +72,7 @@ pub fn ask(mut server: UnixStream, request: &Request) -> BoxFuture<'_, anyhow::R
         exchange
             .await
             .ok()
-            .context("the server gave no answer. Run this command again")?
+            .context("the server gave no response. Run this command again")?
             .map_err(|why| anyhow!(why))
     })
 }
@@ -106,7 +106,7 @@ pub(crate) async fn accept(listener: &net::UnixListener) -> anyhow::Result<(Requ
     Ok((request, Asker(stream)))
 }
 
-/// A `dibs erase` that waits for its answer.
+/// A `dibs erase` that waits for its response.
 pub(crate) struct Asker(net::UnixStream);
 
 impl Asker {

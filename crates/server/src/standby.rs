@@ -1,4 +1,4 @@
-//! Gives a copy the end of its log from a shared ledger, before anything else appends to it (docs/decisions/0040).
+//! Gives a backup the end of its log from a shared ledger, before anything else appends to it (docs/decisions/0040).
 
 use std::{fmt, path::Path, sync::Arc};
 
@@ -23,15 +23,15 @@ use dibs_takeover::{Fit, LedgerTail, TakeOverError, restore_events};
 
 use crate::data;
 
-/// Context of an error after which a copy must wait for its ledger.
+/// Context of an error after which a backup must wait for its ledger.
 #[derive(Debug)]
 pub(crate) struct LedgerAway;
 
 impl fmt::Display for LedgerAway {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(
-            "this copy answers nothing until its ledger is available, which has the end of its log. A restart with --missing-wins N \
-             continues at once, and loses the changes, orders, revoked keys and erasures since the copy for good",
+            "this restored server answers nothing until its ledger is available, which has the end of its log. A restart with --missing-wins N \
+             continues at once, and loses the changes, orders, revoked keys and erasures since the backup for good",
         )
     }
 }
@@ -48,16 +48,16 @@ pub struct Standby<'a> {
     pub heartbeat: &'a Heartbeat,
     /// Whether the original has published events to a topic in its own folder.
     pub has_event_topic: bool,
-    /// Whether the operator accepts a copy that the ledger's records do not reach.
+    /// Whether the operator accepts a backup that the ledger's records do not reach.
     pub accepts_gap: bool,
-    /// Whether an empty ledger is refused, because the original has used another database.
+    /// Whether an empty ledger is rejected, because the original has used another database.
     pub refuses_empty_ledger: bool,
     /// The time of the log.
     pub clock: Clock,
 }
 
 impl Standby<'_> {
-    /// Continues the log, and records the restore. A refusal leaves the log and the ledger as they are. Blocks.
+    /// Continues the log, and records the restore. A rejection leaves the log and the ledger as they are. Blocks.
     pub async fn take_over(&self) -> anyhow::Result<()> {
         let (copy, _) = data::view_copy(self.folder)?;
         // The original has ended before its first record.
@@ -70,7 +70,7 @@ impl Standby<'_> {
         data::record_restore(self.folder, &self.clock)
     }
 
-    /// Returns whether the records of the ledger continue the copy.
+    /// Returns whether the records of the ledger continue the backup.
     async fn check(&self, copy: &Arc<Store>, secret: &Secret) -> anyhow::Result<bool> {
         let (installation, ledger) = (load_codes(copy, secret)?.installation(), self.ledger);
         let log = copy.partition(CLAIMS_TOPIC, 0).expect("a topic has a partition");
@@ -100,13 +100,13 @@ impl Standby<'_> {
         match records.compare(copy, read_test_clock(copy)?.is_none().then_some(now)).await? {
             Fit::Continued => Ok(origin.is_named()),
             Fit::Gap(what) if !self.accepts_gap => bail!(
-                "neither this copy nor the ledger has {what}. The copy is older than {KEPT_DAYS} days, or the ledger was rebuilt or \
-                 restored since. Nothing was changed. Restore a newer copy. If there is none, start with --missing-wins N: only \
+                "neither this backup nor the ledger has {what}. The backup is older than {KEPT_DAYS} days, or the ledger was rebuilt or \
+                 restored since. Nothing was changed. Restore a newer backup. If there is none, start with --missing-wins N: only \
                  coupons come back then. See docs/disaster-recovery.md"
             ),
             Fit::NoRecords | Fit::Gap(_) => {
                 tracing::warn!(
-                    "the ledger lacks the records that follow this copy, so only its coupons come back. See docs/disaster-recovery.md"
+                    "the ledger lacks the records that follow this backup, so only its coupons come back. See docs/disaster-recovery.md"
                 );
                 Ok(false)
             }
@@ -117,9 +117,9 @@ impl Standby<'_> {
                 replace_file(&file, String::from_iter(lines).as_bytes(), PRIVATE)
                     .with_context(|| format!("cannot write {}", file.display()))?;
                 bail!(
-                    "another server has taken over from an earlier copy, and the ledger lacks the end of this one. Log and ledger are \
-                     unchanged. Start that server again, or one on its copy. Repeat the redemptions and changes that it lacks, and \
-                     give it the {} wins of this copy: \
+                    "another server has taken over from an earlier backup, and the ledger lacks the end of this one. Log and ledger are \
+                     unchanged. Start that server again, or one on its backup. Repeat the redemptions and changes that it lacks, and \
+                     give it the {} wins of this backup: \
                      dibs take-over receipts {}",
                     receipts.len(),
                     file.display()
@@ -143,7 +143,7 @@ impl Standby<'_> {
         let tail = Tail::new(secret, conversion.count()?);
         if let Some(erasures) = LostErasures::read(&store, &tail, ledger).await? {
             erasures.repeat(&store, &conversion)?;
-            tracing::warn!("this copy had user ids that were erased later. They are erased again");
+            tracing::warn!("this backup had user ids that were erased later. They are erased again");
             store = data::open_as_it_is(self.folder)?;
         }
         let continued = async {

@@ -1,4 +1,4 @@
-//! The start of a server on a copy (docs/disaster-recovery.md).
+//! The start of a server on a backup (docs/disaster-recovery.md).
 
 use std::{fmt::Display, os::unix::fs::MetadataExt, sync::Arc, time::Duration};
 
@@ -18,11 +18,11 @@ use crate::{
     standby::{LedgerAway, Standby},
 };
 
-/// How long a copy waits for its ledger to open, before it reports that.
+/// How long a backup waits for its ledger to open, before it reports that.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay before the ledger is asked again.
 pub(crate) const RETRY: Duration = Duration::from_secs(1);
-/// Delay before a take-over is tried again, after a failure that is not the ledger's.
+/// Delay before a failover is tried again, after a failure that is not the ledger's.
 const RETRY_AFTER_FAILURE: Duration = Duration::from_secs(60);
 
 /// How a server uses a ledger that a standby can use too.
@@ -63,7 +63,7 @@ fn heartbeat_of(config: &ServerConfig) -> anyhow::Result<Option<Arc<Heartbeat>>>
     Ok(Some(Arc::new(Heartbeat::new(&holder, config.displaces))))
 }
 
-/// Returns whether the copy was compared with the ledger.
+/// Returns whether the backup was compared with the ledger.
 async fn take_over_copy(config: &ServerConfig, heartbeat: &Heartbeat) -> anyhow::Result<bool> {
     let (folder, clock) = (&*config.data, Clock::default());
     let ledger = open_ledger(&config.ledger, &config.ledger_server, config.coupon_table.clone())?;
@@ -93,7 +93,7 @@ async fn take_over_copy(config: &ServerConfig, heartbeat: &Heartbeat) -> anyhow:
         }
         Err(error) => {
             tracing::warn!(
-                "{}. This copy continues without the records in the ledger",
+                "{}. This backup continues without the records in the ledger",
                 crate::message(&error)
             );
             data::record_restore(folder, &clock).map(|()| false)
@@ -127,7 +127,7 @@ pub(crate) async fn save_receipts(flow: &Flow, reason: &(dyn Display + Sync)) ->
     }
 }
 
-/// Takes back what the rows of the ledger tell of the lost end of the log, and then answers with `--missing-wins`.
+/// Takes back what the rows of the ledger tell of the lost end of the log, and then settles with `--missing-wins`.
 pub(crate) struct TakeOver {
     pub(crate) flow: Arc<Flow>,
     pub(crate) ledger: Arc<AnyLedger>,
@@ -137,7 +137,7 @@ pub(crate) struct TakeOver {
 }
 
 impl TakeOver {
-    /// Finishes the take-over now if the ledger is known to have the lost end. Otherwise a task does, as soon as the ledger answers.
+    /// Finishes the failover now if the ledger is known to have the lost end. Otherwise a task does, as soon as the ledger answers.
     ///
     /// Until then, a coupon that was redeemed in the lost end could be redeemed again.
     pub(crate) async fn start(

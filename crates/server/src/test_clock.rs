@@ -53,7 +53,7 @@ impl TimedParts {
                 presses.flush().await;
                 Ok::<_, String>(())
             };
-            within("recording the presses", flush).await?;
+            within("recording the attempts", flush).await?;
         }
         self.finish_ledger().await?;
         let waiting_coupons = self.flow.partitions().iter().map(|p| p.issuance.refused_count()).sum();

@@ -272,7 +272,7 @@ impl World {
         flow
     }
 
-    /// Tries to take over from a copy in a new folder.
+    /// Tries to take over from a backup in a new folder.
     async fn try_copy(&mut self, copy: &Path, reached: &mut Reached) -> anyhow::Result<PathBuf> {
         let folder = self.root.path().join(format!("server-{}", self.random.u64(..)));
         copy_folder(copy, &folder);
@@ -322,7 +322,7 @@ impl World {
                 Err(error) => {
                     assert!(
                         server < self.servers
-                            && error.to_string().contains("taken over from an earlier copy"),
+                            && error.to_string().contains("taken over from an earlier backup"),
                         "{error:#}"
                     );
                     reached.refusals += 1;
@@ -356,7 +356,7 @@ impl World {
             let (original, own) = (dead.partition(id).state(), flow.partition(id).state());
             let since = own.restores().next_back().unwrap().since;
             let Some((original, own)) = original.campaign(id).zip(own.campaign(id)) else { return false };
-            // A copy is stamped with the real time, which counts once the clock of this world has reached it.
+            // A backup is stamped with the real time, which counts once the clock of this world has reached it.
             let has_ended = own.is_closed()
                 || (own.summary().closes_at..=self.clock.now().plus_days(1)).contains(&dibs_flow::now());
             // A receipt can arrive after the last unit was given out. Its rank must stay free, so that it can be sent again.

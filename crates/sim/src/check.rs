@@ -32,7 +32,7 @@ pub(crate) struct ClientAnswer {
     pub(crate) offset: Offset,
     pub(crate) verdict: Verdict,
     pub(crate) campaign: Arc<str>,
-    /// User id and request key, for a claim.
+    /// User id and idempotency key, for a claim.
     pub(crate) claim: Option<(String, String)>,
     /// Coupon code, if the claim won and its coupon is issued at once.
     pub(crate) code: Option<String>,
@@ -194,7 +194,7 @@ fn waitlist_length(state: &State, campaign: Option<&[u8]>) -> Option<u64> {
 }
 
 /// Checks the promises of rules 2 without using the rules themselves. `effective` contains the commands with
-/// a request key that have changed something.
+/// an idempotency key that have changed something.
 fn check_rules_2(
     from: u32,
     state: &State,
@@ -273,7 +273,7 @@ fn check_refusal(state: &State, refused: &GateRefusal) -> Result<(), String> {
     let right = [0, -MAX_CLOCK_SKEW_MS, MAX_CLOCK_SKEW_MS]
         .into_iter()
         .any(|skew| log_verdict(skew) == refused.verdict);
-    // Up to rules 4, only the gate keeps users from coupons that have ended.
+    // Up to rules 4, only the gate keeps users from coupons that have expired.
     let latest = state.now().max(Timestamp(refused.clock.0 + MAX_CLOCK_SKEW_MS));
     let is_unusable =
         |campaign: &Campaign| campaign.spec().rules < 5 && latest >= campaign.spec().validity.until;
@@ -344,7 +344,7 @@ fn check_answers(history: &History, number: u32, state: &State, flow: &Flow) -> 
             answer.verdict
         );
         let (Verdict::Won { rank }, Some((user, key))) = (answer.verdict, &answer.claim) else { continue };
-        // Without a request key, another claim can be a new attempt (rules 3).
+        // Without an idempotency key, another claim can be a new attempt (rules 3).
         let is_retry =
             !key.is_empty() || state.campaign(id).is_some_and(|campaign| campaign.spec().rules < 3);
         let twice = *ranks.entry((id, rank)).or_insert(offset) != offset

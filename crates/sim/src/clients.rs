@@ -40,7 +40,7 @@ impl Request {
         Request { campaign, action: Action::Command(command) }
     }
 
-    /// User id and request key of a claim.
+    /// User id and idempotency key of a claim.
     fn claim(&self) -> Option<(&str, &str)> {
         match &self.action {
             Action::Command(Command::Claim { user, key, .. }) => Some((user, key)),
@@ -75,7 +75,7 @@ pub(crate) type Outcome = Result<Response, CommandError>;
 pub(crate) struct Expected {
     campaign: bool,
     user: bool,
-    /// Rank that a claim with the same request key has won, with its choice and quantity.
+    /// Rank that a claim with the same idempotency key has won, with its choice and quantity.
     win: Option<(Rank, Asked)>,
 }
 
@@ -96,7 +96,7 @@ pub(crate) struct Clients {
     deletions: HashSet<Arc<str>>,
     /// Campaign and user of every acknowledged win.
     winners: HashSet<(Arc<str>, String)>,
-    /// Ranks of acknowledged wins by campaign, user and request key.
+    /// Ranks of acknowledged wins by campaign, user and idempotency key.
     ranks: HashMap<(Arc<str>, String, String), (Rank, Asked)>,
     pub(crate) history: History,
     pub(crate) summary: Summary,
@@ -284,7 +284,7 @@ impl Clients {
                 self.winners.insert((campaign.clone(), user.clone()));
                 let state = partition.state();
                 let decided = state.campaign(&campaign).expect("decided");
-                // Without a request key, another claim can be a new attempt (rules 3).
+                // Without an idempotency key, another claim can be a new attempt (rules 3).
                 if !key.is_empty() || decided.spec().rules < 3 {
                     self.ranks
                         .insert((campaign.clone(), user.clone(), key.clone()), (rank, request.params()));

@@ -118,7 +118,7 @@ impl Process {
         if must_restart { TurnResult::MustRestart } else { TurnResult::Running }
     }
 
-    /// Kills the process. Its clients get no answer.
+    /// Kills the process. Its clients get no response.
     pub(crate) fn kill(self, clients: &mut Clients) {
         clients.summary.restarts += 1;
         for waiting in self.pending {

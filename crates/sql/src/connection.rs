@@ -99,7 +99,7 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// If the server cannot be reached or refuses the connection.
+    /// If the server cannot be reached or rejects the connection.
     pub fn connect(options: &ConnectOptions) -> BoxFuture<'_, Result<Connection, SqlError>> {
         Box::pin(async move {
             let (inner, dialect) = match &options.0 {
@@ -131,14 +131,14 @@ impl Connection {
         }
     }
 
-    /// Runs a query. Its columns must be texts, bytes, truth values, 64-bit integers or times.
+    /// Runs a query. Its columns must be strings, bytes, truth values, 64-bit integers or times.
     ///
     /// Cast PostgreSQL's enums and the types of extensions to `text`. The driver would look them up with a named statement, which
     /// stays in a session that a pooler may share.
     ///
     /// # Errors
     ///
-    /// If the database refuses the statement, or the connection is lost. This is the same for all methods below.
+    /// If the database rejects the statement, or the connection is lost. This is the same for all methods below.
     pub fn query<'a>(
         &'a mut self,
         sql: &'a Sql<'a>,
@@ -188,7 +188,7 @@ impl Connection {
         })
     }
 
-    /// Runs one statement without parameters, and returns all values as texts. PostgreSQL's columns must be of the types
+    /// Runs one statement without parameters, and returns all values as strings. PostgreSQL's columns must be of the types
     /// for [`Connection::query`].
     ///
     /// # Errors

@@ -21,12 +21,12 @@ impl Dialect {
 
     /// Quotes the name of a schema, table or column.
     pub fn quote(self, name: &str) -> String {
-        // SQLite reads an unknown name in double quotes as a text.
+        // SQLite reads an unknown name in double quotes as a string.
         let quote = if self == Dialect::Postgres { "\"" } else { "`" };
         format!("{quote}{}{quote}", name.replace(quote, &quote.repeat(2)))
     }
 
-    /// Quotes a text. Use a parameter instead, except in statements that people read or that cannot have parameters.
+    /// Quotes a string. Use a parameter instead, except in statements that people read or that cannot have parameters.
     pub fn quote_text(self, text: &str) -> String {
         let quoted = text.replace('\'', "''");
         match self {

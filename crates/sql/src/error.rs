@@ -16,8 +16,8 @@ pub enum SqlError {
     /// A row with the same unique key exists. Roll back the transaction. The connection stays usable.
     #[error("the row exists already: {0}")]
     Duplicate(Box<str>),
-    /// The database refuses a value. Roll back the transaction. The connection stays usable.
-    #[error("the database refuses a value: {0}")]
+    /// The database rejects a value. Roll back the transaction. The connection stays usable.
+    #[error("the database rejects a value: {0}")]
     Refused(Box<str>),
     /// A table or column is missing, or the statement is wrong. A retry helps only if someone repairs it. Close the connection.
     #[error("the database reports an error: {0}")]

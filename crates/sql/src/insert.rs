@@ -7,11 +7,11 @@ use crate::dialect::Dialect;
 pub enum Type {
     /// A whole number with 64 bits.
     Int,
-    /// A text.
+    /// A string.
     Text,
     /// A time.
     Time,
-    /// JSON. Its values are texts.
+    /// JSON. Its values are strings.
     Json,
 }
 

@@ -5,7 +5,7 @@
 //! - [`DatabaseUrl`]: where a database is, and how the connection is protected (`tls`).
 //! - [`Connection`]: runs statements. There is one type for all databases. [`Pool`] limits the connections of a process.
 //! - [`Sql`]: a statement with its parameters. Values are never part of its text.
-//! - [`Dialect`]: what differs between the databases. It is the only place that quotes names and texts.
+//! - [`Dialect`]: what differs between the databases. It is the only place that quotes names and strings.
 //! - [`Table`] and [`Column`]: the database tells the exact type of each column.
 //! - [`SqlError`]: sorted by what the caller should do.
 //!

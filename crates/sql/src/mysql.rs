@@ -178,7 +178,7 @@ impl MysqlSession {
         done.map_err(|e| self.error(e))
     }
 
-    /// Runs a statement that the server need not prepare. It returns all values as texts.
+    /// Runs a statement that the server need not prepare. It returns all values as strings.
     pub(crate) async fn query_text(&mut self, sql: &str) -> Result<Vec<Vec<Value<'static>>>, SqlError> {
         let rows: Result<Vec<Row>, _> = self.conn.query(sql).await;
         rows.map_err(|e| self.error(e))?.into_iter().map(read_row).collect()
@@ -213,7 +213,7 @@ impl MysqlSession {
     }
 }
 
-/// Whether the server has no TLS, or a certificate that the driver refuses in every mode: one of version 1.
+/// Whether the server has no TLS, or a certificate that the driver rejects in every mode: one of version 1.
 fn lacks_tls(error: &Error) -> bool {
     match error {
         Error::Driver(DriverError::NoClientSslFlagFromServer) => true,

@@ -23,7 +23,7 @@ use crate::{
 /// Unused connections are closed after this time. It is shorter than the server's time-outs, so that the server does not
 /// close a connection just before its next use.
 const MAX_IDLE: Duration = Duration::from_secs(5);
-/// Time until a refused connection is tried again, if the pool has others.
+/// Time until a rejected connection is tried again, if the pool has others.
 const RETRY_REFUSED: Duration = Duration::from_secs(10);
 
 /// Opens connections on demand, up to a limit.
@@ -57,11 +57,11 @@ impl Pool {
 
     /// Returns an unused connection, opens one, or waits for one.
     ///
-    /// If the server refuses a connection and the pool has others, it continues with those.
+    /// If the server rejects a connection and the pool has others, it continues with those.
     ///
     /// # Errors
     ///
-    /// If the server refuses the only connection.
+    /// If the server rejects the only connection.
     pub fn get(self: &Arc<Self>) -> BoxFuture<'_, Result<Pooled, SqlError>> {
         Box::pin(async move {
             loop {

@@ -17,7 +17,7 @@ pub struct ColumnRules {
     pub is_identity: bool,
     /// Whether `a` equals `A`.
     pub ignores_case: bool,
-    /// MariaDB's `json` is a text with a constraint.
+    /// MariaDB's `json` is a string with a constraint.
     pub is_json_text: bool,
     /// `NOT NULL` without a default, so an `INSERT` must give it a value.
     pub is_required: bool,

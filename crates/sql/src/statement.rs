@@ -22,12 +22,12 @@ pub struct Sql<'a> {
 }
 
 impl<'a> Sql<'a> {
-    /// Starts with a text.
+    /// Starts with a string.
     pub fn new(text: impl Into<String>) -> Sql<'a> {
         Sql { text: text.into(), ..Sql::default() }
     }
 
-    /// Adds a text.
+    /// Adds a string.
     #[must_use]
     pub fn text(mut self, text: &str) -> Sql<'a> {
         self.text.push_str(text);
@@ -52,7 +52,7 @@ impl<'a> Sql<'a> {
         self
     }
 
-    /// Adds parts, separated by a text.
+    /// Adds parts, separated by a string.
     #[must_use]
     pub fn join(mut self, parts: impl IntoIterator<Item = Sql<'a>>, separator: &str) -> Sql<'a> {
         for (index, part) in parts.into_iter().enumerate() {

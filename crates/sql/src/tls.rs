@@ -24,7 +24,7 @@ use webpki::RawPublicKeyEntity;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Tls {
     pub(crate) mode: TlsMode,
-    /// PEM file with the certificates of trusted authorities.
+    /// PEM file with the certificates of trusted CAs.
     pub(crate) root_certificates: Option<PathBuf>,
     /// Files with the client's certificate and its key. Both are set or neither.
     pub(crate) certificate: Option<PathBuf>,
@@ -41,9 +41,9 @@ pub(crate) enum TlsMode {
     Prefer,
     /// TLS without verification.
     Require,
-    /// TLS with a certificate of a trusted authority.
+    /// TLS with a certificate of a trusted CA.
     VerifyCa,
-    /// TLS with a certificate of a trusted authority for this host name.
+    /// TLS with a certificate of a trusted CA for this host name.
     VerifyFull,
 }
 
@@ -82,7 +82,7 @@ impl Tls {
 
     fn authorities(&self, provider: &Arc<CryptoProvider>) -> Result<Arc<WebPkiServerVerifier>, String> {
         let file = self.root_certificates.as_deref().ok_or(
-            "verifying the server needs the certificate of its authority: add sslrootcert=FILE to the address",
+            "verifying the server needs the certificate of its CA: add sslrootcert=FILE to the address",
         )?;
         let mut roots = RootCertStore::empty();
         // Bundles of a system may contain certificates that rustls does not accept. Skip those.
@@ -184,7 +184,7 @@ impl ServerCertVerifier for Verifier {
 }
 
 /// Returns the key with which the server must have signed the handshake. Without that check, channel binding would prove
-/// nothing. The functions of rustls that take a whole certificate refuse version 1.
+/// nothing. The functions of rustls that take a whole certificate reject version 1.
 fn public_key(
     certificate: &CertificateDer<'_>,
 ) -> Result<SubjectPublicKeyInfoDer<'static>, CertificateError> {
@@ -225,8 +225,7 @@ pub(crate) fn certificate_problem(error: &std::io::Error) -> Option<String> {
                 "it has version 1 of X.509, which contains no host names".to_owned()
             }
             text if text.contains("CaUsedAsEndEntity") => {
-                "it is the certificate of an authority. The server needs its own, signed by the authority"
-                    .to_owned()
+                "it is the certificate of a CA. The server needs its own, signed by the CA".to_owned()
             }
             text => text,
         },

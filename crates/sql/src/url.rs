@@ -15,7 +15,7 @@ use crate::{
     tls::{Tls, TlsMode},
 };
 
-/// Where a database is. Its texts omit the password.
+/// Where a database is. Its strings omit the password.
 #[derive(Clone, PartialEq, Eq)]
 pub enum DatabaseUrl {
     /// `sqlite:PATH`, or only the path.
@@ -44,7 +44,7 @@ impl FromStr for DatabaseUrl {
     }
 }
 
-/// The path in a text that names SQLite.
+/// The path in a string that names SQLite.
 fn path_of(text: &str) -> Option<&str> {
     ["sqlite://", "sqlite:", "jdbc:sqlite:"].iter().find_map(|scheme| text.strip_prefix(scheme))
 }
@@ -118,7 +118,7 @@ impl fmt::Debug for DatabaseUrl {
     }
 }
 
-/// Address of a database server. It can contain a password, which its texts omit.
+/// Address of a database server. It can contain a password, which its strings omit.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Address {
     /// The address for the driver, without the parameters below.

@@ -9,7 +9,7 @@ pub enum Value<'a> {
     Null,
     /// A whole number or a truth value.
     Int(i64),
-    /// A text, and every type without a variant of its own.
+    /// A string, and every type without a variant of its own.
     Text(Cow<'a, str>),
     /// Bytes that are not UTF-8, or a binary column.
     Bytes(Vec<u8>),
@@ -21,7 +21,7 @@ pub enum Value<'a> {
 pub type TextRow = Vec<Option<String>>;
 
 impl Value<'_> {
-    /// The value as a text. `None` is NULL.
+    /// The value as a string. `None` is NULL.
     pub fn into_text(self) -> Option<String> {
         match self {
             Value::Null => None,

@@ -22,7 +22,7 @@ fn identity(name: &str) -> String {
     format!("sslcert={}&sslkey={}", certificate(name), certificate("server.key"))
 }
 
-/// Why a connection is refused. A retry must not help.
+/// Why a connection is rejected. A retry must not help.
 async fn refusal(url: &str, parameters: &str) -> String {
     match connect(url, parameters).await {
         Ok(_) => panic!("{parameters} accepts the certificate"),
@@ -149,7 +149,7 @@ async fn postgres_is_reached_by_every_form_of_an_address() {
     }
 }
 
-/// The driver for MySQL refuses certificates of version 1 in every mode.
+/// The driver for MySQL rejects certificates of version 1 in every mode.
 #[tokio::test]
 async fn an_old_certificate_of_mariadb_is_named_or_not_used() {
     let url = variable("DIBS_TEST_MARIADB");

@@ -14,19 +14,19 @@ use dibs_model::Offset;
 /// Rows that are read at a time.
 const PAGE: u32 = 10_000;
 
-/// The rows of a campaign that differ from the copy.
+/// The rows of a campaign that differ from the backup.
 pub(crate) struct LostRows {
     pub(crate) campaign: dibs_ledger::Campaign,
     /// By rank.
     pub(crate) coupons: Vec<Coupon>,
 }
 
-/// The differences between one partition of a ledger and the log as the copy had it.
+/// The differences between one partition of a ledger and the log as the backup had it.
 #[derive(Default)]
 pub(crate) struct Difference {
     /// The rows of the ledger, by campaign.
     pub(crate) lost: BTreeMap<Arc<str>, LostRows>,
-    /// Writes the rows that the copy has instead.
+    /// Writes the rows that the backup has instead.
     pub(crate) repairs: Vec<(Offset, Change)>,
     /// Number of coupons that are the same in both.
     pub(crate) common: u64,
@@ -42,7 +42,7 @@ impl Difference {
     ) -> Result<Difference, LedgerError> {
         let campaigns = read_campaigns(ledger, partition).await?;
         let waiting = ledger.waiting(partition).await?.into_iter();
-        // The issuer writes these rows again. One that is older than the copy tells nothing about the lost end.
+        // The issuer writes these rows again. One that is older than the backup tells nothing about the lost end.
         let refused: BTreeSet<_> = waiting.map(|one| (one.campaign, one.rank)).collect();
         let is_refused = |row: &Coupon| refused.contains(&(row.campaign.clone(), row.rank));
         let mut difference = Difference::default();
@@ -127,7 +127,7 @@ impl Difference {
     }
 }
 
-/// Whether a row has a redemption or a cancellation from the lost end. `own` is the same coupon in the copy.
+/// Whether a row has a redemption or a cancellation from the lost end. `own` is the same coupon in the backup.
 fn is_newer(row: &Coupon, own: &Coupon, copy: &State) -> bool {
     let is_cancelled = |coupon: &Coupon| coupon.status == CouponStatus::Cancelled;
     is_cancelled(row) && !is_cancelled(own)

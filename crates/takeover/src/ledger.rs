@@ -83,7 +83,7 @@ struct LostEnd<'a> {
     copy: State,
     /// Time of the last record that the ledger has.
     ended_at: Timestamp,
-    /// Whether the ledger was continued by another restore, which the copy does not have.
+    /// Whether the ledger was continued by another restore, which the backup does not have.
     is_of_other_restore: bool,
 }
 
@@ -114,7 +114,7 @@ impl LostEnd<'_> {
         self.check(&difference, origin.is_named()).map(|()| difference)
     }
 
-    /// Refuses rows that are no continuation of the copy.
+    /// Rejects rows that are no continuation of the backup.
     fn check(&self, difference: &Difference, is_named: bool) -> Result<(), TakeOverError> {
         let (mut proofs, mut erased) = (difference.common, Vec::new());
         for (id, rows) in &difference.lost {
@@ -169,13 +169,13 @@ impl LostEnd<'_> {
             tracing::error!(
                 coupons = erased.len(),
                 first,
-                "the copy has ids of winners who were erased later: run `dibs erase` again"
+                "the backup has ids of winners who were erased later: run `dibs erase` again"
             );
         }
         Ok(())
     }
 
-    /// Makes the ledger what it was at the end of the copy. Returns the number of deleted coupons.
+    /// Makes the ledger what it was at the end of the backup. Returns the number of deleted coupons.
     async fn rewind<L: Ledger>(
         &self,
         ledger: &L,
@@ -203,7 +203,7 @@ impl LostEnd<'_> {
     }
 }
 
-/// Takes the rows of a refused record out of the changes. Returns false if it has none.
+/// Takes the rows of a rejected record out of the changes. Returns false if it has none.
 ///
 /// Its coupon waits, and the issuer tries it again. The row of a campaign is left out, as the issuer does.
 fn defer(changes: &mut Vec<(Offset, Change)>, offset: Offset) -> bool {
@@ -212,7 +212,7 @@ fn defer(changes: &mut Vec<(Offset, Change)>, offset: Offset) -> bool {
     let refused: Vec<_> = changes.extract_if(.., is_refused).collect();
     if let Some((campaign, rank)) = refused.iter().find_map(|(_, change)| change.coupon()) {
         // The message of the database can name the winner. The issuer records it without the name.
-        let reason = "the database has refused the row in a take-over".into();
+        let reason = "the database has rejected the row in a failover".into();
         changes.push((offset, Change::Waits(Waiting { campaign: campaign.clone(), rank, reason })));
     }
     !refused.is_empty()

@@ -1,4 +1,4 @@
-//! Continues a log that was restored from a copy, and may lack its end (docs/decisions/0029 and 0040).
+//! Continues a log that was restored from a backup, and may lack its end (docs/decisions/0029 and 0040).
 //!
 //! 1. [`LedgerTail`] appends the lost records that a shared ledger keeps, and [`restore_events`] publishes their events again.
 //! 2. [`record_restore`] tells the log. Campaigns skip the ranks and codes that the lost end can have used, and wait.
@@ -30,7 +30,7 @@ pub use self::{
     restore::{Unsettled, record_restore, settle_all, unsettled},
 };
 
-/// Why a step of a take-over has not finished.
+/// Why a step of a failover has not finished.
 #[derive(Debug, thiserror::Error)]
 pub enum TakeOverError {
     /// The ledger is not available. Try again.
@@ -50,7 +50,7 @@ pub enum TakeOverError {
     Mismatch(#[from] Mismatch),
     /// The ledger has something that the log cannot take. A person must decide.
     #[error(
-        "{0}. The ledger stays as it is, so check --ledger. If this server has started without it, restore the copy again into an \
+        "{0}. The ledger stays as it is, so check --ledger. If this server has started without it, restore the backup again into an \
          empty folder, and start there. See docs/disaster-recovery.md"
     )]
     Conflict(String),

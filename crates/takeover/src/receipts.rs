@@ -27,7 +27,7 @@ pub type CheckedReceipt = (ReceiptOutcome, Option<SignedWin>);
 
 /// Adds the wins of these receipts to the log. With `may_restock`, the stock grows for those whose unit was sold again.
 ///
-/// `actor` is the name of the API key, or empty. With `None`, it is a trial: it adds nothing, and counts earlier receipts for the
+/// `actor` is the name of the API key, or empty. With `None`, it is a dry run: it adds nothing, and counts earlier receipts for the
 /// stock, but not for the limits.
 pub fn take_back_receipts<'a>(
     flow: &'a Flow,
@@ -53,7 +53,7 @@ pub fn take_back_receipts<'a>(
     })
 }
 
-/// What would become of a win that could be taken back now, after the earlier receipts of a trial.
+/// What would become of a win that could be taken back now, after the earlier receipts of a dry run.
 fn after_earlier(
     flow: &Flow,
     win: &SignedWin,

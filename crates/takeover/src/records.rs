@@ -1,4 +1,4 @@
-//! Appends the records that a shared ledger keeps and a copy lacks (docs/decisions/0040).
+//! Appends the records that a shared ledger keeps and a backup lacks (docs/decisions/0040).
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -18,10 +18,10 @@ use crate::{TakeOverError, receipts::sign_wins};
 /// Appended bytes after which the log commits.
 const COMMIT_BYTES: usize = 8 << 20;
 
-/// How a copy fits the records in a ledger. Later variants are worse.
+/// How a backup fits the records in a ledger. Later variants are worse.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fit {
-    /// With these records, the copy has everything that the ledger was written from.
+    /// With these records, the backup has everything that the ledger was written from.
     Continued,
     /// The ledger keeps no records, or none with a right time. Only its rows can tell about the lost end.
     NoRecords,
@@ -35,21 +35,21 @@ pub enum Fit {
 pub struct LedgerTail<'a, L> {
     /// The ledger.
     pub ledger: &'a L,
-    /// Has the number of erasures in the copy.
+    /// Has the number of erasures in the backup.
     pub tail: &'a Tail,
 }
 
 /// What a walk through the pieces of a log has found.
 struct Walked {
     fit: Fit,
-    /// The end of the copy with the batches that follow it.
+    /// The end of the backup with the batches that follow it.
     end: Offset,
     /// Most erasures in one of the pieces.
     erasures: u64,
 }
 
 impl<L: Ledger> LedgerTail<'_, L> {
-    /// Reads all records that the copy lacks. Changes nothing. `now` is `None` for a log with a test clock.
+    /// Reads all records that the backup lacks. Changes nothing. `now` is `None` for a log with a test clock.
     pub async fn compare(&self, store: &Store, now: Option<Timestamp>) -> Result<Fit, TakeOverError> {
         let (mut fit, mut erasures) = (Fit::Continued, self.tail.erasures);
         for log in vital_logs(store) {
@@ -76,7 +76,7 @@ impl<L: Ledger> LedgerTail<'_, L> {
         })
     }
 
-    /// The first erasure, up to the last one of the ledger and at least up to `count`, that neither the copy nor the ledger has.
+    /// The first erasure, up to the last one of the ledger and at least up to `count`, that neither the backup nor the ledger has.
     async fn first_unknown_erasure(&self, count: u64) -> Result<Option<u64>, TakeOverError> {
         let (track, mut known) = (erasures_track(), self.tail.erasures);
         loop {
@@ -106,7 +106,7 @@ impl<L: Ledger> LedgerTail<'_, L> {
                 if log.pending_bytes() < COMMIT_BYTES { Ok(()) } else { commit() }
             };
             if self.walk(&log, append).await?.fit > Fit::NoRecords {
-                return Err(failed(&"the ledger has changed during the take-over. Start again").into());
+                return Err(failed(&"the ledger has changed during the failover. Start again").into());
             }
             commit()?;
             records += log.high_watermark() - start;
@@ -152,7 +152,7 @@ impl<L: Ledger> LedgerTail<'_, L> {
         Ok(Walked { fit: Fit::Continued, ..walked })
     }
 
-    /// Signs the wins that a copy has after it has [diverged](Fit::Diverged). The other log can take them back. Blocks.
+    /// Signs the wins that a backup has after it has [diverged](Fit::Diverged). The other log can take them back. Blocks.
     pub async fn sign_own_wins(
         &self,
         store: &Arc<Store>,

@@ -1,4 +1,4 @@
-//! The beginning and the end of a take-over: campaigns wait, and continue.
+//! The beginning and the end of a failover: campaigns wait, and continue.
 
 use std::{fmt::Display, sync::Arc};
 
@@ -12,9 +12,9 @@ use dibs_model::{CampaignId, CampaignSpec, CodeSource, Command, LostRanks, Rank,
 
 use crate::{TakeOverError, commands::ACTOR};
 
-/// Ranks that are set aside for restocks and cancellations in the lost end, however young the copy is.
+/// Ranks that are set aside for restocks and cancellations in the lost end, however young the backup is.
 const SPARE_RANKS: u64 = 100_000;
-/// One more rank is set aside for each millisecond of the copy's age, modulo this. So two restores of one copy give other ranks.
+/// One more rank is set aside for each millisecond of the backup's age, modulo this. So two restores of one copy give other ranks.
 const RANKS_FOR_AGE: u64 = 100_000_000;
 
 /// A campaign that may lack wins.
@@ -32,7 +32,7 @@ pub struct Unsettled {
     pub missing_codes: u64,
 }
 
-/// Records in a log that it was restored from a copy that was complete up to `since`, or up to its last record if that is later.
+/// Records in a log that it was restored from a backup that was complete up to `since`, or up to its last record if that is later.
 ///
 /// Call it before anything else appends, because even an expired reservation gives out a rank. Blocks.
 pub fn record_restore(
@@ -128,7 +128,7 @@ fn missing_codes(campaign: &Campaign) -> u64 {
     }
 }
 
-/// Whether the schedule in the copy lets claims win by this time.
+/// Whether the schedule in the backup lets claims win by this time.
 fn is_winnable_by(spec: &CampaignSpec, time: Timestamp) -> bool {
     spec.has_begun(time) && spec.draw_end(1).is_none_or(|first_draw| first_draw <= time)
 }

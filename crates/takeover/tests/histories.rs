@@ -221,7 +221,7 @@ async fn history(seed: u64) -> (usize, usize) {
     let (mut by_ledger, mut by_receipt) = (0, 0);
     let is_shared = world.random.bool();
     world.create(&flow, CAMPAIGNS[2]).await;
-    // The second server dies too, and the same copy is restored again.
+    // The second server dies too, and the same backup is restored again.
     for copy in [copy, second_copy].into_iter().take(world.random.usize(1..3)) {
         world.run(&flow, &CAMPAIGNS).await;
         world.issue(&flow, &ledger).await;
@@ -272,7 +272,7 @@ async fn take_back_all_receipts(world: &World, flow: &Flow) -> usize {
             }
             ReceiptOutcome::Recovered | ReceiptOutcome::Known => honoured.push(receipt),
             ReceiptOutcome::SoldOut => assert_eq!(campaign.live(), campaign.stock()),
-            // Only the campaign that is newer than the copy can lack the rank.
+            // Only the campaign that is newer than the backup can lack the rank.
             other => assert_eq!((*other, &*win.campaign), (ReceiptOutcome::NotLost, CAMPAIGNS[2])),
         }
     }
@@ -298,10 +298,10 @@ async fn a_take_over_gives_nothing_out_twice_and_keeps_what_is_proved() {
     );
 }
 
-/// What an operator does after a take-over.
+/// What an operator does after a failover.
 enum Repair {
     Cancel(String),
-    /// The receipt of a user whose win this take-over has lost. A lost cancellation of that win follows it.
+    /// The receipt of a user whose win this failover has lost. A lost cancellation of that win follows it.
     Receipt(String, u32),
     Settle,
 }
@@ -317,7 +317,7 @@ struct Customers {
     recovered: BTreeSet<String>,
     repairs: Vec<Repair>,
     take_overs: u32,
-    /// Holders whose wins the latest take-over has lost, and who have not proved them.
+    /// Holders whose wins the latest failover has lost, and who have not proved them.
     missing: u64,
 }
 
@@ -351,7 +351,7 @@ impl Customers {
         winners
     }
 
-    /// Claims and cancels after the last copy.
+    /// Claims and cancels after the last backup.
     async fn act_before_crash(&mut self, flow: &Flow, random: &mut Rng) {
         let mut lost = Vec::new();
         for _ in 0..random.u32(..6) {
@@ -412,7 +412,7 @@ async fn true_numbers_of_missing_wins_give_out_the_stock_exactly_in_any_order_of
             flow.stop().await;
             flow = world.start(copy, true).await;
             world.import_with_gap(&flow).await;
-            // The other repairs come after the next take-over.
+            // The other repairs come after the next failover.
             while customers.repairs.iter().any(|repair| matches!(repair, Repair::Settle)) {
                 customers.repair_one(&flow).await;
             }

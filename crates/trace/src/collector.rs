@@ -122,7 +122,7 @@ fn judge(status: u16, retry_after: Option<Duration>, body: &[u8]) -> Result<(), 
         200..=299 => {
             let (count, message) =
                 (&body["partialSuccess"]["rejectedSpans"], &body["partialSuccess"]["errorMessage"]);
-            // In Protobuf's JSON, a 64-bit number may be a text.
+            // In Protobuf's JSON, a 64-bit number may be a string.
             let count = count.as_u64().or_else(|| count.as_str()?.parse().ok()).unwrap_or(0);
             if count == 0 && message.as_str().is_none_or(str::is_empty) {
                 return Ok(());

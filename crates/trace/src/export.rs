@@ -91,7 +91,7 @@ pub(crate) fn span(
     let status = error.map(|(_, error)| format!(r#","status":{{"code":2,"message":{}}}"#, json!(error)));
     let attributes: Vec<_> = attributes.iter().map(|(name, value)| attribute(name, value)).collect();
     format!(
-        // 64-bit numbers are texts in OTLP's JSON.
+        // 64-bit numbers are strings in OTLP's JSON.
         concat!(
             r#"{{"traceId":"{:032x}","spanId":"{:016x}","parentSpanId":"{:016x}","name":{},"kind":{},"#,
             r#""startTimeUnixNano":"{}","endTimeUnixNano":"{}","attributes":[{}]{}{}}}"#

@@ -120,7 +120,7 @@ pub fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as u64
 }
 
-/// Answers a request in a span of its own, if its caller samples it. `describe` returns the attributes of the answer.
+/// Answers a request in a span of its own, if its caller samples it. `describe` returns the attributes of the response.
 pub async fn serve<T>(
     parent: Option<Trace>,
     name: &str,

@@ -50,7 +50,7 @@ struct World {
     uploads: Vec<Upload>,
     /// The file of `--since`, the longest log that it has seen, and the uploads that it names.
     note: (Known, Truth, Vec<usize>),
-    /// Copies that were accepted, and refused.
+    /// Copies that were accepted, and rejected.
     outcomes: [u32; 2],
 }
 
@@ -150,7 +150,7 @@ impl World {
         let (mut source, mut bytes) = (Source::new(&self.server().folder, None, known.clone()), Vec::new());
         let mut writer = Writer::new(&mut bytes);
         let Some(truth) = self.round(&mut source, &before, &mut |step| writer.write(step)) else { return };
-        // The next copy continues a file, but no increment in a pipe.
+        // The next backup continues a file, but no increment in a pipe.
         self.note = if known.is_empty() || self.random.bool() {
             (source.known().clone(), truth.clone(), [&needs[..], &[self.uploads.len()]].concat())
         } else {

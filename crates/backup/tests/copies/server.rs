@@ -40,7 +40,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Starts in a new folder, or takes a copy over. All installations share one secret.
+    /// Starts in a new folder, or takes a backup over. All installations share one secret.
     pub(crate) fn start(folder: &Path) -> Server {
         dibs_backup::prepare_folder(folder).unwrap();
         let config = StoreConfig {
@@ -135,7 +135,7 @@ pub(crate) fn restore(bytes: &[u8], folder: &Path) -> Result<bool, BackupError> 
     Ok(reader.is_complete())
 }
 
-/// The claims of a copy. Checks that a server would end with exactly the events of its coupons.
+/// The claims of a backup. Checks that a server would end with exactly the events of its coupons.
 pub(crate) fn claims_of(folder: &Path) -> Vec<String> {
     if !dibs_backup::is_copy(folder) {
         return Vec::new();

@@ -103,7 +103,7 @@ pub(crate) fn begin(mut call: UndecodedRequest) -> Result<PendingResponse, Hangu
     if acks == 0 {
         if batches().any(|i| matches!(i.state, BatchState::Rejected(..))) {
             // With acks=0 there is no response to report the error in. Kafka closes the connection too.
-            return Err(Hangup::Refused("a batch of a request with acks=0 was refused".into()));
+            return Err(Hangup::Refused("a batch of a request with acks=0 was rejected".into()));
         }
         let future = async move {
             append_waiting(&cx, transaction.as_deref(), &mut topics).await;

@@ -66,7 +66,7 @@ pub(crate) async fn describe(
     DescribeUserScramCredentialsResponse::default().with_results(results)
 }
 
-/// One change: user name, mechanism, and the new credential or why it is refused. `None` deletes the credential.
+/// One change: user name, mechanism, and the new credential or why it is rejected. `None` deletes the credential.
 type Change = (String, Option<Scram>, Result<Option<Credential>, Refusal>);
 
 pub(crate) async fn alter(
@@ -118,7 +118,7 @@ pub(crate) async fn alter(
     AlterUserScramCredentialsResponse::default().with_results(results.into_iter().map(result).collect())
 }
 
-/// The result for each user. If one change of a user is refused, none of the user's changes are applied.
+/// The result for each user. If one change of a user is rejected, none of the user's changes are applied.
 fn results_by_user(changes: &[Change]) -> HashMap<String, Option<Refusal>> {
     let mut results: HashMap<String, Option<Refusal>> = HashMap::new();
     for (i, (name, scram, change)) in changes.iter().enumerate() {

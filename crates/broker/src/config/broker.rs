@@ -1,4 +1,4 @@
-//! Settings of the broker. They arrive as names and texts and are validated once, when a [`BrokerConfig`] is created.
+//! Settings of the broker. They arrive as names and strings and are validated once, when a [`BrokerConfig`] is created.
 
 use std::{
     collections::{BTreeMap, HashMap},

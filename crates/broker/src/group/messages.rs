@@ -6,7 +6,7 @@ use kafka_protocol::ResponseError;
 use super::record::consumer::MemberProtocol;
 use crate::record::Record;
 
-/// Identifies a client that waits for an answer.
+/// Identifies a client that waits for a response.
 pub(crate) type Token = u64;
 
 /// The time of an input, on both clocks.
@@ -39,7 +39,7 @@ pub(crate) struct JoinRequest {
     pub(crate) fresh_id: String,
 }
 
-/// The answer to a successful JoinGroup request.
+/// The response to a successful JoinGroup request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct JoinAnswer {
     pub(crate) generation: i32,
@@ -64,7 +64,7 @@ pub(crate) struct SyncRequest {
     pub(crate) assignments: Vec<(String, Bytes)>,
 }
 
-/// The answer to a successful SyncGroup request: the member's assignment.
+/// The response to a successful SyncGroup request: the member's assignment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SyncAnswer {
     pub(crate) protocol_type: Option<String>,
@@ -81,7 +81,7 @@ pub(crate) struct Effects {
     pub(crate) answers: Vec<(Token, Answer)>,
 }
 
-/// An answer that may have to wait for other members.
+/// A response that may have to wait for other members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
     Join(Result<JoinAnswer, (ResponseError, String)>),

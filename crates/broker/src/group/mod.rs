@@ -1,7 +1,7 @@
 //! Consumer groups as a pure state machine. Requests and the time go in, answers and records come out.
 //!
 //! A [`GroupShard`] has the groups of one partition of `__consumer_offsets`. Each change that must survive a restart
-//! is a [`Record`] in Kafka's own format. [`GroupShard::replay`] applies these records at the next start. An answer
+//! is a [`Record`] in Kafka's own format. [`GroupShard::replay`] applies these records at the next start. A response
 //! may be sent when all earlier records are durable.
 
 pub(crate) mod classic;
@@ -176,7 +176,7 @@ impl GroupShard {
         self.groups.retain(|_, group| !group.is_empty() || group.members.generation() > 0);
     }
 
-    /// JoinGroup. The answer comes with the [`Effects`] of this input or a later one.
+    /// JoinGroup. The response comes with the [`Effects`] of this input or a later one.
     pub(crate) fn join(
         &mut self,
         now: Now,
@@ -221,7 +221,7 @@ impl GroupShard {
         }
     }
 
-    /// SyncGroup. The answer comes with the [`Effects`] of this input or a later one.
+    /// SyncGroup. The response comes with the [`Effects`] of this input or a later one.
     pub(crate) fn sync(&mut self, now: Now, token: Token, sync: SyncRequest, fx: &mut Effects) {
         match self.groups.get_mut(&sync.group).map(|g| &mut g.members) {
             Some(Members::Classic(classic)) => classic.sync(now, token, sync, fx),

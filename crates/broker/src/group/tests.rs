@@ -33,7 +33,7 @@ struct Client {
 enum ClientState {
     #[default]
     Nothing,
-    /// Waits for the answer to JoinGroup.
+    /// Waits for the response to JoinGroup.
     Joining(u64),
     /// Knows its generation, but not its assignment.
     Joined,
@@ -333,7 +333,7 @@ impl Simulation {
                 Answer::Join(Err((_, id))) => {
                     let Some(i) = client else { continue };
                     let client = &mut self.clients[i];
-                    // The answer has either an id to join again with, or an error after which the client starts
+                    // The response has either an id to join again with, or an error after which the client starts
                     // again.
                     let told = client.id.is_empty() && !id.is_empty();
                     client.id = if told { id } else { String::new() };

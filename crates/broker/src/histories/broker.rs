@@ -46,7 +46,7 @@ impl TestBroker {
         TestBroker { shared, store, client }
     }
 
-    /// Starts a request as if it had come over a connection. A task of its own waits for the answer.
+    /// Starts a request as if it had come over a connection. A task of its own waits for the response.
     pub(super) fn ask<R: Request, T: Send + 'static>(
         &self,
         request: &R,

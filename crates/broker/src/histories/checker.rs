@@ -43,7 +43,7 @@ enum Outcome {
     /// The producer has not asked for a commit.
     #[default]
     Open,
-    /// The producer has asked for a commit and has not got an answer.
+    /// The producer has asked for a commit and has not got a response.
     CommitRequested,
     Committed,
     Aborted,
@@ -155,7 +155,7 @@ impl Checker<'_> {
         Ok(())
     }
 
-    /// Checks an offset's content against all earlier answers, and remembers it.
+    /// Checks an offset's content against all earlier responses, and remembers it.
     fn check_item(&mut self, partition: usize, offset: u64, item: Item) -> Result<(), Violation> {
         let item = match item {
             Item::Aborted(value) => Item::Record(value),

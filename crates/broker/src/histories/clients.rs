@@ -1,5 +1,5 @@
-//! Producers of four kinds. At each step a producer reads the answers that have arrived and sends its next request.
-//! The requests are random. A lost answer makes a producer send its request again.
+//! Producers of four kinds. At each step a producer reads the responses that have arrived and sends its next request.
+//! The requests are random. A lost response makes a producer send its request again.
 
 use std::collections::VecDeque;
 
@@ -24,7 +24,7 @@ const MAX_IN_FLIGHT: usize = 5;
 /// After more errors than this, a producer gives up its batch.
 const MAX_ERRORS: u8 = 8;
 
-/// The fields that producers read from an answer, whatever the request.
+/// The fields that producers read from a response, whatever the request.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Answer {
     error: i16,
@@ -32,10 +32,10 @@ pub(super) struct Answer {
     producer: ProducerEpoch,
 }
 
-/// An answer that may still arrive. `None` means that the connection ended first.
+/// A response that may still arrive. `None` means that the connection ended first.
 type PendingAnswer = JoinHandle<Option<Answer>>;
 
-/// Returns the answer if it has arrived.
+/// Returns the response if it has arrived.
 async fn poll_answer(pending: &mut PendingAnswer) -> Option<Option<Answer>> {
     if pending.is_finished() { Some(pending.await.ok().flatten()) } else { None }
 }
@@ -116,7 +116,7 @@ impl PlainProducer {
             workload.new_batch(partition, None, None)
         });
         if workload.random.u8(..10) == 0 {
-            // With acks=0 there is no answer.
+            // With acks=0 there is no response.
             let options = ProduceOptions { transactional_id: None, acks: 0, version: 7 };
             drop(send_batch(workload, broker, batch, options));
         } else {
@@ -202,7 +202,7 @@ impl IdempotentProducer {
             }
         }
         self.pending = still_pending;
-        // The broker may have lost a batch and refuse all later ones. The producer starts again with a new id.
+        // The broker may have lost a batch and reject all later ones. The producer starts again with a new id.
         if self.unacked.iter().any(|(_, errors)| *errors > MAX_ERRORS) {
             self.producer = None;
         }

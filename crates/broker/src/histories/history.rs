@@ -43,11 +43,11 @@ pub(super) enum Event {
     Deleted { partition: usize, start: u64 },
     /// A fetch returned records.
     Fetched(Fetched),
-    /// A fetch was refused because its offset was out of range.
+    /// A fetch was rejected because its offset was out of range.
     OutOfRange { partition: usize, from: u64 },
 }
 
-/// The answer to a fetch.
+/// The response to a fetch.
 #[derive(Clone, Debug)]
 pub(super) struct Fetched {
     pub(super) partition: usize,

@@ -108,7 +108,7 @@ impl Client {
                 assert_eq!(
                     e,
                     ResponseError::InvalidTxnState,
-                    "only the end of an empty transaction is refused"
+                    "only the end of an empty transaction is rejected"
                 );
                 Outcome::Aborted
             }

@@ -6,8 +6,8 @@
 //! | state            | abort, old epoch | abort     | commit, old epoch | commit            |
 //! | ---------------- | ---------------- | --------- | ----------------- | ----------------- |
 //! | `Empty`          | fenced           | new epoch | fenced            | `INVALID_TXN_STATE` |
-//! | `CompleteAbort`  | same answer      | new epoch | `INVALID_TXN_STATE` | `INVALID_TXN_STATE` |
-//! | `CompleteCommit` | `INVALID_TXN_STATE` | new epoch | same answer    | `INVALID_TXN_STATE` |
+//! | `CompleteAbort`  | same response      | new epoch | `INVALID_TXN_STATE` | `INVALID_TXN_STATE` |
+//! | `CompleteCommit` | `INVALID_TXN_STATE` | new epoch | same response    | `INVALID_TXN_STATE` |
 
 use kafka_protocol::ResponseError;
 

@@ -2,7 +2,7 @@
 //!
 //! A [`TransactionShard`] has the transactional ids of one partition of `__transaction_state` (KIP-98, KIP-360,
 //! KIP-890). Each change that must survive a restart is a [`Record`] in Kafka's own format.
-//! [`TransactionShard::replay`] applies these records at the next start. An answer may be sent when all earlier
+//! [`TransactionShard::replay`] applies these records at the next start. A response may be sent when all earlier
 //! records are durable. The same holds for the markers of a [`Decision`].
 //!
 //! ```text
@@ -99,13 +99,13 @@ impl State {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Transaction {
     pub(crate) producer_id: i64,
-    /// The producer id before the last change, or −1. A client that missed an answer still uses it.
+    /// The producer id before the last change, or −1. A client that missed a response still uses it.
     previous_id: i64,
     /// The producer id after this transaction, if the current one has no epochs left. Otherwise −1.
     next_id: i64,
     /// −1 until the first InitProducerId succeeds.
     pub(crate) epoch: i16,
-    /// The epoch before the current one, for a client that missed the answer with the new epoch. Otherwise −1. Not
+    /// The epoch before the current one, for a client that missed the response with the new epoch. Otherwise −1. Not
     /// part of the log.
     last_epoch: i16,
     pub(crate) timeout_ms: i32,
@@ -207,7 +207,7 @@ impl TransactionShard {
     }
 
     /// InitProducerId for a transactional id. Returns the new producer and fences all earlier ones. `expected` is the
-    /// producer that the client was until now. It is refused if another client has taken over since (KIP-360).
+    /// producer that the client was until now. It is rejected if another client has taken over since (KIP-360).
     pub(crate) fn init(
         &mut self,
         now: i64,
@@ -372,7 +372,7 @@ impl Transaction {
         }
     }
 
-    /// Starts the next epoch, with a new producer id if no epochs are left. A client that missed the last answer gets
+    /// Starts the next epoch, with a new producer id if no epochs are left. A client that missed the last response gets
     /// the same epoch again.
     fn start_epoch(&mut self, expected: Option<i16>, new_id: NewProducerId<'_>) -> Result<(), ResponseError> {
         let (epoch, last_epoch) = (self.epoch, self.last_epoch);

@@ -130,7 +130,7 @@ fn parse_value(bytes: &[u8]) -> Option<Transaction> {
     Some(transaction)
 }
 
-/// Derives the epoch of a producer that may have missed the answer to EndTxn. The log does not contain it. After an
+/// Derives the epoch of a producer that may have missed the response to EndTxn. The log does not contain it. After an
 /// end with a new epoch (KIP-890) it is the epoch before. After a fence, no producer had that epoch.
 fn last_epoch(transaction: &Transaction) -> i16 {
     let ended = !matches!(transaction.state, State::Empty | State::Ongoing);

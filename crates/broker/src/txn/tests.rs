@@ -36,7 +36,7 @@ struct Client {
     /// The model's number of the open transaction.
     transaction: Option<usize>,
     added: Vec<i32>,
-    /// The outcome that the client has requested_end for without getting an answer. It may only repeat this request.
+    /// The outcome that the client has requested_end for without getting a response. It may only repeat this request.
     requested_end: Option<bool>,
 }
 

@@ -128,7 +128,7 @@ impl Producer {
         batch.may_be_written |= may_be_written(&error);
         match reaction {
             Reaction::Accept => self.complete(partition, batch, Ok(-1)),
-            // The broker has not written it, because the refused batch is missing before it.
+            // The broker has not written it, because the rejected batch is missing before it.
             _ if queue.is_held_back => self.complete(partition, batch, Err(ClientError::HeldBack)),
             Reaction::Split if batch.records > 1 => queue.retry_in_parts(batch, &self.config),
             Reaction::Retry | Reaction::Renumber
@@ -153,7 +153,7 @@ impl Producer {
         }
     }
 
-    /// Reports the batches after a refused one, see [`crate::ProducerConfig::holds_back`].
+    /// Reports the batches after a rejected one, see [`crate::ProducerConfig::holds_back`].
     pub(super) fn fail_held_back_batches(&mut self) {
         for partition in 0..self.queues.len() {
             for batch in self.queues[partition].take_held_back(&self.config) {

@@ -45,7 +45,7 @@ const VERSIONS: [(ApiKey, i16); 6] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Health {
     Running,
-    /// Reads requests and does not answer, like a suspended process.
+    /// Reads requests and does not respond, like a suspended process.
     Hung,
     /// Closes connections at their first request, like a broker that stops.
     Stopping,

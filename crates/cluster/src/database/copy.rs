@@ -1,4 +1,4 @@
-//! The copy of the log in a data folder.
+//! The replica of the log in a data folder.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub(super) struct LocalCopy {
 }
 
 impl LocalCopy {
-    /// Updates the copy of a node, or makes it again if an erasure has replaced the log. Nothing may read it meanwhile.
+    /// Updates the replica of a node, or makes it again if an erasure has replaced the log. Nothing may read it meanwhile.
     pub(super) async fn of_node(tables: &mut Tables, store: &Store) -> Result<LocalCopy, ClusterError> {
         loop {
             let head = tables.head().await?;
@@ -127,7 +127,7 @@ fn topics_of(head: Head) -> Vec<CopiedTopic> {
     Layout::new(head.partitions).topics().iter().map(topic).collect()
 }
 
-/// Deletes all records of the copy.
+/// Deletes all records of the replica.
 fn empty(store: &Store, head: Head) -> Result<(), ClusterError> {
     // First, because a snapshot of the old log would fit the offsets of the new one.
     remove_snapshots(store).map_err(ClusterError::copy)?;

@@ -30,7 +30,7 @@ use crate::{
     queue::{self, CommandQueue, Outgoing},
 };
 
-/// Time that each statement takes from the budget. With leases and presses, a node stays below 200 statements a second.
+/// Time that each statement takes from the budget. With leases and attempts, a node stays below 200 statements a second.
 const STATEMENT_COST: Duration = Duration::from_millis(6);
 /// Time between two reads while the log does not change. With the lease, an idle node stays below 5 statements a second.
 const IDLE_POLL: Duration = Duration::from_millis(400);
@@ -49,7 +49,7 @@ pub(super) type Done = blocking::Sender<Result<(), String>>;
 
 /// What the pipeline needs beside appending commands.
 pub(super) enum Request {
-    /// Appends a batch, and reports when the copy has it.
+    /// Appends a batch, and reports when the replica has it.
     Write(Slot, Vec<u8>, Done),
     /// Asks for the end of a partition, as a later read finds it.
     End(Slot, oneshot::Sender<Offset>),
@@ -120,7 +120,7 @@ impl Follower {
         }
     }
 
-    /// Runs until the copy cannot go on, and returns why. [`ClusterError::OtherErasure`] means that the copy must be made again.
+    /// Runs until the replica cannot go on, and returns why. [`ClusterError::OtherErasure`] means that the replica must be made again.
     pub(super) async fn run(mut self) -> ClusterError {
         let mut reported = None;
         loop {
@@ -247,7 +247,7 @@ impl Follower {
         Ok(())
     }
 
-    /// Adds a batch to the copy. The deciders commit the claims. Settings and codes apply before any later claim.
+    /// Adds a batch to the replica. The deciders commit the claims. Settings and codes apply before any later claim.
     async fn add(&self, log: &PartitionLog, batch: &[u8]) -> Result<(), ClusterError> {
         let flow = self.inputs.flow.get();
         if flow.is_none() || log.topic() != CLAIMS_TOPIC {

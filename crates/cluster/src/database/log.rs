@@ -38,7 +38,7 @@ use crate::{
     thread,
 };
 
-/// How long the database may be silent, or the copy behind, before the node counts as out of date.
+/// How long the database may be silent, or the replica behind, before the node counts as out of date.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// How long a stopping node waits for the database.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -49,7 +49,7 @@ pub struct DatabaseLogConfig {
     pub database: Database,
     /// Number of partitions of `dibs.claims` when the log is created.
     pub partitions: u32,
-    /// How many presses are kept. `None` if this node records none.
+    /// How many attempts are kept. `None` if this node records none.
     pub presses: Option<TopicLimits>,
 }
 
@@ -108,17 +108,17 @@ impl DatabaseLog {
         Box::new(move || nodes.load(Ordering::Relaxed))
     }
 
-    /// The presses of all nodes. `None` if this node records none.
+    /// The attempts of all nodes. `None` if this node records none.
     pub fn presses(&self) -> Option<Arc<dyn SharedPresses>> {
         self.presses.clone()
     }
 
-    /// Waits until an erasure has replaced the log. The node must then stop its pipeline and connect again, which renews the copy.
+    /// Waits until an erasure has replaced the log. The node must then stop its pipeline and connect again, which renews the replica.
     pub fn outdated(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move { drop(self.is_outdated.subscribe().wait_for(|is_outdated| *is_outdated).await) })
     }
 
-    /// Writes the last presses, and gives up the lease. Call it after [`Flow::stop`].
+    /// Writes the last attempts, and gives up the lease. Call it after [`Flow::stop`].
     pub fn stop(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.stop.send_replace(true);
@@ -217,7 +217,9 @@ async fn find_or_create(tables: &mut Tables, store: &Store, partitions: u32) -> 
         Some(head) => head,
         None if identity::copied_id(store)?.is_some() => {
             let url = tables.session.url();
-            return Err(ClusterError::NoLog(format!("the data folder is a copy of a shared log, but {url}")));
+            return Err(ClusterError::NoLog(format!(
+                "the data folder is a replica of a shared log, but {url}"
+            )));
         }
         None if store.topic(CLAIMS_TOPIC).is_some() => return Err(ClusterError::OwnLog),
         None => {
@@ -231,7 +233,7 @@ async fn find_or_create(tables: &mut Tables, store: &Store, partitions: u32) -> 
     if head.is_open { Ok(head) } else { Err(ClusterError::Migrating) }
 }
 
-/// Starts the exchange of presses, with a connection and a thread of its own. So it cannot delay a claim.
+/// Starts the exchange of attempts, with a connection and a thread of its own. So it cannot delay a claim.
 fn start_presses(
     database: &Database,
     store: &Store,

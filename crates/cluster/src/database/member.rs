@@ -27,7 +27,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const LEASE: Duration = Duration::from_secs(4);
 /// Age in ms from which a lease counts. After an outage of the database, all nodes are back by then, and none takes every partition.
 const WARM_UP_MS: i64 = 900;
-/// How long before and after its last renewal a dead node may have lost presses, in ms.
+/// How long before and after its last renewal a dead node may have lost attempts, in ms.
 const UNRECORDED_MS: i64 = 2_000;
 
 /// A row of the table.
@@ -169,7 +169,7 @@ impl Member {
         Ok(())
     }
 
-    /// Deletes the lease of a dead node, and records that its last presses may be missing.
+    /// Deletes the lease of a dead node, and records that its last attempts may be missing.
     async fn remove(&mut self, dead: &Lease) -> Result<(), SqlError> {
         let sql = Sql::new(format!("DELETE FROM {} WHERE id = ", self.session.table(NODES))).param(dead.id);
         if self.session.execute(&sql.text(" AND seen_ms = ").param(dead.seen_ms)).await? == 1

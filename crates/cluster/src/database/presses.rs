@@ -1,4 +1,4 @@
-//! The recorded presses of all nodes. A node writes at most one block a second, and reads blocks only when staff ask.
+//! The recorded attempts of all nodes. A node writes at most one block a second, and reads blocks only when staff ask.
 //!
 //! A block is a sequence of batches. The topic `dibs.presses` in the data folder is a cache of the blocks, with offsets of its own.
 
@@ -28,9 +28,9 @@ use super::{
 use crate::{ClusterError, local};
 
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
-/// Size from which a block takes no further batch: about 40,000 presses.
+/// Size from which a block takes no further batch: about 40,000 attempts.
 const BLOCK_BYTES: usize = 4 << 20;
-/// Most bytes that wait for the database. Further presses are dropped.
+/// Most bytes that wait for the database. Further attempts are dropped.
 const QUEUE_BYTES: usize = 32 << 20;
 /// Most blocks and bytes that one statement reads.
 const PAGE_BLOCKS: i64 = 10_000;
@@ -38,7 +38,7 @@ const PAGE_BYTES: i64 = 32 << 20;
 /// Longest time between two deletions of old blocks.
 const CLEANING_INTERVAL: Duration = Duration::from_secs(3_600);
 
-/// The side of the writer and the reader of presses.
+/// The side of the writer and the reader of attempts.
 pub(super) struct PressQueue {
     batches: Mutex<VecDeque<Vec<u8>>>,
     refreshes: mpsc::UnboundedSender<oneshot::Sender<()>>,
@@ -194,7 +194,7 @@ impl PressExchange {
         Ok(())
     }
 
-    /// Empties the cache, and moves its start past offset 0. That tells readers that earlier presses were deleted.
+    /// Empties the cache, and moves its start past offset 0. That tells readers that earlier attempts were deleted.
     fn note_deleted(&self) -> Result<(), ClusterError> {
         local::commit(&self.cache)?;
         let filler = self.cache.append(None, None).map_err(ClusterError::copy)?;

@@ -37,7 +37,7 @@ pub struct LogRewriter {
     position: Position,
     /// The new stream. `None` in a dry run, and as soon as it may be the log.
     copy: Option<CopyWriter>,
-    /// Number of the last converted block of presses.
+    /// Number of the last converted block of attempts.
     converted_presses: i64,
 }
 
@@ -72,7 +72,7 @@ impl LogRewriter {
         Ok(streams)
     }
 
-    /// Converts the presses that were stored since the last call. They change in place, because no verdict depends on them.
+    /// Converts the attempts that were stored since the last call. They change in place, because no verdict depends on them.
     pub fn convert_presses<'a>(
         &'a mut self,
         convert: &'a mut ConvertBatch<'_>,

@@ -112,7 +112,7 @@ impl Session {
     }
 }
 
-/// Refuses a replica. It can lag, and a node would take that for lost commits.
+/// Rejects a replica. It can lag, and a node would take that for lost commits.
 async fn connect(url: &DatabaseUrl, password: Option<&str>) -> Result<Connection, SqlError> {
     let mut db = Connection::open(url, password).await?;
     let is_read_only = match db.dialect() {

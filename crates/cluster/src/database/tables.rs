@@ -1,6 +1,6 @@
 //! Reads and writes the blocks of the log. A stream is a sequence of blocks, numbered from 0 without gaps.
 //!
-//! One stream has the presses, and one has the log. An erasure writes a new one that replaces the log.
+//! One stream has the attempts, and one has the log. An erasure writes a new one that replaces the log.
 
 use std::time::Duration;
 

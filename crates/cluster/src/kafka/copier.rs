@@ -18,9 +18,9 @@ const RETRY: Duration = Duration::from_millis(100);
 /// Most bytes of one partition in a response.
 const PARTITION_BYTES: i32 = 8 << 20;
 
-/// Why a copy cannot go on.
+/// Why a replica cannot go on.
 pub(crate) enum Stop {
-    /// An erasure has replaced the log. The copy must be made again.
+    /// An erasure has replaced the log. The replica must be made again.
     Outdated,
     /// The cluster has lost records.
     Failed(ClusterError),
@@ -49,7 +49,7 @@ impl Copier {
         Copier { cluster, copies: copies.into_iter().map(named).collect() }
     }
 
-    /// Appends everything that the cluster has to the copies, and calls `appended` each time. Runs until a copy cannot go on.
+    /// Appends everything that the cluster has to the replicas, and calls `appended` each time. Runs until a replica cannot go on.
     pub(crate) async fn run(self, appended: impl Fn(&PartitionLog)) -> Stop {
         loop {
             let Err(interruption) = self.copy(&appended).await;
@@ -84,7 +84,7 @@ impl Copier {
         }
     }
 
-    /// A fetcher that continues where the copies end.
+    /// A fetcher that continues where the replicas end.
     fn fetcher(&self) -> Result<Fetcher, ClientError> {
         let mut config = FetcherConfig::new(&mut Properties::default(), Some(Isolation::ReadUncommitted))?;
         (config.reset, config.partition_max_bytes) = (OffsetReset::Never, PARTITION_BYTES);
@@ -109,7 +109,7 @@ fn last_epoch(copy: &PartitionLog) -> Option<i32> {
     BatchHeader::parse(&bytes).ok().map(|header| header.partition_leader_epoch)
 }
 
-/// Whether the copy has records that the cluster has not, or the cluster has deleted some that the copy lacks.
+/// Whether the replica has records that the cluster has not, or the cluster has deleted some that the replica lacks.
 fn is_fatal(error: &ClientError) -> bool {
     let is_gone = error.kafka() == Some(ResponseError::OffsetOutOfRange);
     is_gone || matches!(error, ClientError::Truncated { .. })

@@ -1,4 +1,4 @@
-//! Tells how far the log in the cluster is, so that no answer is given from an old copy.
+//! Tells how far the log in the cluster is, so that no response is given from an old replica.
 
 use std::{
     collections::HashMap,
@@ -29,7 +29,7 @@ const SLOWEST_PACE: Duration = Duration::from_millis(15);
 const LULL: Duration = Duration::from_millis(2);
 /// Time limit for the cluster's answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the cluster may be silent, or the copy behind, before the node counts as out of date.
+/// How long the cluster may be silent, or the replica behind, before the node counts as out of date.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 type Reply = oneshot::Sender<Option<Offset>>;
@@ -48,7 +48,7 @@ pub(crate) struct Ends {
 struct Seen {
     /// When a broker has answered last.
     answered: Option<Instant>,
-    /// The end that the copy of a partition must reach, and since when.
+    /// The end that the replica of a partition must reach, and since when.
     behind: HashMap<(String, u32), (Offset, Instant)>,
 }
 
@@ -68,14 +68,14 @@ impl Ends {
         Asker { cluster: cluster.clone(), copy, questions, seen: self.seen.clone() }
     }
 
-    /// The offset after the last record that the cluster has now. `None` if it does not answer.
+    /// The offset after the last record that the cluster has now. `None` if it does not respond.
     pub(crate) async fn of(&self, topic: &str, partition: u32) -> Option<Offset> {
         let (reply, answer) = oneshot::channel();
         self.questions.get(topic)?.get(&partition)?.send(reply).ok()?;
         answer.await.ok()?
     }
 
-    /// Whether the cluster has answered recently, and no copy is behind for long.
+    /// Whether the cluster has answered recently, and no replica is behind for long.
     pub(crate) fn are_near(&self) -> bool {
         let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let is_recent = |at: &Instant| at.elapsed() < PATIENCE;
@@ -83,9 +83,9 @@ impl Ends {
             && seen.behind.values().all(|(_, since)| is_recent(since));
         if self.were_near.swap(near, Ordering::Relaxed) != near {
             match near {
-                true => tracing::info!("the copy of the log is up to date"),
+                true => tracing::info!("the replica of the log is up to date"),
                 false => {
-                    tracing::warn!("the Kafka cluster does not answer, or the copy of the log is behind")
+                    tracing::warn!("the Kafka cluster does not respond, or the replica of the log is behind")
                 }
             }
         }
@@ -122,7 +122,7 @@ impl Asker {
                 let copied = self.copy.high_watermark();
                 if seen.behind.get(&key).is_none_or(|(goal, _)| copied >= *goal) {
                     seen.behind.remove(&key);
-                    // Under load the copy is always a little behind, but reaches every end soon.
+                    // Under load the replica is always a little behind, but reaches every end soon.
                     if copied < end {
                         seen.behind.insert(key.clone(), (end, Instant::now()));
                     }

@@ -35,7 +35,7 @@ use crate::{
     thread,
 };
 
-/// How long a written batch may need until the copy has it.
+/// How long a written batch may need until the replica has it.
 const COPY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How a node uses a cluster.
@@ -69,7 +69,7 @@ struct Write {
 struct Node {
     cluster: Cluster,
     claims: TopicDescription,
-    /// The copies of `dibs.claims`. The deciders commit them.
+    /// The replicas of `dibs.claims`. The deciders commit them.
     copies: Vec<Arc<PartitionLog>>,
     commands: CommandQueue,
     attached: mpsc::UnboundedReceiver<Arc<Flow>>,
@@ -80,7 +80,7 @@ struct Node {
 }
 
 impl KafkaLog {
-    /// Connects to the cluster, prepares the topics there and their copies in `store`, and copies what the pipeline needs to
+    /// Connects to the cluster, prepares the topics there and their replicas in `store`, and copies what the pipeline needs to
     /// start. Then start the pipeline, and call [`KafkaLog::attach`].
     pub fn connect(
         store: Arc<Store>,
@@ -103,7 +103,7 @@ impl KafkaLog {
         KafkaTopics::new(self.cluster.with_own_connections())
     }
 
-    /// Waits until an erasure has replaced the log. The node must then stop its pipeline and connect again, which renews the copy.
+    /// Waits until an erasure has replaced the log. The node must then stop its pipeline and connect again, which renews the replica.
     pub fn outdated(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             // Fails only without a sender, and this is one.
@@ -187,7 +187,7 @@ async fn connect(store: &Store, config: KafkaLogConfig) -> Result<(KafkaLog, Nod
     Ok((KafkaLog { cluster, commands, writes, ends, flow: pipeline, stop, is_outdated }, node))
 }
 
-/// Waits until the copies have what the cluster has now.
+/// Waits until the replicas have what the cluster has now.
 async fn copied(ends: &Ends, copies: &[Arc<PartitionLog>]) -> Result<(), ClusterError> {
     for copy in copies {
         let end = ends.of(copy.topic(), copy.partition()).await;
@@ -208,7 +208,7 @@ async fn copy_others(copier: Copier, flow: Rc<OnceCell<Arc<Flow>>>, is_outdated:
             None => Ok(()),
         });
         if let Err(error) = applied {
-            tracing::warn!(topic = copy.topic(), error, "the copy cannot be written, trying again");
+            tracing::warn!(topic = copy.topic(), error, "the replica cannot be written, trying again");
             // Without the records that were not written; they are fetched again.
             let _ = copy.reset();
         }
@@ -220,7 +220,7 @@ async fn copy_others(copier: Copier, flow: Rc<OnceCell<Arc<Flow>>>, is_outdated:
     }
 }
 
-/// Writes batches, and reports each one when the copy has it.
+/// Writes batches, and reports each one when the replica has it.
 async fn write_batches(
     cluster: Cluster,
     copies: Vec<Arc<PartitionLog>>,
@@ -276,7 +276,7 @@ impl Node {
             // The deciders commit what was appended.
             if let Stop::Failed(error) = copier.run(|_| {}).await {
                 return flow.fail(format!(
-                    "{error}. The copy of the log in the data folder cannot go on; see docs/failure-model.md"
+                    "{error}. The replica of the log in the data folder cannot go on; see docs/failure-model.md"
                 ));
             }
             self.is_outdated.send_replace(true);

@@ -75,7 +75,7 @@ pub fn prepare_history(
     })
 }
 
-/// Refuses topics whose settings could lose or change records.
+/// Rejects topics whose settings could lose or change records.
 async fn check_all(cluster: &Cluster, topics: &[TopicDescription]) -> Result<(), ClusterError> {
     // Brokers that are down do not count.
     let brokers = cluster.nodes().len();
@@ -169,7 +169,7 @@ fn refuses_settings(error: &ClientError) -> bool {
     matches!(error.kafka(), Some(ResponseError::InvalidConfig | ResponseError::PolicyViolation))
 }
 
-/// Adds a line with the command that mends it for each wrong setting. Returns the settings that the cluster does not tell, as
+/// Adds a line with the command that fixes it for each wrong setting. Returns the settings that the cluster does not tell, as
 /// `name=value`.
 fn check(
     topic: &TopicDescription,

@@ -47,7 +47,7 @@ impl Connection {
             // A proxy in front of Redis may repeat the password in a form of its own.
             let reason = Some(describe(&error)).filter(|reason| !reason.contains(password));
             let reason = reason.as_deref().unwrap_or(error.code());
-            return Err(Failure::Refused(format!("the login was refused: {reason}")));
+            return Err(Failure::Refused(format!("the login was rejected: {reason}")));
         }
         Ok(connection)
     }

@@ -4,7 +4,7 @@ use std::io;
 
 use redis::{RedisError, ServerError};
 
-/// Why Redis gives no result. The texts contain no password.
+/// Why Redis gives no result. The strings contain no password.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Failure {
     /// Redis is away or too slow.

@@ -92,10 +92,10 @@ async fn a_refused_login_does_not_reveal_the_password() {
     // Redis repeats commands that it does not know.
     let address =
         server(|command| answer(format!("-ERR unknown command, with args beginning with: {command}")));
-    let refused = Failure::Refused("the login was refused: ERR unknown command".to_owned());
+    let refused = Failure::Refused("the login was rejected: ERR unknown command".to_owned());
     assert_eq!(first_failure(&format!("redis://:secret@{}", address.await)).await, refused);
     let address = server(|command| answer(format!("-ERR cannot {command}"))).await;
-    let refused = Failure::Refused("the login was refused: ERR".to_owned());
+    let refused = Failure::Refused("the login was rejected: ERR".to_owned());
     assert_eq!(first_failure(&format!("redis://:secret@{address}")).await, refused);
 }
 
@@ -111,7 +111,7 @@ async fn first_failure(url: &str) -> Failure {
 async fn a_refusal_has_the_reason_of_redis() {
     let sentinel = "redis-sentinel://HOST?sentinelServiceName=gate";
     for (url, start, error) in [
-        ("redis://:wrong@HOST", "the login was refused: ", "WRONGPASS invalid username-password pair"),
+        ("redis://:wrong@HOST", "the login was rejected: ", "WRONGPASS invalid username-password pair"),
         ("redis://HOST", "", "NOAUTH Authentication required."),
         ("redis://HOST", "", "NOPERM this user has no permissions to run the 'eval' command"),
         ("redis://HOST", "", "READONLY You can't write against a read only replica."),
@@ -209,7 +209,7 @@ async fn the_sentinels_are_asked_until_one_names_a_master() {
 
 #[tokio::test]
 async fn the_sentinel_is_asked_again_after_a_failover() {
-    // Redis 6 and older versions put the code into a text.
+    // Redis 6 and older versions put the code into a string.
     let demoted = instance("master", "-ERR Error running script: -READONLY You can't write").await;
     let promoted = instance("master", ":3").await;
     let sentinel = sentinel(vec![demoted, promoted]).await;

@@ -10,7 +10,7 @@ use crate::{event::Event, record::Context};
 pub struct Claim<'a> {
     /// User id.
     pub user: &'a str,
-    /// Request key. Empty if there is none.
+    /// Idempotency key. Empty if there is none.
     pub key: &'a str,
     /// `None` asks for one unit, without a choice.
     pub params: Option<&'a ClaimParams>,
@@ -42,7 +42,7 @@ impl Campaign {
         self.demand(claim).map_or_else(Admission::Refuse, |demand| self.judge(claim, &demand, now))
     }
 
-    /// The verdict with which the newest rules refuse the request key of a claim, if this campaign's own rules ignore it.
+    /// The verdict with which the newest rules refuse the idempotency key of a claim, if this campaign's own rules ignore it.
     pub fn missing_key_check(&self, claim: Claim<'_>) -> Option<Verdict> {
         if self.spec().has(Rule::KeyNamesOneRequest) {
             return None;

@@ -6,7 +6,7 @@ use super::{Campaign, futility::Futility, history::ChangeKind, parts::Stop};
 use crate::{event::Event, record::Context};
 
 impl Campaign {
-    /// Checks a brake at this time.
+    /// Checks an emergency control at this time.
     pub fn check_brake(&self, brake: &Brake, now: Timestamp) -> Result<(), Futility> {
         match brake {
             Brake::ResumeRedemptions if self.recall_reason().is_some() => Err(Futility::Recalled),

@@ -1,4 +1,4 @@
-//! What a command must pass before it has an effect: its request key, its revision, and the safeguards.
+//! What a command must pass before it has an effect: its idempotency key, its revision, and the safeguards.
 
 use dibs_model::{Command, Rule, Timestamp, Verdict};
 
@@ -20,7 +20,7 @@ impl Campaign {
         }
     }
 
-    /// The verdict with which the newest rules would refuse a command of staff at this time. It changes nothing, so it answers trials.
+    /// The verdict with which the newest rules would refuse a command of staff at this time. It changes nothing, so it answers dry runs.
     pub fn refusal(&self, command: &Command<'_>, now: Timestamp) -> Option<Verdict> {
         let is_retry = self.is_retry(command);
         if is_retry == Some(false) {
@@ -54,7 +54,7 @@ impl Campaign {
         })
     }
 
-    /// Whether a command equals the accepted one with its request key. `None` if no accepted command of its kind had that key.
+    /// Whether a command equals the accepted one with its idempotency key. `None` if no accepted command of its kind had that key.
     pub fn is_retry(&self, command: &Command<'_>) -> Option<bool> {
         let request = Request::of(command)?;
         Some(self.digests.digest(&request)? == request.digest())

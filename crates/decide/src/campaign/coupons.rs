@@ -115,14 +115,14 @@ impl Campaign {
         most > 0 && self.redeemed() + self.units_of(rank) > most
     }
 
-    /// The end of a coupon that has returned unused. The campaign may have a later end by now.
+    /// The expiry of a coupon that has returned unused. The campaign may have a later end by now.
     fn returned_at(&self, rank: Rank) -> Option<Timestamp> {
         let win = self.winners.get(rank).filter(|win| win.issued)?;
         Some(self.valid_until(&win).unwrap_or(win.timestamp))
     }
 
     pub(super) fn mark_redeemed(&mut self, rank: Rank, redemption: Redemption, emit: &mut impl FnMut(Event)) {
-        // A take-over can recover the redemption of a coupon that is withdrawn.
+        // A failover can recover the redemption of a coupon that is withdrawn.
         self.keep(rank);
         self.winners.set(rank, Status::Redeemed, None);
         self.coupons.redemptions.insert(rank, redemption.clone());

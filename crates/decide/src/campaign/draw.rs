@@ -15,7 +15,7 @@ use crate::{
     winners::Win,
 };
 
-/// Sorts a claim that came after the last press behind all entries.
+/// Sorts a claim that came after the last attempt behind all entries.
 const LATE: SortKey = [u8::MAX; 32];
 
 #[derive(Default)]
@@ -45,7 +45,7 @@ pub(super) struct Draws {
 pub struct Drawn {
     /// Its seed.
     pub seed: Box<str>,
-    /// Empty, or a text whose SHA-256 is the seed. Anybody who can write to the log can make one up, so the caller must verify it.
+    /// Empty, or a string whose SHA-256 is the seed. Anybody who can write to the log can make one up, so the caller must verify it.
     pub signature: Box<str>,
     /// Number of entries that won with the draw. They have the first ranks of the round.
     pub winners: u64,
@@ -86,7 +86,7 @@ impl Campaign {
         self.round().max(self.spec().allotment.rounds().is_some().into())
     }
 
-    /// First time after which a press cannot take part in the current draw. `None` if nothing is drawn.
+    /// First time after which an attempt cannot take part in the current draw. `None` if nothing is drawn.
     pub fn draw_end(&self) -> Option<Timestamp> {
         self.draw_end_of(self.draw_number())
     }
@@ -226,7 +226,7 @@ impl Campaign {
         self.draws.cells = take(&mut self.draws.cells).into_iter().map(moved).collect();
     }
 
-    /// The end of the presses, while the draw waits for its seed. Otherwise [`Timestamp::NEVER`].
+    /// The end of the attempts, while the draw waits for its seed. Otherwise [`Timestamp::NEVER`].
     pub(crate) fn undrawn_from(&self) -> Timestamp {
         let can_happen = self.awaits_draw() && !self.is_drawing() && !self.is_closed() && !self.spec().draft;
         self.draw_end().filter(|_| can_happen).unwrap_or(Timestamp::NEVER)

@@ -1,17 +1,17 @@
-//! The reasons for which a brake is refused.
+//! The reasons for which an emergency control is refused.
 
 use alloc::string::String;
 
 use dibs_model::Verdict;
 
-/// Why a brake cannot have its effect.
+/// Why an emergency control cannot have its effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Futility {
     /// The campaign or the part has ended.
     Ended,
     /// Its coupons are recalled.
     Recalled,
-    /// The presses for a draw have ended, and its result must not change.
+    /// The attempts for a draw have ended, and its result must not change.
     DrawPending,
     /// The keys name nothing that it could change. Contains the reason.
     Keys(String),

@@ -68,7 +68,7 @@ impl Campaign {
             .is_some_and(|new| new.user == win.user)
     }
 
-    /// The current verdict of the accepted grant with this request key.
+    /// The current verdict of the accepted grant with this idempotency key.
     pub fn earlier_grant(&self, user: &str, key: &str, grant: &Grant) -> Option<Verdict> {
         let rank = self.requests.operators.get(Action::Grant, user, key)?;
         Some(if grant.replaces.is_some() {

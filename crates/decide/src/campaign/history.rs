@@ -25,7 +25,7 @@ pub struct CampaignChange {
     pub kind: ChangeKind,
     /// Name of the API key that made the change. Empty if unknown.
     pub actor: Box<str>,
-    /// The keys that a restock or a brake has named.
+    /// The keys that a restock or an emergency control has named.
     pub per: Keys,
 }
 

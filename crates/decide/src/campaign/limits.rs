@@ -423,7 +423,7 @@ impl Campaign {
         !limit.names_user() && !limit.persons().is_empty() && !self.winners.wins_of(user).any(counts)
     }
 
-    /// The time of the last win before a press that took from the same counter. `limit` is the full one, or else it is the stock.
+    /// The time of the last win before an attempt that took from the same counter. `limit` is the full one, or else it is the stock.
     pub fn filled_at(&self, limit: Option<u8>, choice: &Keys, pressed_at: Timestamp) -> Option<Timestamp> {
         let allotment = &self.spec().allotment;
         let limit = limit.and_then(|index| allotment.limits().get(usize::from(index)));

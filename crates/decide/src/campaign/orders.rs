@@ -33,7 +33,7 @@ pub(super) struct Orders {
     redeeming: BTreeMap<Rank, Box<str>>,
     /// The senders of those redemptions that name one.
     senders: BTreeMap<Rank, Box<str>>,
-    /// Request key and order of each confirmation. Both can be empty.
+    /// Idempotency key and order of each confirmation. Both can be empty.
     confirming: BTreeMap<Rank, (Box<str>, Box<str>)>,
     /// The published order of the latest redemption that was undone. It is only for events, and changes no verdict.
     undone: BTreeMap<Rank, Box<str>>,
@@ -89,7 +89,7 @@ impl Campaign {
         self.order(rank) != Some(order) || self.is_rival(rank, till, order) && is_told_apart
     }
 
-    /// Whether the coupon is redeemed by somebody else or for another order. An empty text matches all.
+    /// Whether the coupon is redeemed by somebody else or for another order. An empty string matches all.
     pub(super) fn is_used_by_other(&self, rank: Rank, till: Till<'_>, order: &str) -> bool {
         self.redemption(rank).is_some_and(|used| {
             let may_be_rival =

@@ -158,7 +158,7 @@ impl Campaign {
         }
     }
 
-    /// Refuses a `confirm` that would issue a coupon that has ended. Up to rules 4, the log does not check this.
+    /// Refuses a `confirm` that would issue a coupon that has expired. Up to rules 4, the log does not check this.
     pub(super) fn refuse_ended_coupon(
         &self,
         user: &str,
@@ -172,7 +172,7 @@ impl Campaign {
 
     /// Finds the win for a `confirm` without a rank (rules 2). It is the user's latest win, or none while the
     /// user is on the waitlist. So a repeated `confirm` never confirms a second win, unless the user claims
-    /// again. A retry with the same request key always gets the same win.
+    /// again. A retry with the same idempotency key always gets the same win.
     fn win_to_confirm(&mut self, user: &str, key: &str) -> Option<Rank> {
         if let Some(rank) = self.requests.users.get(Action::Confirm, user, key) {
             return Some(rank);

@@ -11,7 +11,7 @@ use crate::{
 impl Campaign {
     /// Returns the verdict if this claim was decided earlier, even if the campaign is now paused or closed.
     /// It is [`Verdict::AlreadyWon`], or [`Verdict::Cancelled`] if the earlier claim left the waitlist (rules
-    /// 2, with a request key).
+    /// 2, with an idempotency key).
     pub fn earlier_verdict(&self, user: &str, key: &str) -> Option<Verdict> {
         if let Some(win) = self.win_for_claim(user, key) {
             return Some(Verdict::AlreadyWon { rank: win.rank });
@@ -19,7 +19,7 @@ impl Campaign {
         self.requests.users.get(Action::Claim, user, key).map(|_| Verdict::Cancelled)
     }
 
-    /// Returns the win that a repeated claim refers to: the win with the same request key, or the latest win
+    /// Returns the win that a repeated claim refers to: the win with the same idempotency key, or the latest win
     /// if the user has reached `per_user_limit` in a plain campaign.
     pub fn win_for_claim(&self, user: &str, key: &str) -> Option<Win<'_>> {
         if !self.spec().allotment.is_plain() {
@@ -42,12 +42,12 @@ impl Campaign {
         latest_counted.filter(|_| counted >= self.spec().per_user_limit as usize).or_else(is_spent)
     }
 
-    /// The win of the claim with this request key. A claim without a key has none.
+    /// The win of the claim with this idempotency key. A claim without a key has none.
     pub fn win_with_key(&self, user: &str, key: &str) -> Option<Win<'_>> {
         (!key.is_empty()).then(|| self.winners.win_with_key(user, key))?
     }
 
-    /// Whether this request key has won another choice or quantity.
+    /// Whether this idempotency key has won another choice or quantity.
     pub(super) fn has_won_other(&self, user: &str, key: &str, demand: &Demand<'_>) -> bool {
         let allotment = &self.spec().allotment;
         let share = || self.share(&self.win_for_claim(user, key)?);
@@ -58,7 +58,7 @@ impl Campaign {
             })
     }
 
-    /// The verdict if a claim with this request key waits. In a plain campaign, no later claim of its user can win.
+    /// The verdict if a claim with this idempotency key waits. In a plain campaign, no later claim of its user can win.
     pub(super) fn waiting_verdict(&self, user: &str, key: &str, demand: &Demand<'_>) -> Option<Verdict> {
         if key.is_empty() || self.spec().allotment.is_plain() {
             return None;
@@ -73,7 +73,7 @@ impl Campaign {
         })
     }
 
-    /// The win that a claim without a request key repeats: it has the same round, choice and quantity.
+    /// The win that a claim without an idempotency key repeats: it has the same round, choice and quantity.
     pub(super) fn same_win(&self, user: &str, demand: &Demand<'_>, now: Timestamp) -> Option<Win<'_>> {
         let (spec, allotment) = (self.spec(), &self.spec().allotment);
         let has_no_round =

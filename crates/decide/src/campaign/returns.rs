@@ -1,4 +1,4 @@
-//! Coupons that end unused, and return to the stock.
+//! Coupons that expire unused, and return to the stock.
 
 use alloc::vec::Vec;
 
@@ -9,7 +9,7 @@ use crate::{encoding::encode_fields, event::Event, record::Context, winners::Sta
 
 #[derive(Default)]
 pub(super) struct Returns {
-    /// [Ordinal](crate::Win::ordinal) of the last win whose coupon has ended. Later wins end later, unless they are dated.
+    /// [Ordinal](crate::Win::ordinal) of the last win whose coupon has expired. Later wins end later, unless they are dated.
     checked: u32,
     /// Earlier wins whose redemption was undone afterwards.
     undone: Vec<Rank>,
@@ -18,7 +18,7 @@ pub(super) struct Returns {
 encode_fields!(Returns { checked, undone });
 
 impl Campaign {
-    /// When the next coupon ends. None returns before a `settle`, because its `redeem` may be lost.
+    /// When the next coupon expires. None returns before a `settle`, because its `redeem` may be lost.
     pub(super) fn next_return(&self) -> Timestamp {
         if self.spec().unused_coupons == UnusedCoupons::Keep || self.awaits_settlement() {
             Timestamp::NEVER

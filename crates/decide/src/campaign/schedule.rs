@@ -67,7 +67,7 @@ impl Campaign {
     }
 
     /// Phase to display at this time. It is the same for all rules versions: a campaign that is closed or
-    /// paused before it opens is displayed as such, and one whose coupons have ended as closed.
+    /// paused before it opens is displayed as such, and one whose coupons have expired as closed.
     pub fn display_phase_at(&self, now: Timestamp) -> Phase {
         match self.scheduled_phase_at(now) {
             _ if self.has_run_out(now) => Phase::Closed,
@@ -122,7 +122,7 @@ impl Campaign {
         (self.have_coupons_ended(now) || self.spec().have_values_closed(now)) && !self.spec().draft
     }
 
-    /// Phase without regard to limits and to the end of the coupons.
+    /// Phase without regard to limits and to the expiry of the coupons.
     fn scheduled_phase_at(&self, now: Timestamp) -> Phase {
         if self.schedule.closed || now >= self.closes_at() {
             Phase::Closed

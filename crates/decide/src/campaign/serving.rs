@@ -157,7 +157,7 @@ impl Campaign {
         barrier.map_or_else(|| self.free(), |(index, cell)| self.left_in((index, slot(index), cell)))
     }
 
-    /// A line that an operator has stopped is parked nowhere, because only another brake can let it go on. So is an expired one.
+    /// A line that an operator has stopped is parked nowhere, because only another emergency control can let it go on. So is an expired one.
     fn serve_or_park(
         &mut self,
         context: Context<'_>,

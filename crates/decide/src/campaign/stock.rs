@@ -18,7 +18,7 @@ use crate::{encoding::encode_fields, event::Event, record::Context};
 
 #[derive(Default)]
 pub(super) struct Restocks {
-    /// Request keys of the latest restocks, each with the stock that it led to.
+    /// Idempotency keys of the latest restocks, each with the stock that it led to.
     latest: VecDeque<(Box<str>, u64)>,
     /// Units that restocks have added to the counters of limits, by limit and slot, and then by cell.
     of_counters: BTreeMap<(u8, u32), Added>,
@@ -61,7 +61,7 @@ impl Campaign {
         }
     }
 
-    /// Stock after the earlier restock with this request key. `None` if there was none.
+    /// Stock after the earlier restock with this idempotency key. `None` if there was none.
     pub fn restocked(&self, key: &str) -> Option<u64> {
         let earlier = self.restocks.latest.iter().find(|(k, _)| !key.is_empty() && **k == *key);
         earlier.map(|(_, stock)| *stock)

@@ -1,4 +1,4 @@
-//! When coupons end, and `remind`.
+//! When coupons expire, and `remind`.
 
 use alloc::{collections::BTreeMap, vec::Vec};
 
@@ -43,7 +43,7 @@ impl Campaign {
         now >= self.spec().validity.until.min(self.spec().allotment.span().valid_until)
     }
 
-    /// Whether Dibs must append a `close`. Up to rules 4, nothing else keeps coupons that have ended from the waitlist.
+    /// Whether Dibs must append a `close`. Up to rules 4, nothing else keeps coupons that have expired from the waitlist.
     pub fn is_due_to_close(&self, now: Timestamp) -> bool {
         self.next_close() <= now
     }
@@ -54,7 +54,7 @@ impl Campaign {
         if is_unprotected { self.spec().validity.until } else { Timestamp::NEVER }
     }
 
-    /// The time at which a coupon ended, if it has.
+    /// The time at which a coupon expired, if it has.
     pub(super) fn ended_at(&self, rank: Rank, now: Timestamp) -> Option<Timestamp> {
         self.winners.get(rank).and_then(|win| self.valid_until(&win)).filter(|end| *end <= now)
     }

@@ -72,7 +72,7 @@ impl Campaign {
         Some(if self.winners.has_left_waitlist(win.rank) { LatestClaim::Left } else { LatestClaim::Won(win) })
     }
 
-    /// Win that a `cancel` without a rank gave up: the one stored for the request key, or else the user's
+    /// Win that a `cancel` without a rank gave up: the one stored for the idempotency key, or else the user's
     /// latest win. `None` if the `cancel` gave up a place on the waitlist.
     pub fn cancelled_win(&self, user: &str, key: &str) -> Option<Win<'_>> {
         match self.requests.users.get(Action::Cancel, user, key) {
@@ -197,7 +197,7 @@ impl Campaign {
 
     /// Finds the win for a `cancel` without a rank (rules 2). It refers to the user's latest claim, so a
     /// repeated `cancel` never gives up a second one. If that claim is on the waitlist, it is removed here
-    /// and the result is [`NO_RANK`]. A retry with the same request key always gets the same result.
+    /// and the result is [`NO_RANK`]. A retry with the same idempotency key always gets the same result.
     fn claim_to_cancel(&mut self, user: &str, key: &str) -> Option<Rank> {
         if let Some(rank) = self.requests.users.get(Action::Cancel, user, key) {
             return Some(rank);

@@ -26,7 +26,7 @@ fn totals(c: &Campaign) -> (u64, u64, u64) {
     (c.waiting(), c.live(), c.stock())
 }
 
-/// Replaces the request key, if the command has one.
+/// Replaces the idempotency key, if the command has one.
 fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
     match &mut command {
         Command::Claim { key, .. }
@@ -284,7 +284,7 @@ proptest! {
     fn a_trial_foresees_the_verdict_of_every_command_of_staff(steps in schedule()) {
         let mut state = State::new(7);
         for mut step in steps {
-            // A trial is for the newest rules, also if a deleted draft is created again.
+            // A dry run is for the newest rules, also if a deleted draft is created again.
             if let Command::Create(spec) = &mut step.command {
                 spec.rules = dibs_model::RULES;
             }
@@ -304,7 +304,7 @@ proptest! {
         let mut state = State::new(7);
         apply(&mut state, &steps[0]);
         let revised = |state: &State, command: &Command<'_>| {
-            // A take-over sets codes aside and gives them back, as wins would use them.
+            // A failover sets codes aside and gives them back, as wins would use them.
             let is_take_over = matches!(command, Command::SetAside(_) | Command::Recover(_) | Command::Settle { .. });
             let removed = state.code_numbers("c").filter(|_| !is_take_over).map(dibs_decide::CodeNumbers::removed);
             state.campaign("c").map(|campaign| (campaign.spec().clone(), campaign.stock(), campaign.imported_codes(), removed))
@@ -338,7 +338,7 @@ proptest! {
         }
     }
 
-    /// From rules 2 on, a retry with the same request key never changes anything, no matter what happened in
+    /// From rules 2 on, a retry with the same idempotency key never changes anything, no matter what happened in
     /// between.
     #[test]
     fn retry_with_the_same_request_key_changes_nothing(
@@ -366,7 +366,7 @@ proptest! {
                 let has_lost = |user: &str| matches!(campaign.latest_claim(user), None | Some(LatestClaim::Left));
                 effective.retain(|c| !matches!(c, Command::Claim { user, .. } if has_lost(user)));
             }
-            // Without a request key, a second command is no retry.
+            // Without an idempotency key, a second command is no retry.
             let is_unkeyed = matches!(
                 command,
                 Command::RedeemFor { .. }

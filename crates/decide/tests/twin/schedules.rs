@@ -338,7 +338,7 @@ pub(crate) struct Step {
 }
 
 /// A `create` and commands after it. The broker's clock sometimes goes back, and some pauses are outages. From some step on, hours pass between two commands, so
-/// that coupons end.
+/// that coupons expire.
 pub(crate) fn schedule() -> impl Strategy<Value = Vec<Step>> {
     let steps = proptest::collection::vec(
         (prop_oneof![20 => -600i64..1_400, 1 => 2_000i64..3_000], 1u64..3, command()),

@@ -73,17 +73,17 @@ pub(crate) struct Twin {
     /// The events `Campaign` and `Remind` of the last command.
     pub(crate) events: Vec<Event>,
     wins: Vec<TwinWin>,
-    /// User, request key and time of each claim.
+    /// User, idempotency key and time of each claim.
     pub(crate) waitlist: Vec<(String, String, i64)>,
     /// Claims that were not refused, in order.
     claims: Vec<(String, ClaimState)>,
-    /// Request keys under rules 2: command, subject, key, and the claim that the command referred to.
+    /// Idempotency keys under rules 2: command, subject, key, and the claim that the command referred to.
     requests: Vec<(&'static str, String, String, ClaimState)>,
     restocks: Vec<(String, u64)>,
     pub(crate) codes: u64,
     /// The definition at first, and now.
     created_as: Vec<CampaignSpec>,
-    /// Request keys of changes.
+    /// Idempotency keys of changes.
     changes: Vec<String>,
     /// Ranks by the number of their imported code, and the removed numbers.
     pub(crate) given: Vec<(u64, usize)>,
@@ -434,7 +434,7 @@ impl Twin {
         Verdict::Done
     }
 
-    /// The end of a coupon. `i64::MAX` if it has none.
+    /// The expiry of a coupon. `i64::MAX` if it has none.
     fn end_of(&self, win: &TwinWin) -> i64 {
         let validity = self.spec.as_ref().unwrap().validity;
         let by_days =
@@ -621,7 +621,7 @@ impl Twin {
     }
 
     /// Claim that a command without a rank refers to under rules 2: the same as for an earlier command with
-    /// this request key, or else the user's latest claim.
+    /// this idempotency key, or else the user's latest claim.
     fn referenced_claim(&mut self, command: &'static str, user: &str, key: &str) -> Option<ClaimState> {
         if let Some(state) = self.request(command, user, key) {
             return Some(state);

@@ -209,7 +209,7 @@ fn copies_of_an_earlier_release_are_restored_and_continued() {
     let second = fs::read(place.path("2.dibs")).unwrap();
     place.pipe(&second[..second.len() - 5], "restore 1.dibs - --data cut", 3, "breaks off");
     place.run("backup --data cut --to 3.dibs --since note", 3, "different records");
-    place.run("backup --data cut --to 2.dibs", 3, "older than the copy");
+    place.run("backup --data cut --to 2.dibs", 3, "older than the backup");
     place.run("backup --data data --to 3.dibs --since note", 0, "complete");
     place.run("restore 1.dibs 2.dibs 3.dibs --data all", 0, "7 records");
     place.run("restore 3.dibs --data restored", 0, "7 records");

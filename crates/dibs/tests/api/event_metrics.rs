@@ -4,6 +4,7 @@ use serde_json::json;
 
 use crate::{
     contract::Api,
+    http::Connection,
     server::{ADMIN_KEY, Server, wait_until},
 };
 

@@ -206,7 +206,7 @@ fn the_warning_about_a_refused_event_names_no_user() {
     }
     api.claim("w", "kim@example.com").expect_status(201);
     assert_eq!(answer(&listener, "400 Bad Request").1["type"], "issued");
-    server.wait_for_log("an event is refused");
+    server.wait_for_log("an event is rejected");
     assert!(!server.log().contains("kim@"), "{}", server.log());
 }
 

@@ -66,7 +66,7 @@ fn known_keys_outlast_their_provider_and_a_restart() {
     server.stop();
 
     let mut again = Server::start_in(server.folder(), &["--jwt-key", &provider.url]);
-    again.wait_for_log("answers with status 500. The former keys stay in use");
+    again.wait_for_log("responds with status 500. The former keys stay in use");
     let api = Api::new(&again.address);
     claim(&api, &unknown).expect_problem(503, "not_ready");
     claim(&api, &known).expect_status(200);

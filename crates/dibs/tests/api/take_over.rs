@@ -361,7 +361,7 @@ fn missing_or_changed_records_need_the_operator_and_a_ledger_without_any_gives_i
         pair.execute(&change);
         if is_refused {
             let refused = refusal_with(&pair.copy, &pair.ledger, &["--displace"]);
-            assert!(refused.contains("Restore a newer copy"), "{change}");
+            assert!(refused.contains("Restore a newer backup"), "{change}");
             assert!(dibs_backup::is_copy(&pair.copy));
         }
         let second = pair.take_over(if is_refused { &["--missing-wins", "0"] } else { &[] });
@@ -480,10 +480,10 @@ fn a_log_that_has_gone_on_without_the_records_deletes_them_only_on_request() {
         }
         fs::rename(&away, &mounted).unwrap();
         let before = epoch(&pair.ledger);
-        assert!(refusal(&pair.copy, &pair.ledger).contains("Restore the copy again"));
+        assert!(refusal(&pair.copy, &pair.ledger).contains("Restore the backup again"));
         if is_drill {
             let forced = refusal_with(&pair.copy, &pair.ledger, &["--missing-wins", "0"]);
-            assert!(forced.contains("Restore the copy again"), "{forced}");
+            assert!(forced.contains("Restore the backup again"), "{forced}");
         }
         assert_eq!(epoch(&pair.ledger), before);
         if !is_drill {
@@ -574,7 +574,7 @@ fn a_ledger_that_returns_gives_back_all_wins_or_stops_the_standby_whose_wins_the
         fs::rename(&away, &mounted).unwrap();
         if matches!(meanwhile, ImportLostCodes | WinBeyondNewCodes) {
             assert_eq!(standby.wait().code(), Some(3), "{meanwhile:?}");
-            assert!(standby.log().contains("restore the copy again"), "{}", standby.log());
+            assert!(standby.log().contains("restore the backup again"), "{}", standby.log());
             standby = Server::start_in(&again, &["--ledger", text(&pair.ledger), "--displace"]);
             give_receipts(&pair.copy, &standby);
         }

@@ -60,7 +60,7 @@ fn a_server_that_is_not_kafka_is_reported() {
     let (_, stderr) =
         expect_exit(&dibs_command(&["topic", "list", "--bootstrap-server", &address]).output().unwrap(), 3);
     assert!(
-        stderr.contains("does not answer as a Kafka broker") && stderr.contains("security.protocol"),
+        stderr.contains("does not respond as a Kafka broker") && stderr.contains("security.protocol"),
         "{stderr}"
     );
 }

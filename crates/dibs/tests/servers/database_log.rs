@@ -328,7 +328,7 @@ fn an_installation_moves_into_a_database_and_back() {
     let refuses_single = |folder: &str| {
         let alone =
             run_dibs(&[&["serve", "--listen", "127.0.0.1:0", "--data", folder], &single[..]].concat());
-        assert!(expect_exit(&alone, 2).1.contains("only a copy"), "{folder}");
+        assert!(expect_exit(&alone, 2).1.contains("only a replica"), "{folder}");
     };
     refuses_single(&old);
 

@@ -16,7 +16,7 @@ const SHORT_MS: u64 = 1_001;
 pub(super) struct ShortSegments(Vec<(String, ConfigChange)>);
 
 impl ShortSegments {
-    /// Returns when the next record of each topic starts a segment. Managed services may refuse the setting, which is only logged.
+    /// Returns when the next record of each topic starts a segment. Managed services may reject the setting, which is only logged.
     pub(super) async fn shorten(&mut self, cluster: &Cluster, topics: &[&str]) {
         for topic in topics {
             if let Err(error) = self.shorten_topic(cluster, topic).await {

@@ -1,4 +1,4 @@
-//! Coupons that wait: the database has refused their rows, or their campaign has changed (docs/decisions/0031).
+//! Coupons that wait: the database has rejected their rows, or their campaign has changed (docs/decisions/0031).
 //!
 //! The ledger lists them in the transaction that passes their records. When the issuer has nothing new to write, it writes
 //! their present state.
@@ -23,15 +23,15 @@ use crate::{
     rows::{campaign_row, issued_event_offset, noted_row, repeat_of},
 };
 
-/// Refusals of one campaign after which its other coupons in a batch wait untried. Each refusal costs several transactions.
+/// Rejections of one campaign after which its other coupons in a batch wait untried. Each rejection costs several transactions.
 const REFUSALS: usize = 8;
-/// Delay before refused coupons are tried again.
+/// Delay before rejected coupons are tried again.
 const RETRY: Duration = Duration::from_secs(2);
 
 /// The work that the ledger's table `waiting_coupons` stands for.
 pub(super) struct Backlog {
     refused: BTreeSet<(Arc<str>, Rank)>,
-    /// The refused coupon after which the next retry begins.
+    /// The rejected coupon after which the next retry begins.
     cursor: Option<(Arc<str>, Rank)>,
     /// Coupons in the next retry. Doubles while the database accepts all.
     retry_size: usize,
@@ -102,7 +102,7 @@ impl Backlog {
         (!self.refused.is_empty()).then_some(self.retry_at)
     }
 
-    /// The refused coupons whose turn it is.
+    /// The rejected coupons whose turn it is.
     fn take_turn(&mut self, limit: usize) -> Vec<(Arc<str>, Rank)> {
         let cursor =
             self.cursor.take().filter(|cursor| self.refused.last().is_some_and(|last| cursor < last));
@@ -148,7 +148,7 @@ impl Backlog {
 }
 
 impl<L: Ledger> Issuer<L> {
-    /// Lets the coupons of a refused record wait. Returns false if it has none. `refusals` counts those of the batch.
+    /// Lets the coupons of a rejected record wait. Returns false if it has none. `refusals` counts those of the batch.
     pub(super) fn defer_refused(
         &self,
         batch: &mut LedgerBatch,
@@ -168,7 +168,7 @@ impl<L: Ledger> Issuer<L> {
             .fold(poison.to_string(), |text, user| without_word(&text, user));
         let reason: Arc<str> = reason.chars().take(Waiting::REASON_CHARS).collect::<String>().into();
         if !self.backlog.is_refused(&campaign, rank) {
-            tracing::error!(%campaign, rank, %reason, "the database refuses a coupon. It waits, and is tried again");
+            tracing::error!(%campaign, rank, %reason, "the database rejects a coupon. It waits, and is tried again");
         }
         let count = refusals.entry(campaign.clone()).or_default();
         *count += 1;
@@ -191,7 +191,7 @@ impl<L: Ledger> Issuer<L> {
                     self.backlog.retry_at = Instant::now() + RETRY;
                     continue;
                 }
-                // A take-over can remove a coupon.
+                // A failover can remove a coupon.
                 let offset =
                     self.state.campaign(&id).and_then(|campaign| self.rewrite(campaign, rank, &mut batch));
                 batch.changes.push((offset.unwrap_or(0), Change::WaitEnded { campaign: id, rank }));

@@ -47,7 +47,7 @@ impl<L: Ledger> Issuer<L> {
         let answers: Vec<_> = coupons.iter().zip(outcomes).map(send).collect();
         for (coupon, answer) in coupons.into_iter().zip(answers) {
             let is_told = match answer {
-                // A log that stops gives no answer.
+                // A log that stops gives no response.
                 Some(answer) => matches!(tokio::time::timeout(RETRY, answer).await, Ok(Ok(_))),
                 None => false,
             };

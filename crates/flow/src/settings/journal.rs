@@ -66,11 +66,11 @@ pub enum Outcome {
     Done,
     /// It has succeeded, and had nothing to change.
     Unchanged,
-    /// It was refused, and leaves its request key free.
+    /// It was rejected, and leaves its idempotency key free.
     Refused,
 }
 
-/// The request key of a write. Hashes stand for the key and the request, which can contain personal data.
+/// The idempotency key of a write. Hashes stand for the key and the request, which can contain personal data.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RequestMark {
     /// Stands for the caller, the scope and the key.
@@ -98,7 +98,7 @@ pub struct Journaled {
     /// Its commands are among these offsets of the campaign's partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offsets: Option<Range<Offset>>,
-    /// `None` without a request key.
+    /// `None` without an idempotency key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mark: Option<RequestMark>,
 }
@@ -118,7 +118,7 @@ impl Journaled {
     }
 }
 
-/// The texts of a definition or a page that an entry has, as JSON.
+/// The strings of a definition or a page that an entry has, as JSON.
 pub(super) fn typed_text(entry: &[u8]) -> Option<Vec<u8>> {
     let Journaled { work, .. } = serde_json::from_slice(entry).ok()?;
     let values =
@@ -164,7 +164,7 @@ impl Journal {
         }
     }
 
-    /// The first request with a key keeps it, unless it is refused.
+    /// The first request with a key keeps it, unless it is rejected.
     fn assign_key(&mut self, key: &str, id: &str, outcome: Outcome, offset: Offset) {
         match (self.keys.get_mut(key), outcome) {
             (Some((owner, _)), _) if **owner != *id => {}

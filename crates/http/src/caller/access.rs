@@ -26,7 +26,7 @@ const REPLAY_WAIT: Duration = Duration::from_secs(3);
 /// Who may call a route.
 #[derive(Clone, Copy, Debug)]
 pub enum Access {
-    /// Everybody. The answer does not depend on the log, so it is given during a replay too.
+    /// Everybody. The response does not depend on the log, so it is given during a replay too.
     Always,
     /// Everybody.
     Anyone,
@@ -130,7 +130,7 @@ impl Caller {
             && (!self.key.is_empty() || self.user.is_none())
     }
 
-    /// Refuses callers that may act only for themselves.
+    /// Rejects callers that may act only for themselves.
     pub(crate) fn must_act_for_users(&self) -> Result<(), Problem> {
         match self.role {
             Some(role) if ACT_FOR_USER.contains(&role) => Ok(()),
@@ -158,7 +158,7 @@ impl App {
         })
     }
 
-    /// Admits a request to a route, or returns the reason for the refusal.
+    /// Admits a request to a route, or returns the reason for the rejection.
     pub async fn admit(&self, access: Access, headers: &HeaderMap) -> Result<Caller, Problem> {
         if matches!(access, Access::Always) {
             return Ok(Caller::default());
@@ -243,7 +243,7 @@ impl App {
         self.admit(Access::Key(READ_USER), headers).await.is_ok()
     }
 
-    /// The user that a gateway's header names in a request with an API key.
+    /// The user that a reverse proxy's header names in a request with an API key.
     fn user_beside_key(&self, headers: &HeaderMap) -> Result<Option<String>, Problem> {
         match &self.users {
             UserSource::Header(name) if headers.contains_key(name) => user_in_header(name, headers).map(Some),
@@ -316,7 +316,7 @@ pub async fn hide_draft(
     {
         return Ok(());
     }
-    // The handler refuses a path that cannot be read.
+    // The handler rejects a path that cannot be read.
     let Ok(variables) = request.extract_parts::<RawPathParams>().await else { return Ok(()) };
     let Some((_, id)) = variables.iter().next().filter(|(_, id)| app.is_draft(id)) else { return Ok(()) };
     // Caches share these with everybody.
@@ -333,7 +333,7 @@ fn has_pass(app: &App, request: &Request) -> bool {
     has_wall_pass(&app.secret, request)
 }
 
-/// Admits or refuses a request to a route. The request is borrowed mutably, because its body cannot be shared between threads.
+/// Admits or rejects a request to a route. The request is borrowed mutably, because its body cannot be shared between threads.
 pub async fn authorize(app: &App, access: Access, request: &mut Request) -> Result<Caller, Problem> {
     let access = if has_pass(app, request) { Access::Anyone } else { access };
     let campaign = campaign_of(request.uri().path()).unwrap_or_default();

@@ -54,7 +54,7 @@ pub struct JwtConfig {
     pub key: KeySource,
     /// `iss` that a token must have, or several with commas between them; `None` accepts every token.
     pub issuer: Option<String>,
-    /// `aud` that a token must have, or contain, or several with commas between them; `None` refuses tokens with an `aud`, unless
+    /// `aud` that a token must have, or contain, or several with commas between them; `None` rejects tokens with an `aud`, unless
     /// [`Verifier::accept_any_audience`] was called.
     pub audience: Option<String>,
     /// The claim that names the user, or a path with dots to it; `None` is `sub`.
@@ -437,7 +437,7 @@ impl Verifier {
         match self.verify(token) {
             Err(refusal) if refusal.reason == Reason::UnknownKey && !is_recent => {
                 Err(Reason::KeysUnavailable.because(
-                    "the JWT's key is unknown, and the identity provider's keys cannot be fetched now; ask again",
+                    "the JWT's key is unknown, and the identity provider's keys cannot be fetched now; retry the request",
                 ))
             }
             verified => verified,

@@ -141,7 +141,7 @@ impl App {
             let mut refusal =
                 Problem::refused_token(TokenRefusal::LinkWithdrawn, user, "the shop has withdrawn this link");
             if since < self.flow.settings().links_withdrawn_at(&self.user_link_mark(user)) {
-                // The user is erased, and a recorded refusal would store the id again.
+                // The user is erased, and a recorded rejection would store the id again.
                 refusal.refused_user = None;
             }
             return Err(refusal);
@@ -150,7 +150,7 @@ impl App {
             return Err(Problem::refused_token(
                 TokenRefusal::LinkEnded,
                 user,
-                "the event is over, and this link has ended with it",
+                "the event is over, and this link has expired with it",
             ));
         }
         Ok(Link { campaign: campaign.into(), user: user.into() })

@@ -46,10 +46,10 @@ impl FromStr for WebOrigin {
 }
 
 impl App {
-    /// Checks the page that sent a request. Returns its origin if it may read the answer although it is on another site.
+    /// Checks the page that sent a request. Returns its origin if it may read the response although it is on another site.
     ///
     /// # Errors
-    /// The answer, if the request must not be carried out: a refusal, or the permission that a browser asks for in advance.
+    /// The response, if the request must not be carried out: a rejection, or the permission that a browser asks for in advance.
     pub(crate) fn check_page<B>(&self, request: &Request<B>) -> Result<Option<&HeaderValue>, Box<Plain>> {
         let asks_in_advance = request.method() == Method::OPTIONS
             && request.headers().contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
@@ -65,7 +65,7 @@ impl App {
         if let Some(WebOrigin(allowed)) = self.allowed_origins.iter().find(|allowed| allowed.0 == origin) {
             return Ok(Some(allowed));
         }
-        // These change nothing, and browsers keep their answers from pages of other sites.
+        // These change nothing, and browsers keep their responses from pages of other sites.
         let only_reads = matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS);
         if only_reads || is_own_page(origin, request.headers(), self.has_keys()) {
             return Ok(None);
@@ -77,7 +77,7 @@ impl App {
         Err(refusal)
     }
 
-    /// Tells caches that the headers of an answer depend on the page, also if it was not for a page.
+    /// Tells caches that the headers of a response depend on the page, also if it was not for a page.
     pub(crate) fn mark_for_caches(&self, headers: &mut HeaderMap) {
         if self.allowed_origins.is_empty() {
             return;
@@ -111,7 +111,7 @@ fn permission(origin: &HeaderValue) -> Plain {
     response
 }
 
-/// Lets a page read an answer.
+/// Lets a page read a response.
 pub(crate) fn let_read(headers: &mut HeaderMap, origin: &HeaderValue) {
     headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
     headers.insert(

@@ -1,4 +1,4 @@
-//! Where the user of a request is named: in the body, in a header that a trusted gateway sets, in a JWT, or for a demo in a cookie.
+//! Where the user of a request is named: in the body, in a header that a trusted reverse proxy sets, in a JWT, or for a demo in a cookie.
 
 use std::{borrow::Cow, sync::Arc};
 
@@ -21,7 +21,7 @@ pub enum UserSource {
     /// A personal link, and nothing else.
     Link,
     /// A cookie that the event page gives to each browser, so that it works without a shop. Requests without it name the user in
-    /// the body. For trials only, because everybody can change a cookie.
+    /// the body. For testing only, because everybody can change a cookie.
     Demo,
 }
 
@@ -44,16 +44,18 @@ impl UserSource {
     }
 }
 
-/// The user that a gateway names in this header.
+/// The user that a reverse proxy names in this header.
 pub(super) fn user_in_header(name: &header::HeaderName, headers: &HeaderMap) -> Result<String, Problem> {
     let mut values = headers.get_all(name).iter();
     let value = values.next().ok_or_else(|| {
-        Problem::unauthorized(format!("the header {name} is missing; the gateway before Dibs must set it"))
+        Problem::unauthorized(format!(
+            "the header {name} is missing; the reverse proxy in front of Dibs must set it"
+        ))
     })?;
     // The client sent one of them, and it is not known which.
     if values.next().is_some() {
         return Err(Problem::invalid(format!(
-            "the header {name} is there twice; the gateway before Dibs must replace it"
+            "the header {name} is there twice; the reverse proxy in front of Dibs must replace it"
         )));
     }
     let text = std::str::from_utf8(value.as_bytes());
@@ -84,7 +86,7 @@ impl App {
         self.flow.user_id(campaign, given).map_err(Problem::invalid)
     }
 
-    /// Refuses the id of a header or a JWT if the campaign would take it for another one. The login may have two accounts `kim` and
+    /// Rejects the id of a header or a JWT if the campaign would take it for another one. The login may have two accounts `kim` and
     /// `kim `, and one must not get the coupon of the other.
     pub(crate) fn proven_user<'u>(&self, campaign: &str, given: &'u str) -> Result<&'u str, Problem> {
         match self.named_user(campaign, given)? {

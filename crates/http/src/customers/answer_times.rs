@@ -1,4 +1,4 @@
-//! How long claims wait for their answers, over the last seconds and since the start.
+//! How long claims wait for their responses, over the last seconds and since the start.
 //!
 //! Each thread counts for itself, because a counter that all cores write costs more than a refused claim can afford.
 
@@ -44,13 +44,13 @@ thread_local! {
     static OWN: OnceCell<Arc<Counts>> = const { OnceCell::new() };
 }
 
-/// Answer times of a server. Each runtime may have only one of these, because its threads remember their counts.
+/// Response times of a server. Each runtime may have only one of these, because its threads remember their counts.
 pub struct AnswerTimes {
     start: Instant,
     threads: Mutex<Vec<Arc<Counts>>>,
 }
 
-/// Answer times of the last seconds.
+/// Response times of the last seconds.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Summary {
     /// Number of claims.
@@ -61,7 +61,7 @@ pub struct Summary {
     pub p99: Duration,
 }
 
-/// Answer times since the start, as Prometheus counts them.
+/// Response times since the start, as Prometheus counts them.
 pub struct Histogram {
     /// Upper bounds, each with the number of claims that took at most that long.
     pub buckets: Vec<(Duration, u64)>,
@@ -112,7 +112,7 @@ impl AnswerTimes {
         (time - self.start).as_secs() + 1
     }
 
-    /// All answers since the start.
+    /// All responses since the start.
     pub fn histogram(&self) -> Histogram {
         let threads = self.threads.lock().expect("no panic while locked");
         let mut histogram = Histogram {
@@ -129,7 +129,7 @@ impl AnswerTimes {
         histogram
     }
 
-    /// The answers of the last ten seconds. `None` if there were none.
+    /// The responses of the last ten seconds. `None` if there were none.
     pub fn summary(&self, now: Instant) -> Option<Summary> {
         let latest = self.second_of(now);
         let mut sums = [0_u64; BUCKETS];

@@ -34,9 +34,9 @@ use crate::{
     },
 };
 
-/// The answer to a claim.
+/// The response to a claim.
 pub(crate) enum Reply {
-    /// Most answers of a rush. It needs no allocation.
+    /// Most responses of a rush. It needs no allocation.
     SoldOut,
     /// The body of a refusal by a limit.
     Shortage(Vec<u8>),
@@ -57,7 +57,7 @@ impl Reply {
         (status, body)
     }
 
-    /// Lists foreign names, unless the claim is refused.
+    /// Lists unknown fields, unless the claim is refused.
     fn ignoring(mut self, names: &[String]) -> Reply {
         if let Reply::Json(_, body) = &mut self {
             list_ignored(body, names);
@@ -84,7 +84,7 @@ struct ClaimBody<'a> {
 }
 
 impl<'a> ClaimBody<'a> {
-    /// Returns the foreign names too. A user that a header or a JWT names overrides that of the body, whatever it is.
+    /// Returns the unknown fields too. A user that a header or a JWT names overrides that of the body, whatever it is.
     fn read(
         uri: &Uri,
         headers: &HeaderMap,
@@ -102,7 +102,7 @@ impl<'a> ClaimBody<'a> {
         let Checked { members, ignored, .. } = NAMES.check(uri, headers, Some(body))?;
         let mut members = members.unwrap_or_default();
         members.retain(|name, _| name != "user" || !is_proven);
-        let json = serde_json::to_vec(&members).expect("members are JSON");
+        let json = serde_json::to_vec(&members).expect("fields are JSON");
         let ClaimBody { user, choice, quantity, facts } = parse(&json)?;
         let user = user.map(|Id(user)| Id(user.into_owned().into()));
         let [choice, facts] = [choice, facts].map(|given| given.map(BorrowedJson::into_owned));
@@ -110,7 +110,7 @@ impl<'a> ClaimBody<'a> {
     }
 }
 
-/// A user id as a text, or as a whole number. A number with a fraction or an exponent may have lost digits, and is refused.
+/// A user id as a string, or as a whole number. A number with a fraction or an exponent may have lost digits, and is refused.
 struct Id<'a>(Cow<'a, str>);
 
 impl<'de: 'a, 'a> Deserialize<'de> for Id<'a> {
@@ -125,7 +125,7 @@ impl<'de> Visitor<'de> for IdVisitor {
     type Value = Cow<'de, str>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a user id: a text, or a whole number of 64 bits")
+        f.write_str("a user id: a string, or a whole number of 64 bits")
     }
 
     fn visit_borrowed_str<E>(self, text: &'de str) -> Result<Self::Value, E> {
@@ -161,7 +161,7 @@ pub(crate) struct ClaimRequest<'a> {
     actor: &'a str,
     trace: Option<Trace>,
     params: ParamsSource<'a>,
-    /// The foreign names of the request.
+    /// The unknown fields of the request.
     ignored: Vec<String>,
 }
 
@@ -246,9 +246,9 @@ async fn find_win_of_key(app: &App, id: &str, user: &str, key: &str) -> Result<O
 
 /// What a claim keeps while it waits for its verdict.
 pub(crate) struct CheckedClaim {
-    /// Campaign, user, request key and actor.
+    /// Campaign, user, idempotency key and actor.
     texts: String,
-    /// The lengths of the first three texts.
+    /// The lengths of the first three strings.
     lengths: [usize; 3],
     params: Option<Box<ClaimParams>>,
     has_rounds: bool,
@@ -267,7 +267,7 @@ impl CheckedClaim {
         (id, Claim { user, key, params: self.params.as_deref() }, actor)
     }
 
-    /// Waits for the verdict, records the press, and returns the answer.
+    /// Waits for the verdict, records the attempt, and returns the response.
     pub(crate) async fn submit(&self, app: &App, arrival: Arrival) -> Result<Reply, Problem> {
         let (id, claim, actor) = self.parts();
         let partition = app.flow.partition(id);
@@ -414,8 +414,8 @@ pub async fn show(
     Ok(json_response(StatusCode::OK, waiting(&app, &id, &user, position)))
 }
 
-/// The answer about a user without a win. People who came too late learn their place in the line here, and not with the verdict:
-/// it is known only after all earlier presses have arrived, and the body of the verdict is the same for everybody.
+/// The response about a user without a win. People who came too late learn their place in the line here, and not with the verdict:
+/// it is known only after all earlier attempts have arrived, and the body of the verdict is the same for everybody.
 fn no_claim(app: &App, id: &str, user: &str) -> Problem {
     let (draw_entry, is_plain, last_win) = match app.flow.partition(id).state().campaign(id) {
         Some(campaign) => {
@@ -430,7 +430,7 @@ fn no_claim(app: &App, id: &str, user: &str) -> Problem {
         members.draw_entry = draw_entry;
         if let Some(press) = press {
             (members.pressed_at, members.last_win_at) = (Some(Time::from_us(press.at_us)), last_win);
-            // In a cluster, each node numbers its own presses only.
+            // In a cluster, each node numbers its own attempts only.
             members.number = (!app.flow.is_in_cluster()).then_some(press.number);
         }
     })

@@ -160,7 +160,7 @@ fn give_demo_user(headers: &mut HeaderMap) {
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(PERSONAL));
 }
 
-/// `POST /e/{id}`: a press in a browser without scripts. The answer is a page.
+/// `POST /e/{id}`: an attempt in a browser without scripts. The response is a page.
 pub async fn press(
     Extension(port): Extension<Port>,
     Extension(arrival_waker): Extension<Arc<ArrivalWaker>>,
@@ -209,7 +209,7 @@ fn minutes_until(time: Timestamp) -> i64 {
     (time.0 - now().0).max(0) / 60_000 + 1
 }
 
-/// The name of the page's words for an answer.
+/// The name of the page's words for a response.
 fn state(status: StatusCode, answer: &Value) -> &str {
     match (answer["state"].as_str(), answer["verdict"].as_str()) {
         _ if answer["draw"].is_object() => "entered",

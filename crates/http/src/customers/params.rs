@@ -1,4 +1,4 @@
-//! What a claim asks for, and the answers if it does not fit.
+//! What a claim asks for, and the responses if it does not fit.
 
 use dibs_api::Time;
 use dibs_decide::Campaign;
@@ -29,7 +29,7 @@ pub(super) struct ParamsSource<'a> {
 }
 
 impl ParamsSource<'_> {
-    /// Refuses a choice or a quantity for a campaign whose rules would ignore it.
+    /// Rejects a choice or a quantity for a campaign whose rules would ignore it.
     pub(super) fn refuse_any(self) -> Result<Option<Box<ClaimParams>>, Problem> {
         let Asked { choice, quantity, .. } = self.asked;
         let refusal =

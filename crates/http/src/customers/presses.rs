@@ -1,4 +1,4 @@
-//! Presses: records them, and shows the opening of a campaign.
+//! Attempts: records them, and shows the opening of a campaign.
 
 use dibs_api::{
     Time,
@@ -19,19 +19,19 @@ use crate::{
     wire::{extract::Path, problem::Problem},
 };
 
-/// Longest time for reading the presses.
+/// Longest time for reading the attempts.
 const READ_TIME: Duration = Duration::from_secs(20);
 
-/// Where presses are recorded and read.
+/// Where attempts are recorded and read.
 pub struct Presses {
-    /// Takes the answered presses.
+    /// Takes the answered attempts.
     pub recorder: Arc<Recorder>,
-    /// Reads the presses of all nodes.
+    /// Reads the attempts of all nodes.
     pub reader: PressReader,
 }
 
 impl Presses {
-    /// Records the answer to a claim. Unknown campaigns are left out, because anybody can name any number of them.
+    /// Records the response to a claim. Unknown campaigns are left out, because anybody can name any number of them.
     pub(crate) fn record(
         &self,
         partition: &Partition,
@@ -66,16 +66,16 @@ impl Presses {
         self.recorder.record(id, (user, params.map(|params| &params.choice)), arrived_us, answer);
     }
 
-    /// Counts of a campaign. `None` if it opened before this process, which does not know the earlier presses.
+    /// Counts of a campaign. `None` if it opened before this process, which does not know the earlier attempts.
     pub fn counts(&self, campaign: &str, started_at: Timestamp) -> Option<PressCounts> {
         (self.recorder.started_us() <= started_at.0 * 1_000).then(|| self.recorder.counts(campaign))
     }
 }
 
-/// Waits for a reader of presses.
+/// Waits for a reader of attempts.
 pub async fn within<T>(read: impl Future<Output = Result<T, ClientError>>) -> Result<T, Problem> {
     let read = timeout(READ_TIME, read).await;
-    read.map_err(|_| Problem::kafka_failed("the presses could not be read in time; ask again"))?
+    read.map_err(|_| Problem::kafka_failed("the attempts could not be read in time; retry the request"))?
         .map_err(Problem::kafka_failed)
 }
 

@@ -1,4 +1,4 @@
-//! A text as a QR code and as a barcode. The server makes them, so that the event page needs no library.
+//! A string as a QR code and as a barcode. The server makes them, so that the event page needs no library.
 
 use axum::Json;
 use barcoders::sym::code128::Code128;

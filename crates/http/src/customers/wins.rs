@@ -54,7 +54,7 @@ fn checked_rank(
     }
 }
 
-/// Answers that a win stands, unless it is being cancelled or can never be confirmed. A shop takes a payment for this answer.
+/// Answers that a win stands, unless it is being cancelled or can never be confirmed. A shop takes a payment for this response.
 fn promise(app: &App, caller: &Caller, id: &str, rank: Rank, verdict: Verdict) -> Result<Response, Problem> {
     let partition = app.flow.partition(id);
     let state = partition.state();

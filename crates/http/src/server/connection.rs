@@ -80,7 +80,7 @@ impl Connection {
         tokio::select! {
             biased;
             sent = short.send(status, &body, is_last) => sent?,
-            // The client does not read its answers.
+            // The client does not read its responses.
             () = self.slot.cut_off() => return Ok(Next::Close),
         }
         Ok(if is_last { Next::Close } else { Next::Request })
@@ -100,7 +100,7 @@ impl Connection {
             Err(response) => return response.map(Body::new),
         };
         if tls.is_some() {
-            // Handlers learn the scheme as they do behind a gateway.
+            // Handlers learn the scheme as they do behind a reverse proxy.
             request.headers_mut().insert("x-forwarded-proto", HeaderValue::from_static("https"));
         }
         request.extensions_mut().insert(self.peer);

@@ -30,7 +30,7 @@ const RETRY: Duration = Duration::from_millis(10);
 /// First bytes of the requests that do not wait.
 const PROBES: [&[u8]; 3] = [b"GET /healthz ", b"GET /readyz ", b"GET /metrics "];
 /// Multiple of the idle timeout after which a connection is closed that has had requests: 930 s by default. It must be longer than
-/// gateways keep their connections (docs/crowd.md; Cloudflare 900 s). Otherwise they send presses to closed ones.
+/// reverse proxies keep their connections (docs/crowd.md; Cloudflare 900 s). Otherwise they send claims to closed ones.
 const USED_CONNECTION: u32 = 62;
 /// The idle timeout divided by this is the time that a new connection has for its first request before it is evicted: 1 s by default.
 const NEW_CONNECTION: u32 = 15;
@@ -244,8 +244,8 @@ impl ConnectionLimiter {
 
     /// Ends the waiting connections at once, and the others after their requests. Returns when all are told to end.
     ///
-    /// A client that has just connected, or just got an answer, may be sending a request. It could not tell a closed connection from a
-    /// lost answer, so it has the time `last_request` for one more.
+    /// A client that has just connected, or just got a response, may be sending a request. It could not tell a closed connection from a
+    /// lost response, so it has the time `last_request` for one more.
     pub(super) async fn close(&self, last_request: Duration) {
         self.open.close();
         let now = Instant::now();

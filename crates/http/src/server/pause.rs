@@ -56,6 +56,6 @@ async fn answer(stream: TcpStream, tls: Option<&Tls>, reason: &str) -> std::io::
     );
     stream.write_all(&[head.as_bytes(), &body].concat()).await?;
     stream.shutdown().await?;
-    // Closing with unread bytes would reset the connection, and the client could lose the answer.
+    // Closing with unread bytes would reset the connection, and the client could lose the response.
     tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
 }

@@ -1,7 +1,7 @@
 //! Reads plain requests from a connection and writes their responses, without hyper (docs/decisions/0023).
 //!
 //! A plain request is small, arrives at once, has at most one `Content-Length`, and asks nothing special of the connection. This
-//! module refuses nothing. At the first other request, hyper gets the connection with all unanswered bytes, and keeps it.
+//! module rejects nothing. At the first other request, hyper gets the connection with all unanswered bytes, and keeps it.
 
 use std::{
     cell::RefCell,
@@ -39,7 +39,7 @@ const COPIED_BYTES: usize = 16 * 1024;
 /// Most unused buffers that a thread keeps.
 const SPARE_BUFFERS: usize = 256;
 
-/// What a connection needs while it reads a request or sends an answer.
+/// What a connection needs while it reads a request or sends a response.
 #[derive(Default)]
 struct Buffers {
     /// Its parts refer to the bytes that were read.

@@ -109,7 +109,7 @@ impl Tls {
         if used.is_valid() {
             tracing::info!("the certificate is {}", used.period());
         } else {
-            tracing::error!("browsers refuse the certificate, because it is {}. Renew it", used.period());
+            tracing::error!("browsers reject the certificate, because it is {}. Renew it", used.period());
         }
     }
 
@@ -186,7 +186,7 @@ pub(super) async fn open(mut stream: TcpStream, tls: Option<&Tls>) -> io::Result
     let head = format!("HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n");
     stream.write_all((head + PLAIN_HTTP).as_bytes()).await?;
     stream.shutdown().await?;
-    // Closing with unread bytes would reset the connection, and the client could lose the answer.
+    // Closing with unread bytes would reset the connection, and the client could lose the response.
     tokio::io::copy(&mut stream.take(64 * 1024), &mut tokio::io::sink()).await?;
     Err(io::ErrorKind::InvalidData.into())
 }

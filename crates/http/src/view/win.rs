@@ -137,7 +137,7 @@ impl WinView {
             timestamp: win.timestamp,
             decided: win.decided,
             issued: win.issued,
-            // A coupon that has ended cannot be confirmed.
+            // A coupon that has expired cannot be confirmed.
             confirm_by: campaign
                 .confirm_by(win.rank)
                 .map(|at| at.min(campaign.valid_until(&win).unwrap_or(at))),
@@ -205,7 +205,7 @@ impl WinView {
         }
     }
 
-    /// The win as JSON with a receipt of its own. Without a verdict, the member `verdict` shows the state of the
+    /// The win as JSON with a receipt of its own. Without a verdict, the field `verdict` shows the state of the
     /// win.
     pub fn to_json(&self, flow: &Flow, partition: &Partition, verdict: Option<Verdict>) -> Vec<u8> {
         let receipt = flow.receipt_signer().sign(&dibs_coupon::receipt::SignedWin {

@@ -3,7 +3,7 @@
 //! The kernel reports sockets in the order in which their bytes came, and tokio calls their wakers in this order. But under load it
 //! runs the woken tasks in another order, up to hundreds of milliseconds apart. So the waker takes the place, and not the task.
 //!
-//! The place lasts for the next poll of the task. A press takes it in this time. Otherwise it is given up, so a connection that waits
+//! The place lasts for the next poll of the task. A claim takes it in this time. Otherwise it is given up, so a connection that waits
 //! holds up nobody.
 
 use std::{
@@ -20,7 +20,7 @@ use tokio::{
     net::TcpStream,
 };
 
-/// The waker of one connection's reads. The router has it in the extensions of a request that can be a press.
+/// The waker of one connection's reads. The router has it in the extensions of a request that can be a claim.
 pub struct ArrivalWaker {
     line: Arc<Line>,
     state: Mutex<State>,
@@ -82,13 +82,13 @@ impl ArrivalWaker {
         self.state().held.as_ref().map(|arrival| arrival.at)
     }
 
-    /// Takes the place for a press. One that has waited since its last bytes, or came behind another request, gets the end of the line.
+    /// Takes the place for a claim. One that has waited since its last bytes, or came behind another request, gets the end of the line.
     pub(crate) fn take_place(&self) -> Arrival {
         let mut state = self.state();
         state.held.take().or_else(|| state.woken.take()).unwrap_or_else(|| self.line.arrive())
     }
 
-    /// Leaves the line until the result is dropped. The work for other requests must not delay presses.
+    /// Leaves the line until the result is dropped. The work for other requests must not delay claims.
     pub(crate) fn mute(self: &Arc<ArrivalWaker>) -> Muted {
         let mut state = self.state();
         state.is_muted = true;
@@ -161,7 +161,7 @@ mod tests {
         waker.poll_task(pin!(task), &mut Context::from_waker(Waker::noop()))
     }
 
-    /// The number of the place that a press gets in the next poll.
+    /// The number of the place that a claim gets in the next poll.
     fn press(waker: &ArrivalWaker) -> Poll<Option<u64>> {
         poll(waker, async { waker.take_place().number() })
     }

@@ -8,7 +8,7 @@ use serde::{
 };
 use serde_json::value::RawValue;
 
-/// The members of an object, in order and with their repetitions.
+/// The fields of an object, in order and with their repetitions.
 pub(super) struct Members<'b>(pub(super) Vec<(String, &'b RawValue)>);
 
 impl<'b> Deserialize<'b> for Members<'b> {

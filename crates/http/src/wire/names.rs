@@ -35,7 +35,7 @@ pub const RESERVED_NAMES: &str = include_str!("reserved_names.txt");
 
 /// The parameter that asks for a dry run.
 pub const DRY_RUN: &str = "dry_run";
-/// Most foreign names of a request.
+/// Most unknown fields of a request.
 const MAX_UNKNOWN_NAMES: usize = 100;
 
 static PREFER: HeaderName = HeaderName::from_static("prefer");
@@ -52,9 +52,9 @@ static RESERVED: LazyLock<BTreeMap<String, &str>> = LazyLock::new(|| {
 pub struct Names {
     path: String,
     query: BTreeSet<String>,
-    /// The members of its body. `None` if the body is a file, or belongs to the shop.
+    /// The fields of its body. `None` if the body is a file, or belongs to the shop.
     members: Option<BTreeSet<String>>,
-    /// The members that narrow what the request acts on.
+    /// The fields that narrow what the request acts on.
     filters: Vec<String>,
     /// The parameters and fields, by their [`normalize`]d form.
     own: BTreeMap<String, String>,
@@ -69,13 +69,13 @@ pub struct Checked {
     pub dry_run: Option<bool>,
     /// The parameters that the route takes, by name.
     pub query: Vec<(String, String)>,
-    /// The members that the route takes. `None` if the body has no members that Dibs reads.
+    /// The fields that the route takes. `None` if the body has no fields that Dibs reads.
     pub members: Option<BTreeMap<String, Box<RawValue>>>,
-    /// The body without `dry_run` and unset fields, if it may have had any. An empty text for a body that says nothing.
+    /// The body without `dry_run` and unset fields, if it may have had any. An empty string for a body that says nothing.
     pub new_body: Option<String>,
     /// Whether the route has a revision.
     pub takes_if_match: bool,
-    /// The foreign names.
+    /// The unknown fields.
     pub ignored: Vec<String>,
 }
 
@@ -283,12 +283,12 @@ impl Checked {
     }
 }
 
-/// True if [`Names::check`] may refuse a request for one of these headers.
+/// True if [`Names::check`] may reject a request for one of these headers.
 pub(crate) fn has_checked_header(headers: &HeaderMap) -> bool {
     headers.contains_key(header::IF_MATCH) || has_dry_run_header(headers) || headers.contains_key(&PREFER)
 }
 
-/// Whether a request seems to have a request key, and has none.
+/// Whether a request seems to have an idempotency key, and has none.
 fn has_ignored_key(headers: &HeaderMap) -> bool {
     headers.keys().any(|name| name.as_str().contains("idempoten"))
         && idempotency_key(headers).is_ok_and(str::is_empty)
@@ -300,7 +300,7 @@ fn has_dry_run_header(headers: &HeaderMap) -> bool {
     NAMES.iter().any(|name| headers.contains_key(name))
 }
 
-/// An empty key is a key, but every cause contains an empty text.
+/// An empty key is a key, but every cause contains an empty string.
 fn selects_all(filter: &str, value: &RawValue) -> bool {
     matches!((filter, value.get()), (_, "null") | ("cause", r#""""#) | ("headers", "{}"))
 }
@@ -309,7 +309,7 @@ fn invalid_name(name: &str, why: &str) -> Problem {
     Problem::invalid(format!("{name}: {why}")).field(name)
 }
 
-/// Whether the caller wants foreign names refused too: `Prefer: handling=strict` (RFC 7240).
+/// Whether the caller wants unknown fields rejected too: `Prefer: handling=strict` (RFC 7240).
 fn is_strict(headers: &HeaderMap) -> bool {
     let values = headers.get_all(&PREFER).into_iter().filter_map(|value| value.to_str().ok());
     values
@@ -317,7 +317,7 @@ fn is_strict(headers: &HeaderMap) -> bool {
         .any(|preference| normalize(preference) == "handlingstrict")
 }
 
-/// Adds the member `ignored` to a JSON object.
+/// Adds the field `ignored` to a JSON object.
 pub fn list_ignored(object: &mut Vec<u8>, names: &[String]) {
     if !names.is_empty() {
         add_member(object, "ignored", &names.into());

@@ -1,4 +1,4 @@
-//! Errors and refusals as problem details (RFC 9457). `type` is stable: `urn:dibs:problem:NAME`.
+//! Errors and rejections as problem details (RFC 9457). `type` is stable: `urn:dibs:problem:NAME`.
 
 use std::fmt::Display;
 
@@ -20,7 +20,7 @@ pub struct Problem {
     /// Value of `Retry-After` in seconds, or 0.
     retry_after: u32,
     members: Box<dibs_api::problem::Problem>,
-    /// The user of a token that was valid once. The answer does not have it.
+    /// The user of a token that was valid once. The response does not have it.
     pub(crate) refused_user: Option<Box<(TokenRefusal, String)>>,
 }
 
@@ -45,7 +45,7 @@ impl Problem {
         self.with(|members| members.field = Some(name.into()))
     }
 
-    /// Sets further members.
+    /// Sets further fields.
     pub fn with(mut self, set: impl FnOnce(&mut dibs_api::problem::Problem)) -> Problem {
         set(&mut self.members);
         self
@@ -122,7 +122,7 @@ impl Problem {
 
     /// The log is still being replayed.
     pub fn not_ready() -> Problem {
-        Problem::new(ProblemType::NotReady).detail("the log is still being replayed; ask again")
+        Problem::new(ProblemType::NotReady).detail("the log is still being replayed; retry the request")
     }
 
     /// The log cannot be written.
@@ -130,7 +130,7 @@ impl Problem {
         Problem::new(ProblemType::Unavailable).detail(why)
     }
 
-    /// Kafka did not answer, or refused.
+    /// Kafka did not respond, or rejected.
     pub fn kafka_failed(why: impl ToString) -> Problem {
         Problem::new(ProblemType::KafkaFailed).detail(why)
     }
@@ -237,11 +237,11 @@ impl From<CommandError> for Problem {
     fn from(error: CommandError) -> Problem {
         match error {
             CommandError::Overloaded => {
-                Problem::new(ProblemType::Overloaded).detail("nothing was written; ask again")
+                Problem::new(ProblemType::Overloaded).detail("nothing was written; retry the request")
             }
             CommandError::Unavailable(why) => Problem::unavailable(why),
             CommandError::Unknown => Problem::new(ProblemType::OutcomeUnknown)
-                .detail("ask again: the same request gives the same answer"),
+                .detail("retry: the same request gives the same response"),
         }
     }
 }

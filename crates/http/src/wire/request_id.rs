@@ -65,9 +65,9 @@ pub(super) fn log_problem(status: StatusCode, problem: &'static str) -> String {
     };
     if count <= LOGGED_PER_SECOND {
         let route = CURRENT.try_with(|current| format!("{} {}", current.method, current.route)).ok();
-        tracing::info!(request_id, route, status, problem, "a request was refused");
+        tracing::info!(request_id, route, status, problem, "a request was rejected");
     } else if count == LOGGED_PER_SECOND + 1 {
-        tracing::info!(problem, "further such refusals of this second are not logged");
+        tracing::info!(problem, "further such rejections of this second are not logged");
     }
     request_id
 }

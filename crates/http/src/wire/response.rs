@@ -7,10 +7,10 @@ use hyper::{
     header::{self, HeaderValue},
 };
 
-/// Media type of an answer that is no problem.
+/// Media type of a response that is no problem.
 pub const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
-/// `Cache-Control` of every answer that does not name its own. Without one, caches would give the coupon of a user to others.
+/// `Cache-Control` of every response that does not name its own. Without one, caches would give the coupon of a user to others.
 pub(crate) const PERSONAL: &str = "private, no-store";
 
 /// A response whose body is in one piece.
@@ -35,14 +35,14 @@ pub fn json_response(status: StatusCode, body: Vec<u8>) -> axum::response::Respo
     response.map(axum::body::Body::new)
 }
 
-/// An answer that is the same for everybody. Caches may keep it for a second.
+/// A response that is the same for everybody. Caches may keep it for a second.
 pub(crate) fn cacheable_json(body: &impl serde::Serialize) -> axum::response::Response {
     let mut response = json_response(StatusCode::OK, to_json(body));
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("public, max-age=1"));
     response
 }
 
-/// Adds a member to the end of a JSON object.
+/// Adds a field to the end of a JSON object.
 pub fn add_member(object: &mut Vec<u8>, name: &str, value: &serde_json::Value) {
     if object.pop_if(|last| *last == b'}').is_some() {
         let comma = if object.ends_with(b"{") { "" } else { "," };
@@ -50,7 +50,7 @@ pub fn add_member(object: &mut Vec<u8>, name: &str, value: &serde_json::Value) {
     }
 }
 
-/// The JSON of an answer.
+/// The JSON of a response.
 pub fn to_json(answer: &impl serde::Serialize) -> Vec<u8> {
-    serde_json::to_vec(answer).expect("an answer is JSON")
+    serde_json::to_vec(answer).expect("a response is JSON")
 }

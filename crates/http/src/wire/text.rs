@@ -1,10 +1,10 @@
-//! The short texts that a checkout sends.
+//! The short strings that a checkout sends.
 
 use crate::wire::problem::Problem;
 use dibs_model::limits::ORDER_BYTES;
 use serde_json::Value;
 
-/// Returns the text of a member, unless it is empty, too long, or has control characters.
+/// Returns the text of a field, unless it is empty, too long, or has control characters.
 pub fn check_text(name: &str, text: String, max_bytes: usize) -> Result<String, Problem> {
     if text.is_empty() || text.len() > max_bytes || text.chars().any(char::is_control) {
         return Err(Problem::invalid(format!(
@@ -19,6 +19,6 @@ pub fn order_of(value: Value) -> Result<String, Problem> {
     match value {
         Value::String(text) => check_text("order", text, ORDER_BYTES),
         Value::Number(number) if !number.is_f64() => Ok(number.to_string()),
-        _ => Err(Problem::invalid("order must be a text or a whole number")),
+        _ => Err(Problem::invalid("order must be a string or a whole number")),
     }
 }

@@ -9,7 +9,7 @@ use mysql_async::prelude::Queryable;
 /// Rows of one transaction as text: coupons, then outbox. Columns are separated by tabs.
 type Rows = [Vec<u8>; 2];
 
-/// Creates the tables of a ledger and inserts the rows of all batches. Returns the seconds. Building the texts is not
+/// Creates the tables of a ledger and inserts the rows of all batches. Returns the seconds. Building the strings is not
 /// included.
 pub(crate) async fn insert(url: &str, batches: &[LedgerBatch]) -> f64 {
     super::open(url).await;

@@ -11,10 +11,10 @@ use twox_hash::XxHash3_64;
 use super::source::{Source, scalar_text};
 use crate::rows::{Coupon, CouponStatus};
 
-/// A value in one form for all databases, so that equal values are equal texts. `None` is NULL.
+/// A value in one form for all databases, so that equal values are equal strings. `None` is NULL.
 pub(super) type Cell = Option<String>;
 
-/// The members of a campaign's `data`.
+/// The fields of a campaign's `data`.
 pub(super) type Members = BTreeMap<String, Json>;
 
 /// Stands for "never" in a column that cannot be NULL.
@@ -123,7 +123,7 @@ impl Column {
         text.map(|text| self.convert(text)).transpose()
     }
 
-    /// Converts a text to a value of this column. Two user ids never become one value: `007` is no number.
+    /// Converts a string to a value of this column. Two user ids never become one value: `007` is no number.
     pub(super) fn convert(&self, text: String) -> Result<String, String> {
         let is_user = self.source == Source::User;
         let is_uuid =
@@ -218,7 +218,7 @@ impl Column {
             (_, Kind::BinaryUuid) => format!("X'{}'", text.replace('-', "")),
             // The session has a fixed offset, so this is exact.
             (_, Kind::Instant) => format!("CONVERT_TZ('{text}', '+00:00', @@session.time_zone)"),
-            // MySQL compares a text with a number as floats, which have only 53 bits.
+            // MySQL compares a string with a number as floats, which have only 53 bits.
             (_, Kind::Int | Kind::Decimal | Kind::Bool) if is_integer(text) => text.into(),
             _ => self.dialect.quote_text(text),
         }
@@ -243,7 +243,7 @@ impl Column {
         can_race && matches!(self.source, Source::Status { .. } | Source::ValidUntil | Source::Member(_))
     }
 
-    /// The expression that selects the value as a text.
+    /// The expression that selects the value as a string.
     pub(super) fn selected(&self) -> String {
         const FORMAT: &str = "'YYYY-MM-DD HH24:MI:SS.MS'";
         let name = self.quoted();

@@ -146,7 +146,7 @@ impl TableLayout {
             _ if !column.source.follows_log() => false,
             _ if column.source.is_of_state() && usage.is_some() => usage == Some(Usage::Cancelled),
             Source::Status { redeemed: None, .. } => coupon.status == CouponStatus::Cancelled,
-            // A take-over from rows restores a redemption without its order.
+            // A failover from rows restores a redemption without its order.
             Source::Order if coupon.status == CouponStatus::Redeemed => coupon.notes.order.is_some(),
             _ => true,
         };

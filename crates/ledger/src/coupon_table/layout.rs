@@ -270,7 +270,7 @@ impl TableLayout {
         })
     }
 
-    /// Statements that change nothing, and fail if a privilege is missing or a column refuses a configured value. Most concern
+    /// Statements that change nothing, and fail if a privilege is missing or a column rejects a configured value. Most concern
     /// one column.
     pub(crate) fn probes(&self) -> Vec<(String, Option<&str>)> {
         let (table, names) = (&self.quoted, self.column_list());

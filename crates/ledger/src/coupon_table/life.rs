@@ -1,6 +1,6 @@
 //! Finds out whether the table takes a coupon's whole life: issued, redeemed, issued again, cancelled.
 //!
-//! A trial write would use up ids and run triggers. So sizes come from the catalogue, and the database evaluates its `CHECK`
+//! A test write would use up ids and run triggers. So sizes come from the catalogue, and the database evaluates its `CHECK`
 //! constraints on rows that are only selected.
 
 use dibs_model::Timestamp;
@@ -73,7 +73,7 @@ impl CouponTable {
         format!("SELECT 1 FROM {progress} WHERE coupon_table = {}", self.fingerprint)
     }
 
-    /// Refuses new settings that do not fit the table. If they are known, the table has changed since, and the server must still start.
+    /// Rejects new settings that do not fit the table. If they are known, the table has changed since, and the server must still start.
     pub(crate) fn admit(
         &self,
         inspected: Result<(TableLayout, Option<String>), OpenError>,
@@ -136,7 +136,7 @@ impl TableLayout {
         self.columns.iter().enumerate().find_map(problem)
     }
 
-    /// Selects texts that contain the table's `CHECK` constraints, in their last column.
+    /// Selects strings that contain the table's `CHECK` constraints, in their last column.
     pub(crate) fn constraints_query(&self) -> String {
         let dialect = self.dialect();
         match dialect {
@@ -168,7 +168,7 @@ impl TableLayout {
             questions.extend(clauses.iter().map(|clause| Question {
                 query: format!("SELECT 1 FROM (SELECT {row}) AS {} WHERE NOT {clause}", self.dialect().quote(&self.name)),
                 problem: format!(
-                    "the constraint CHECK {clause} refuses every coupon that is {}. Change it, or map other values in [columns]{way_out}",
+                    "the constraint CHECK {clause} rejects every coupon that is {}. Change it, or map other values in [columns]{way_out}",
                     status.name()
                 ),
             }));

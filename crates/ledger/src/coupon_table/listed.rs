@@ -1,4 +1,4 @@
-//! Tables of the ledger that list coupons by campaign, rank and time of the claim. After a take-over, another win can
+//! Tables of the ledger that list coupons by campaign, rank and time of the claim. After a failover, another win can
 //! have the rank.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -34,7 +34,7 @@ pub(super) enum Placement {
 }
 
 impl Placement {
-    /// Whether a coupon without a row gets one. The shop may have used and archived a missing row, or removed its member.
+    /// Whether a coupon without a row gets one. The shop may have used and archived a missing row, or removed its field.
     pub(super) fn needs_row(&self) -> bool {
         matches!(self, Placement::Absent | Placement::Elsewhere { is_movable: true })
     }

@@ -86,7 +86,7 @@ impl Update {
         match column.source {
             _ if is_erased_in(column, &self.coupon) => false,
             Source::Status { redeemed: None, .. } => *status == CouponStatus::Cancelled,
-            // A take-over restores a redemption without its order.
+            // A failover restores a redemption without its order.
             Source::Order if self.is_rewrite && *status == CouponStatus::Redeemed => {
                 self.coupon.notes.order.is_some()
             }
@@ -398,7 +398,7 @@ impl Lookup<'_> {
                 format!("WHEN {}{guard} THEN {}", self.key_of(row), column.literal(row[*index].as_deref()))
             };
             let cases: Vec<String> = rows.iter().map(case).collect();
-            // Without the addition, MySQL would treat a BIT as a text here.
+            // Without the addition, MySQL would treat a BIT as a string here.
             let is_bit = column.kind == Kind::Bool && column.dialect != Dialect::Postgres;
             format!("{name} = CASE {} ELSE {name}{} END", cases.join(" "), if is_bit { " + 0" } else { "" })
         };

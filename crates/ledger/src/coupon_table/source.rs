@@ -31,7 +31,7 @@ pub(super) enum Source {
     },
     /// The campaign's `data` as JSON.
     Data,
-    /// One member of it.
+    /// One field of it.
     Member(String),
     Round,
     RoundRank,
@@ -164,7 +164,7 @@ impl Source {
     }
 }
 
-/// A text, a number or a truth value as a text.
+/// A string, a number or a truth value as a string.
 pub(super) fn scalar_text(value: &Json) -> Option<String> {
     match value {
         Json::String(text) => Some(text.clone()),

@@ -48,7 +48,7 @@ impl Withdrawal {
     /// The outcome for a row that the database does not let Dibs cancel.
     pub(crate) fn refused(coupon: &Coupon, reason: &Poison) -> Withdrawal {
         let reason = without_word(&reason.to_string(), &coupon.user);
-        tracing::error!(campaign = %coupon.campaign, rank = coupon.rank, reason, "the coupon table refuses a cancellation. The coupon stays valid");
+        tracing::error!(campaign = %coupon.campaign, rank = coupon.rank, reason, "the coupon table rejects a cancellation. The coupon stays valid");
         Withdrawal::Kept
     }
 }

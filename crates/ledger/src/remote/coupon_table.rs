@@ -52,7 +52,7 @@ impl Core {
         inspected.1.map_or(Ok(true), |problem| Err(settings.misfit(problem)))
     }
 
-    /// Reads the table's layout, and why it would refuse a part of the life of every coupon or of this one.
+    /// Reads the table's layout, and why it would reject a part of the life of every coupon or of this one.
     async fn inspect(
         &self,
         db: &mut Connection,
@@ -262,7 +262,7 @@ async fn write_rows(
         db.run(statement).await.map_err(Fault::of_table)?;
     }
     if db.dialect() == Dialect::Postgres {
-        // The search for a refused row never commits, so it would miss a deferred constraint or trigger.
+        // The search for a rejected row never commits, so it would miss a deferred constraint or trigger.
         db.run("SET CONSTRAINTS ALL IMMEDIATE").await.map_err(Fault::of_table)?;
     }
     if !writes.statements.is_empty() {

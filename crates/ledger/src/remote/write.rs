@@ -75,7 +75,7 @@ impl Core {
         }
     }
 
-    /// Like [`Core::write`]. Returns why one of the rows is refused.
+    /// Like [`Core::write`]. Returns why one of the rows is rejected.
     ///
     /// The codes of errors do not tell whose fault they are. If the shop's table takes a statement without rows, a row is at fault.
     async fn try_write(
@@ -102,11 +102,11 @@ impl Core {
         }
     }
 
-    /// Finds the first change that the database refuses. Writes longer and shorter parts of the batch and rolls them
+    /// Finds the first change that the database rejects. Writes longer and shorter parts of the batch and rolls them
     /// back.
     async fn find_refused_change(&self, batch: &LedgerBatch) -> Result<LedgerError, LedgerError> {
         if let Some(reason) = self.try_write(batch, 0, false).await? {
-            // The database refuses even the new position, so no coupon is at fault.
+            // The database rejects even the new position, so no coupon is at fault.
             return Err(LedgerError::Broken(reason.to_string().into()));
         }
         let (mut accepted, mut refused) = (0, batch.changes.len());
@@ -116,7 +116,7 @@ impl Core {
             match self.try_write(batch, count, false).await? {
                 None if reason.is_none() => {
                     // The cause has disappeared. The caller sends the whole batch again.
-                    let detail = "a row was refused, and is accepted now".into();
+                    let detail = "a row was rejected, and is accepted now".into();
                     return Err(LedgerError::Transient { cause: TransientCause::Busy, detail });
                 }
                 None => accepted = count,

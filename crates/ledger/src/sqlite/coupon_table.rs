@@ -22,7 +22,7 @@ pub(super) fn open(path: &Path, db: &Connection, settings: &CouponTable) -> Resu
     settings.admit(inspect(path, db, settings, None), is_known, name_of(path))
 }
 
-/// Reads the table's layout, and why it would refuse a part of the life of every coupon or of this one.
+/// Reads the table's layout, and why it would reject a part of the life of every coupon or of this one.
 pub(super) fn inspect(
     path: &Path,
     db: &Connection,

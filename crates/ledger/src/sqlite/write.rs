@@ -441,7 +441,7 @@ fn bind_coupon(insert: &mut Statement<'_>, at: usize, coupon: &Coupon) -> Result
     Ok(at + 13)
 }
 
-/// Encoder for outbox rows. Reuses its buffers, because SQLite copies bound texts.
+/// Encoder for outbox rows. Reuses its buffers, because SQLite copies bound strings.
 struct Encoder<'t> {
     batch: &'t LedgerBatch,
     id: String,

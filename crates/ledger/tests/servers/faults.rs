@@ -112,7 +112,7 @@ async fn create_postgres_trigger(admin: &mut Admin, place: &Place, body: &str) {
         .await;
 }
 
-/// A trigger of the shop refuses one coupon. All others are written.
+/// A trigger of the shop rejects one coupon. All others are written.
 async fn check_failing_trigger(server: Server) {
     let place = server.place();
     let ledger = place.open().await;

@@ -1,4 +1,4 @@
-//! Tables that are put together from the columns that shops have. The start refuses a table with its faulty column, or a coupon's
+//! Tables that are put together from the columns that shops have. The start rejects a table with its faulty column, or a coupon's
 //! whole life is right in it. Another client reads the rows back.
 
 use dibs_conformance::history::coupon;

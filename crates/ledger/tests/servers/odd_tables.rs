@@ -1,4 +1,4 @@
-//! Tables that do something else than they are told. In each, every coupon has exactly its row, or is refused alone with a reason.
+//! Tables that do something else than they are told. In each, every coupon has exactly its row, or is rejected alone with a reason.
 //!
 //! Another client reads the rows back.
 
@@ -118,7 +118,7 @@ impl Shop {
         Shop { server, table, admin, ledger, epoch, next: 1 }
     }
 
-    /// Writes changes in one batch, and leaves the refused ones out, as the issuer does. Returns their indexes.
+    /// Writes changes in one batch, and leaves the rejected ones out, as the issuer does. Returns their indexes.
     async fn write(&mut self, changes: Vec<Change>) -> Vec<usize> {
         let (first, to) = (self.next, self.next + changes.len() as u64);
         let (from, changes) = (if first == 1 { 0 } else { first }, (first..).zip(changes).collect());

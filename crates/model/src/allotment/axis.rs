@@ -20,7 +20,7 @@ pub struct Axis {
     is_fact: bool,
     /// In the order of the definition.
     values: Vec<String>,
-    /// Indexes of the values, by the hashes of their texts. Never iterated.
+    /// Indexes of the values, by the hashes of their strings. Never iterated.
     indexes: HashTable<u32>,
     /// What the next value adds to a cell: the number of cells of all earlier axes.
     stride: u32,

@@ -14,7 +14,7 @@ use crate::limits::KEY_BYTES;
 
 pub(super) type Parsed<T> = Result<T, String>;
 
-/// The empty text is no value.
+/// The empty string is no value.
 pub(super) fn parse(text: &str) -> Parsed<Option<Json>> {
     Some(text)
         .filter(|text| !text.is_empty())
@@ -61,7 +61,7 @@ pub(super) fn word(text: &str) -> Parsed<&str> {
 
 /// Reads a list of 1 to `most` names or values.
 pub(super) fn words(json: &Json, name: &str, most: usize) -> Parsed<Vec<String>> {
-    let expected = || format!("{name} must be a list of 1 to {most} texts");
+    let expected = || format!("{name} must be a list of 1 to {most} strings");
     let list = json.as_array().filter(|list| (1..=most).contains(&list.len())).ok_or_else(expected)?;
     list.iter().map(|item| word(&text_of(item).ok_or_else(expected)?).map(String::from)).collect()
 }

@@ -20,7 +20,7 @@ use crate::limits;
 
 /// Stands for all values that `max` does not name.
 pub(super) const OTHERS: &str = "*";
-/// With a text, it names the key whose values an object of `max` lists. With a number or an object, it is such a value.
+/// With a string, it names the key whose values an object of `max` lists. With a number or an object, it is such a value.
 pub(super) const BY: &str = "by";
 const MOST_KEYS: usize = 8;
 

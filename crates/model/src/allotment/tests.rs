@@ -62,7 +62,7 @@ fn a_definition_that_contradicts_itself_is_refused_with_field_and_reason() {
         (json!({"require": {"grade": []}}), "require", "list of 1 to"),
         (json!({"require": {"a": 1}, "choices": {"a": [1]}}), "require", "no fact"),
         (json!({"valid_for_round": true}), "valid_for_round", "needs rounds"),
-        (json!({"unused_coupons": "return"}), "unused_coupons", "coupons that end"),
+        (json!({"unused_coupons": "return"}), "unused_coupons", "coupons that expire"),
         (json!({"hold_until": 5}), "hold_until", "needs hold_seconds"),
         (
             json!({"draw_seconds": 5, "opens_at": 2_000_000_000_000_i64, "rounds": {"every_seconds": 9}}),

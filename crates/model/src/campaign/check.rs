@@ -47,7 +47,7 @@ impl CampaignSpec {
         self.check_local_validity()?;
         self.check_times_of_draw()?;
         if self.longest_command() > limits::COMMAND_BYTES && !self.data.is_empty() {
-            let problem = "data and the other texts of the campaign are too long together";
+            let problem = "data and the other strings of the campaign are too long together";
             return Err(SpecError::Text { field: "data", problem: problem.into() });
         }
         Ok(())
@@ -117,7 +117,7 @@ impl CampaignSpec {
                     && !self.valid_for_round
                     && !allotment.has_expiries(),
                 "unused_coupons",
-                "needs coupons that end: set valid_for_round, valid_until or valid_days",
+                "needs coupons that expire: set valid_for_round, valid_until or valid_days",
             ),
             (
                 self.draw_seconds > 0 && !is_draw_simple && !self.has(Rule::WholeDraws),
@@ -127,7 +127,7 @@ impl CampaignSpec {
             (
                 !self.fit_draws(),
                 "draw_seconds",
-                "is too long: each round needs time for its presses and for its seed",
+                "is too long: each round needs time for its attempts and for its seed",
             ),
         ];
         match contradictions.into_iter().find(|(applies, ..)| *applies) {
@@ -173,7 +173,7 @@ impl CampaignSpec {
         Ok(())
     }
 
-    /// Whether each draw takes its presses within its round, and has its seed while the winners can still get their coupons.
+    /// Whether each draw takes its attempts within its round, and has its seed while the winners can still get their coupons.
     fn fit_draws(&self) -> bool {
         let Some(rounds) = self.allotment.rounds().filter(|_| self.draw_seconds > 0) else { return true };
         let beacon = self.beacon();
@@ -218,7 +218,7 @@ fn check_value(info: &SettingInfo, value: &Value) -> Result<(), SpecError> {
         (Kind::Object, Value::Text(text)) if text.len() > limits::DATA_BYTES || !data::is_flat(text) => {
             let max = limits::DATA_BYTES;
             let problem = format!(
-                "{field} must be a JSON object of up to {max} bytes. Its values must be texts, whole numbers, true or false"
+                "{field} must be a JSON object of up to {max} bytes. Its values must be strings, whole numbers, true or false"
             );
             Err(SpecError::Text { field, problem: problem.into() })
         }

@@ -6,12 +6,12 @@ use serde_json::Value as Json;
 
 type Members = BTreeMap<String, Json>;
 
-/// The members of `data`. The empty text has none. `None` if it is not an object.
+/// The fields of `data`. The empty string has none. `None` if it is not an object.
 fn members(data: &str) -> Option<Members> {
     if data.is_empty() { Some(Members::new()) } else { serde_json::from_str(data).ok() }
 }
 
-/// Whether all values are texts, whole numbers or truth values. Databases do not return other values as they got them.
+/// Whether all values are strings, whole numbers or truth values. Databases do not return other values as they got them.
 pub(super) fn is_flat(data: &str) -> bool {
     let is_plain = |text: &str| !text.chars().any(char::is_control);
     let is_valid = |(name, value): (&String, &Json)| {
@@ -20,7 +20,7 @@ pub(super) fn is_flat(data: &str) -> bool {
     is_plain(data) && members(data).is_some_and(|members| members.iter().all(is_valid))
 }
 
-/// Whether `new` has every member of `old`, with the same value.
+/// Whether `new` has every field of `old`, with the same value.
 pub(super) fn includes(new: &str, old: &str) -> bool {
     let both = members(new).zip(members(old));
     both.is_some_and(|(new, old)| old.iter().all(|(name, value)| new.get(name) == Some(value)))

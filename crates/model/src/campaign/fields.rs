@@ -94,7 +94,7 @@ pub struct Validity {
     pub until: Timestamp,
     /// Days after the win: local days with a zone, and else of 24 hours each. 0 if they do not matter.
     pub days: u32,
-    /// Days before the end of a coupon at which an event reminds of it. 0 if none does.
+    /// Days before the expiry of a coupon at which an event reminds of it. 0 if none does.
     pub remind_days: u32,
 }
 
@@ -108,7 +108,7 @@ impl Validity {
         }
     }
 
-    /// Whether coupons end.
+    /// Whether coupons expire.
     pub fn has_end(&self) -> bool {
         self.days > 0 || self.until != Timestamp::NEVER
     }
@@ -167,7 +167,7 @@ impl Field<6> for Arc<Allotment> {
     }
 }
 
-/// What becomes of a coupon that ends unused.
+/// What becomes of a coupon that expires unused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UnusedCoupons {
     /// It keeps its units.

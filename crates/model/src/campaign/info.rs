@@ -43,13 +43,13 @@ pub enum Kind {
     Time,
     /// A time, or [`Timestamp::NEVER`].
     End,
-    /// A text without control characters, with at most so many bytes. It can be empty only if that is its default.
+    /// A string without control characters, with at most so many bytes. It can be empty only if that is its default.
     Text(usize),
-    /// One of these texts.
+    /// One of these strings.
     OneOf(&'static [&'static str]),
-    /// Texts that the log separates by commas.
+    /// Strings that the log separates by commas.
     Labels,
-    /// A flat JSON object. The log has it as a text, which is empty if there is no object.
+    /// A flat JSON object. The log has it as a string, which is empty if there is no object.
     Object,
     /// An object or a list, as canonical JSON. The text is empty if there is none.
     Json,
@@ -105,7 +105,7 @@ pub enum Value {
     Number(u64),
     /// A time.
     Time(Timestamp),
-    /// A text.
+    /// A string.
     Text(Cow<'static, str>),
 }
 
@@ -119,7 +119,7 @@ impl Value {
         Value::text(if matches!(&*text, "{}" | "[]") { String::new() } else { text })
     }
 
-    /// Makes a text.
+    /// Makes a string.
     pub fn text(text: impl Into<String>) -> Value {
         Value::Text(Cow::Owned(text.into()))
     }
@@ -162,7 +162,7 @@ pub enum Changes {
     /// Until an operator closes the campaign.
     UntilClosed,
     /// Always, but after the opening time coupons can only get longer. As a number, 0 is the longest. An object can only get
-    /// more members. [`CampaignSpec::broken_promise`](super::CampaignSpec::broken_promise) judges `choice_times`.
+    /// more fields. [`CampaignSpec::broken_promise`](super::CampaignSpec::broken_promise) judges `choice_times`.
     OnlyLonger,
     /// Always.
     Always,

@@ -248,7 +248,7 @@ settings! {
     hold_for_round: bool {
         HoldForRound {
             name: "hold_for_round",
-            help: "Let unconfirmed wins end with their round",
+            help: "Let unconfirmed wins expire with their round",
             kind: Kind::Flag,
             default: NO,
             changes: Changes::UntilOpening,
@@ -432,7 +432,7 @@ settings! {
     valid_zone: Option<Zone> {
         ValidZone {
             name: "valid_zone",
-            help: "Time zone, such as Asia/Seoul. Coupons then end at its midnight, and the day of the win is the first of --valid-days",
+            help: "Time zone, such as Asia/Seoul. Coupons then expire at its midnight, and the day of the win is the first of --valid-days",
             kind: Kind::Text(limits::ZONE_BYTES),
             default: EMPTY,
             changes: Changes::UntilOpening,
@@ -454,11 +454,11 @@ settings! {
         }
     }
 
-    /// Whether a coupon ends with its round.
+    /// Whether a coupon expires with its round.
     valid_for_round: bool {
         ValidForRound {
             name: "valid_for_round",
-            help: "Let coupons end with their round",
+            help: "Let coupons expire with their round",
             kind: Kind::Flag,
             default: NO,
             changes: Changes::UntilOpening,
@@ -467,11 +467,11 @@ settings! {
         }
     }
 
-    /// What becomes of a coupon that ends unused.
+    /// What becomes of a coupon that expires unused.
     unused_coupons: UnusedCoupons {
         UnusedCoupons {
             name: "unused_coupons",
-            help: "Whether a coupon that ends unused can be won again. With forfeit, it still counts for its owner [default: keep]",
+            help: "Whether a coupon that expires unused can be won again. With forfeit, it still counts for its owner [default: keep]",
             kind: Kind::OneOf(&UnusedCoupons::NAMES),
             default: Fallback::Implied(Value::Text(Cow::Borrowed("keep"))),
             changes: Changes::UntilOpening,
@@ -493,7 +493,7 @@ settings! {
         }
     }
 
-    /// Seconds after the opening in which the order of presses does not matter: a draw decides it. 0 if nothing is drawn.
+    /// Seconds after the opening in which the order of attempts does not matter: a draw decides it. 0 if nothing is drawn.
     draw_seconds: u32 {
         DrawSeconds {
             name: "draw_seconds",

@@ -101,7 +101,7 @@ impl CampaignSpec {
         if self.hold_for_round { deadline.min(Timestamp(self.round_end(round).0 - 1)) } else { deadline }
     }
 
-    /// First time after which a press cannot take part in the draw of a round. `None` if nothing is drawn.
+    /// First time after which an attempt cannot take part in the draw of a round. `None` if nothing is drawn.
     pub fn draw_end(&self, round: u32) -> Option<Timestamp> {
         let start = match self.allotment.rounds() {
             Some(rounds) => rounds.start(self.opens_at, round.clamp(1, rounds.count())),

@@ -64,7 +64,7 @@ impl<'a> Scanner<'a> {
         Some(ClaimParams { choice, quantity: digits.parse().ok()?, facts })
     }
 
-    /// Reads an object of texts after its opening brace.
+    /// Reads an object of strings after its opening brace.
     fn keys(&mut self) -> Option<Keys> {
         let mut keys = Keys::new();
         loop {

@@ -51,7 +51,7 @@ struct RawCommand<'a> {
     intake_since_opening: Option<bool>,
     #[serde(borrow)]
     seed: Option<Cow<'a, str>>,
-    /// Old logs may have records with a member `signature` of any type, which must stay ignored.
+    /// Old logs may have records with a field `signature` of any type, which must stay ignored.
     #[serde(borrow)]
     beacon_signature: Option<Cow<'a, str>>,
     claim_wish: Option<Box<ClaimParams>>,
@@ -82,7 +82,7 @@ impl<'a> Command<'a> {
     }
 }
 
-/// Reads an object in one pass: its settings by their table, and its other members as a [`RawCommand`].
+/// Reads an object in one pass: its settings by their table, and its other fields as a [`RawCommand`].
 struct CommandVisitor;
 
 impl<'de> Visitor<'de> for CommandVisitor {
@@ -100,7 +100,7 @@ impl<'de> Visitor<'de> for CommandVisitor {
     }
 }
 
-/// The members of an object that are no settings. It collects the settings that it passes over.
+/// The fields of an object that are no settings. It collects the settings that it passes over.
 struct OtherMembers<A> {
     map: A,
     settings: Vec<(Setting, Option<Value>)>,
@@ -249,7 +249,7 @@ impl<'a> RawCommand<'a> {
         Ok(key)
     }
 
-    /// Request key of a command type that had none in the first version of the format. Old logs can contain
+    /// Idempotency key of a command type that had none in the first version of the format. Old logs can contain
     /// any text in this field, so an invalid key counts as no key.
     fn key_or_empty(&self) -> Cow<'a, str> {
         self.key().unwrap_or_default()

@@ -97,7 +97,7 @@ fn write_spec<'o>(o: ObjectWriter<'o>, spec: &CampaignSpec) -> ObjectWriter<'o> 
     })
 }
 
-/// Texts come first, as in the stored samples.
+/// Strings come first, as in the stored samples.
 fn write_change<'o>(o: ObjectWriter<'o>, change: &SpecChange) -> ObjectWriter<'o> {
     let (intake, mut values): (Vec<_>, Vec<_>) =
         change.values().iter().partition(|(setting, _)| setting.is_of_intake());
@@ -188,7 +188,7 @@ impl<'o> ObjectWriter<'o> {
         }
     }
 
-    /// Writes the request key unless it is empty.
+    /// Writes the idempotency key unless it is empty.
     fn key(self, key: &str) -> Self {
         self.optional_text("key", key)
     }
@@ -207,4 +207,4 @@ impl<'o> ObjectWriter<'o> {
     }
 }
 
-const ALWAYS_JSON: &str = "texts and numbers are JSON";
+const ALWAYS_JSON: &str = "strings and numbers are JSON";

@@ -179,7 +179,7 @@ fn create_without_rules_version_means_version_1() {
     }
 }
 
-/// Old logs can contain such records: these commands had no request key in the first version.
+/// Old logs can contain such records: these commands had no idempotency key in the first version.
 #[test]
 fn invalid_request_key_is_ignored_only_where_old_logs_may_contain_one() {
     let key = "k".repeat(limits::REQUEST_KEY_BYTES + 1);
@@ -189,7 +189,7 @@ fn invalid_request_key_is_ignored_only_where_old_logs_may_contain_one() {
     assert!(Command::decode(json.as_bytes()).is_err());
 }
 
-/// Every character of a text may be escaped. Texts have no control characters, so an escape has two bytes.
+/// Every character of a string may be escaped. Strings have no control characters, so an escape has two bytes.
 #[test]
 fn the_longest_create_fits_into_a_command() {
     let longest = |kind| match kind {

@@ -123,7 +123,7 @@ async fn check_differences(users: &Place, points: &Place) {
     points.run(&["DROP TABLE TABLE_"]).await;
 }
 
-/// MySQL takes texts in other cases for equal. PostgreSQL does not.
+/// MySQL takes strings in other cases for equal. PostgreSQL does not.
 #[tokio::test]
 async fn a_repair_changes_only_the_exact_key() {
     for variable in ["DIBS_TEST_MARIADB", "DIBS_TEST_MYSQL"] {

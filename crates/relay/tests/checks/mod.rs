@@ -18,7 +18,7 @@ use dibs_relay::{Columns, Errors, KafkaTarget, Outbox, RecordKey, Relay, RelayEr
 use dibs_sql::{Connection, DatabaseUrl};
 use tokio::{sync::watch, task::JoinHandle};
 
-/// A database with an outbox table. The texts have the name of the table in the place of `TABLE_`.
+/// A database with an outbox table. The strings have the name of the table in the place of `TABLE_`.
 /// If the table has the column [`marks::FLAG`], the relay marks its rows.
 pub(crate) struct Database {
     pub(crate) url: String,
@@ -231,7 +231,7 @@ pub(crate) async fn events_of_one_statement_keep_their_order(database: &Database
 const A: &str = "00000000-0000-0000-0000-0000000000a1";
 const B: &str = "ffffffff-ffff-ffff-ffff-ffffffffffff";
 
-/// An event that the target refuses holds back only its aggregate, until someone skips it.
+/// An event that the target rejects holds back only its aggregate, until someone skips it.
 pub(crate) async fn a_refused_event_blocks_only_its_aggregate(database: &Database) {
     let world = World::new(database, "refused").await;
     let mut db = world.connect().await;
@@ -302,7 +302,7 @@ pub(crate) async fn event_ids_are_unique(database: &Database) {
     assert_eq!(ids.len(), 5, "{received:?}");
 }
 
-/// If the broker refuses an event, the later ones of its aggregate wait, although they are in the same delivery. Those of others
+/// If the broker rejects an event, the later ones of its aggregate wait, although they are in the same delivery. Those of others
 /// arrive.
 pub(crate) async fn a_refusal_of_the_broker_holds_back_the_aggregate(database: &Database) {
     let world = World::new(database, "broker").await;
@@ -347,7 +347,7 @@ pub(crate) async fn two_tables_with_the_same_name(first: &Database, second: &Dat
     }
 }
 
-/// However many events are refused, the others arrive, and only once.
+/// However many events are rejected, the others arrive, and only once.
 pub(crate) async fn many_refused_events_hold_up_no_others(database: &Database) {
     const EVENTS: usize = 1_200;
     let mut world = World::new(database, "many").await;

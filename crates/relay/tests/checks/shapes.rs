@@ -1,4 +1,4 @@
-//! Outbox tables as public examples and frameworks create them. The relay publishes each event once and in order, or refuses the
+//! Outbox tables as public examples and frameworks create them. The relay publishes each event once and in order, or rejects the
 //! table with the reason.
 
 use std::{

@@ -50,7 +50,7 @@ pub enum ErasureState {
         /// Sentences for people.
         detail: String,
     },
-    /// It was refused, or has ended half-way.
+    /// It was rejected, or has ended half-way.
     Failed {
         /// `opening_soon` or `rush` if the server cannot pause now, or else `error`.
         reason: &'static str,

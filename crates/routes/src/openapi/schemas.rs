@@ -18,7 +18,7 @@ const PLACE: &str = "#/components/schemas/";
 pub(super) struct Schemas {
     requests: SchemaGenerator,
     answers: SchemaGenerator,
-    /// The answers to requests with a body, by name, and whether one of these requests has a trial.
+    /// The responses to requests with a body, by name, and whether one of these requests has a dry run.
     written: BTreeMap<String, bool>,
 }
 
@@ -47,7 +47,7 @@ impl Schemas {
         schema
     }
 
-    /// A parameter of the query for each member of a type.
+    /// A parameter of the query for each field of a type.
     pub(super) fn parameters(&mut self, describe: Describe) -> Vec<Value> {
         let mut schema = describe(&mut self.requests);
         without_null(&mut schema);
@@ -62,7 +62,7 @@ impl Schemas {
         members.into_iter().map(parameter).collect()
     }
 
-    /// All named schemas. A type that goes both ways has the schema of an answer, with the `null` of a request.
+    /// All named schemas. A type that goes both ways has the schema of a response, with the `null` of a request.
     pub(super) fn finish(mut self) -> Map<String, Value> {
         self.answers.subschema_for::<Problem>();
         let trial = self.answers.subschema_for::<Trial>();
@@ -92,7 +92,7 @@ impl Schemas {
         for (name, has_dry_run) in self.written {
             let Some(members) = all[&name].get_mut("properties") else { continue };
             members["ignored"] = json!({
-                "description": "Names of the request that Dibs does not know. `Prefer: handling=strict` refuses them.",
+                "description": "Names of the request that Dibs does not know. `Prefer: handling=strict` rejects them.",
                 "type": "array", "items": { "type": "string" }, "readOnly": true,
             });
             if has_dry_run {

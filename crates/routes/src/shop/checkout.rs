@@ -51,7 +51,7 @@ pub(crate) async fn redeem(
     stores::check(&app, &id, rank, &at)?;
     let sender = Some((*caller.key).into());
     let command = match order {
-        // The order tells a retry. A key would refuse it after an undo.
+        // The order tells a retry. A key would reject it after an undo.
         Some(order) => Command::RedeemFor { rank, by, order: order.into(), sender },
         None => Command::Redeem { rank, by, key: key.into(), sender },
     };
@@ -86,7 +86,7 @@ pub(crate) async fn redeem(
     }
 }
 
-/// Keeps a redemption from spending a coupon that the shop's table can spend too. Returns the log's refusal, if that says more.
+/// Keeps a redemption from spending a coupon that the shop's table can spend too. Returns the log's rejection, if that says more.
 ///
 /// A coupon that is no longer unused in the log passes, so that the retry of a logged redemption gets its response.
 async fn check_table(app: &Arc<RouteState>, id: &CampaignId, rank: Rank) -> Result<Option<Verdict>, Problem> {
@@ -134,7 +134,7 @@ async fn check_table(app: &Arc<RouteState>, id: &CampaignId, rank: Rank) -> Resu
     }
 }
 
-/// The refusal of a coupon that was redeemed `at` this time. `current` is the redemption now: it may have been taken back
+/// The rejection of a coupon that was redeemed `at` this time. `current` is the redemption now: it may have been taken back
 /// since, and even be another one.
 fn already_redeemed(verdict: Verdict, at: Timestamp, current: Option<(Timestamp, &str)>) -> Problem {
     Problem::verdict(verdict).with(|members| {

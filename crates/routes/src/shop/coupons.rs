@@ -28,7 +28,7 @@ use crate::{
     },
 };
 
-/// Refuses a field that is unknown and looks like a check. Ignoring it would accept the coupon of anybody.
+/// Rejects a field that is unknown and looks like a check. Ignoring it would accept the coupon of anybody.
 pub(super) fn refuse_misspelt<'a>(
     unknown: impl IntoIterator<Item = &'a String>,
     known: &str,

@@ -1,10 +1,10 @@
 //! Limits lookups of unknown coupon codes, and reports them to the operator.
 //!
-//! Valid codes are always answered. A shop's checkout is one client for all its customers, so a limit on all codes would refuse
+//! Valid codes are always answered. A shop's checkout is one client for all its customers, so a limit on all codes would reject
 //! customers because of the typing errors of others.
 //!
-//! Therefore the limit does not stop a guesser. A valid code stands out among the refusals, and no limit can hide it without
-//! refusing valid codes too. Two things protect the coupons:
+//! Therefore the limit does not stop a guesser. A valid code stands out among the rejections, and no limit can hide it without
+//! rejecting valid codes too. Two things protect the coupons:
 //!
 //! - A hit takes at least 2²⁰ guesses (`dibs_model::pattern::GUESSES_PER_CODE`), and with the default pattern and 1,000 coupons
 //!   2⁵⁰. Long before, the operator has a warning that names the client, and a metric.

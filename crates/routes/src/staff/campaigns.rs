@@ -111,7 +111,7 @@ pub(super) fn check_units(units: u64) -> Result<(), Problem> {
 
 pub(super) fn keys_of(per: &BTreeMap<String, Value>) -> Result<Keys, Problem> {
     let per: Option<Keys> = per.iter().map(|(name, value)| Some((name, text_of(value)?))).collect();
-    per.ok_or_else(|| wrong_keys("each value must be a text or a whole number"))
+    per.ok_or_else(|| wrong_keys("each value must be a string or a whole number"))
 }
 
 pub(super) fn no_effect(why: impl ToString) -> Problem {
@@ -122,7 +122,7 @@ pub(super) fn wrong_keys(detail: &str) -> Problem {
     Problem::invalid(format!("per: {detail}")).field("per")
 }
 
-/// Refuses keys that no limit has, and units that nobody could win or that have no codes.
+/// Rejects keys that no limit has, and units that nobody could win or that have no codes.
 fn check_restock(write: &Write, units: u64, per: &Keys) -> Result<(), Problem> {
     let codes_needed = write.campaign(&write.variable, |campaign| {
         let now = dibs_flow::now();

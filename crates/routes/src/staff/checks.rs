@@ -1,4 +1,4 @@
-//! The checks before an opening: what would make customers wait, or leave them without an answer.
+//! The checks before an opening: what would make customers wait, or leave them without a response.
 
 mod waits;
 
@@ -30,7 +30,7 @@ const FREE_BYTES: u64 = 1 << 30;
 const CLOCK_MS: i64 = 1_000;
 /// Latency of the database above which coupons are written later than usual, in µs.
 const LEDGER_US: u64 = 100_000;
-/// Longest wait for the list of refused events.
+/// Longest wait for the list of rejected events.
 const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longest wait for the inspection of the shop's table.
 const TABLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -38,7 +38,7 @@ const TABLE_TIMEOUT: Duration = Duration::from_secs(5);
 const CERTIFICATE_DAYS: u32 = 7;
 /// Age from which a daily backup is overdue.
 const BACKUP_SECONDS: u32 = 26 * 3_600;
-/// Most reasons whose refused events are counted.
+/// Most reasons whose rejected events are counted.
 const CAUSES: usize = 1_000;
 
 const NO_DATA: &str = "this campaign has no data, so its coupons get no rows in the table";
@@ -87,7 +87,7 @@ enum Finding {
     Page {
         has_button: bool,
     },
-    /// `is_ready` is the answer of `/readyz`.
+    /// `is_ready` is the response of `/readyz`.
     Log {
         is_ready: bool,
         ready: usize,
@@ -97,7 +97,7 @@ enum Finding {
     Events(Events),
     /// Only with an intake topic.
     Intake(IntakeStatus),
-    /// Only with a coupon table: what it would refuse.
+    /// Only with a coupon table: what it would reject.
     CouponTable(Result<(), String>),
     /// A risk in a coupon table that otherwise fits the campaign.
     TableWarning(String),
@@ -135,7 +135,7 @@ enum Events {
     Off,
     /// This node publishes them.
     Here { refused: u64, failing_seconds: u64 },
-    /// Another relay publishes them. The ledger lists the refused ones, but only that relay knows if its target is away.
+    /// Another relay publishes them. The ledger lists the rejected ones, but only that relay knows if its target is away.
     Elsewhere { refused: u64 },
     /// Why the state is unknown.
     Unknown(String),
@@ -169,7 +169,7 @@ impl Finding {
             | Finding::Nodes(_)
             | Finding::Protections { .. }
             | Finding::TableWarning(_) => true,
-            // A server need not be able to reach its own gateway.
+            // A server need not be able to reach its own reverse proxy.
             Finding::Link(_) | Finding::SignIn | Finding::Confirmation => true,
             Finding::Cancellation | Finding::Claimers { .. } | Finding::Events(Events::Off) => true,
             Finding::Disk(Err(_)) | Finding::Database(Err(_)) | Finding::Events(Events::Unknown(_)) => false,
@@ -338,7 +338,7 @@ pub(crate) async fn show(
     let (inspected, beacon, link, intake) =
         tokio::join!(inspecting, beacon(&app, draw), link(&app, &id), intake::fetch_status(&app, &id));
     findings.extend(intake.map(Finding::Intake));
-    let unanswered = |_| Some(Err(format!("no answer within {} s", TABLE_TIMEOUT.as_secs())));
+    let unanswered = |_| Some(Err(format!("no response within {} s", TABLE_TIMEOUT.as_secs())));
     findings.extend(inspected.unwrap_or_else(unanswered).map(|fit| match fit {
         Ok(()) => rows(&app, &id, &spec),
         fit => Finding::CouponTable(fit),
@@ -481,7 +481,7 @@ async fn events(app: &RouteState) -> Events {
                 Events::Elsewhere { refused: causes.iter().map(|cause| cause.count as u64).sum() }
             }
             Ok(Err(error)) => Events::Unknown(error.to_string()),
-            Err(_) => Events::Unknown(format!("no answer within {} s", LIST_TIMEOUT.as_secs())),
+            Err(_) => Events::Unknown(format!("no response within {} s", LIST_TIMEOUT.as_secs())),
         },
         (Some(_), Some(refused), Some(failing)) => {
             // The gauge changes only with an attempt. After the first failure, it stays near 0 for a whole `Retry-After`.

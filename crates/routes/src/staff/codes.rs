@@ -29,7 +29,7 @@ use crate::{
     write::{Done, Plan, Write, work},
 };
 
-/// Refuses a stock for which there are not enough codes.
+/// Rejects a stock for which there are not enough codes.
 pub(crate) fn check_stock(app: &RouteState, id: &CampaignId, stock: u64) -> Result<(), Problem> {
     let imported = count(app, id);
     if imported >= stock {
@@ -40,7 +40,7 @@ pub(crate) fn check_stock(app: &RouteState, id: &CampaignId, stock: u64) -> Resu
         .with(|members| members.imported = Some(imported)))
 }
 
-/// Refuses imported codes with quantities. A campaign that has this `max_quantity` already keeps it.
+/// Rejects imported codes with quantities. A campaign that has this `max_quantity` already keeps it.
 pub(crate) fn check_quantity(spec: &CampaignSpec, before: Option<&CampaignSpec>) -> Result<(), Problem> {
     let quantity = spec.allotment.max_quantity();
     let is_new = before.is_none_or(|before| before.allotment.max_quantity() != quantity);
@@ -195,7 +195,7 @@ pub(crate) async fn import(write: Arc<Write>) -> Result<Plan, Problem> {
         if app.flow.is_in_cluster() && !allow_reuse {
             others.undo_if_rivalled(&write, &id, &file).await?;
         }
-        // The codes are stored, so this must not look like a refusal.
+        // The codes are stored, so this must not look like a rejection.
         let announced = app.flow.announce_codes(&id, &write.caller.key).await;
         announced.map_err(|_| dibs_flow::CommandError::Unknown)?;
         Ok(answer(length - before, count(&app, &id)))

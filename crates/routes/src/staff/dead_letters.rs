@@ -1,4 +1,4 @@
-//! Dead letters: count, show, replay, drop.
+//! Dead-lettered records: count, show, replay, drop.
 //!
 //! A dead-letter topic can have millions of records. So each call works for a few seconds and returns where the next one
 //! continues.
@@ -43,7 +43,7 @@ const CALL_TIME: Duration = Duration::from_secs(10);
 const WAIT_TIME: Duration = Duration::from_secs(10);
 /// Number of calls that read at the same time. Each one needs memory for up to 64 MiB of unpacked records.
 const READERS: usize = 2;
-/// Bytes of letters after which a page ends.
+/// Bytes of records after which a page ends.
 const PAGE_BYTES: usize = 4 * 1024 * 1024;
 
 /// The connection to Kafka for these calls.
@@ -52,7 +52,7 @@ pub(crate) struct DeadLetters {
     /// Connects on first use.
     cluster: OnceCell<Cluster>,
     readers: Semaphore,
-    /// Two replays at the same time would send the same letters.
+    /// Two replays at the same time would send the same records.
     changes: Mutex<()>,
 }
 
@@ -68,7 +68,7 @@ impl DeadLetters {
         within(self.cluster.get_or_try_init(connect)).await?.map_err(kafka_failed)
     }
 
-    /// Selects letters of one topic, or of all.
+    /// Selects records of one topic, or of all.
     async fn letters(
         &self,
         topic: Option<&str>,
@@ -81,7 +81,7 @@ impl DeadLetters {
         let all: Vec<_> = all.into_iter().flatten().collect();
         let topics = dead_letter_topics(&all, topic);
         if let Some(topic) = topic.filter(|_| topics.is_empty()) {
-            return Err(unknown_topic(format!("there is no topic with dead letters of {topic}")));
+            return Err(unknown_topic(format!("there is no topic with dead-lettered records of {topic}")));
         }
         within(Letters::open(cluster, &topics, filter, order, after)).await?.map_err(kafka_failed)
     }
@@ -89,9 +89,9 @@ impl DeadLetters {
 
 /// Waits for Kafka, or for other calls.
 async fn within<T>(step: impl Future<Output = T>) -> Result<T, Problem> {
-    timeout(WAIT_TIME, step)
-        .await
-        .map_err(|_| Problem::kafka_failed(format!("no answer within {} s; ask again", WAIT_TIME.as_secs())))
+    timeout(WAIT_TIME, step).await.map_err(|_| {
+        Problem::kafka_failed(format!("no response within {} s; retry the request", WAIT_TIME.as_secs()))
+    })
 }
 
 fn unknown_topic(why: impl ToString) -> Problem {
@@ -113,7 +113,7 @@ fn replay_failed(error: ReplayError) -> Problem {
     }
 }
 
-/// Which letters a call is about.
+/// Which records a call is about.
 #[derive(Default)]
 struct Request {
     selection: LetterSelection,
@@ -181,7 +181,7 @@ impl Request {
     }
 }
 
-/// Passes letters to `each` until it returns false, the time is over, or all were read. Returns the position after which
+/// Passes records to `each` until it returns false, the time is over, or all were read. Returns the position after which
 /// the next call continues.
 async fn read_page(
     letters: &mut Letters,
@@ -209,7 +209,7 @@ fn cursor(next: Option<Cursor>) -> Option<String> {
     next.map(|cursor| cursor.to_string())
 }
 
-/// `GET /v1/dead-letters`: counts letters by original topic and cause.
+/// `GET /v1/dead-letters`: counts records by original topic and cause.
 pub(crate) async fn list(
     State(app): State<Arc<RouteState>>,
     Query(mut query): Query<Vec<(String, String)>>,
@@ -263,7 +263,7 @@ pub(crate) async fn replay(write: Arc<Write>) -> Result<Plan, Problem> {
     Ok(Plan::new(work, trial, effect).only_tried_if(is_dry_run).only_once())
 }
 
-/// Returns the request of a replay or a drop, its limit, and whether it is a trial for lack of `execute`.
+/// Returns the request of a replay or a drop, its limit, and whether it is a dry run for lack of `execute`.
 fn check_write(
     write: &Write,
     request: Request,
@@ -271,7 +271,7 @@ fn check_write(
 ) -> Result<(Arc<Request>, usize, bool), Problem> {
     if !write.app.host.has_kafka {
         return Err(Problem::invalid(
-            "dead letters cannot be replayed or dropped while the log is in a database",
+            "dead-lettered records cannot be replayed or dropped while the log is in a database",
         ));
     }
     let (limit, is_dry_run) = (request.limit(10_000, 10_000)?, execute != Some(true));
@@ -322,7 +322,7 @@ async fn execute_replay(
     let limits = Limits { letters: limit, end: Some((Instant::now() + CALL_TIME).into()) };
     let replayed = replay.run(&mut letters, limits, &mut |_| {}).await;
     match replayed.error {
-        // Otherwise the next call starts with this letter, and reports it.
+        // Otherwise the next call starts with this record, and reports it.
         Some(error) if replayed.count == 0 => Err(replay_failed(error)),
         _ => {
             let answer = Replayed {

@@ -1,4 +1,4 @@
-//! The definition of a campaign and its changes, as people write them. The members are those of the table of settings.
+//! The definition of a campaign and its changes, as people write them. The fields are those of the table of settings.
 
 mod choice_times;
 mod effects;
@@ -27,10 +27,10 @@ use serde::{
 use self::effects::{check_effect, check_meaning};
 use crate::wire::problem::{Problem, ProblemType};
 
-/// Days before the end of a coupon at which an event reminds of it, unless the definition says otherwise.
+/// Days before the expiry of a coupon at which an event reminds of it, unless the definition says otherwise.
 const REMIND_DAYS: u64 = 3;
 
-/// Reads a [`dibs_api::campaigns::CreateCampaign`], and names the member that is wrong.
+/// Reads a [`dibs_api::campaigns::CreateCampaign`], and names the field that is wrong.
 pub(crate) struct Create {
     pub(crate) id: String,
     members: Members,
@@ -89,7 +89,7 @@ impl Create {
         if spec.draw_seconds > 0 && !has_opening {
             return Err(invalid_field(
                 "opens_at",
-                "a draw needs opens_at, so that people know when to press",
+                "a draw needs opens_at, so that people know when to enter",
             ));
         }
         spec.check().map_err(invalid_spec)?;
@@ -129,7 +129,7 @@ impl<'de> Deserialize<'de> for Change {
 }
 
 impl Change {
-    /// `null` removes an end or the pace, and keeps every other setting.
+    /// `null` removes a deadline or the pace, and keeps every other setting.
     pub(crate) fn spec(self) -> Result<SpecChange, Problem> {
         values(self.0, Kind::null).map(SpecChange::new)
     }
@@ -152,7 +152,7 @@ pub(crate) fn with_defaults(
         .and_then(|rounds| rounds.first_listed())
         .filter(|_| change.has(Setting::Rounds) && !spec.has_begun(now));
     let (before, after) = (default_per_user(&spec.allotment), default_per_user(&allotment));
-    // After the opening it stays, unless the definition would be invalid and hide why it is refused.
+    // After the opening it stays, unless the definition would be invalid and hide why it is rejected.
     let follows = spec.per_user_limit == before && before != after && (before == 0 || !spec.has_begun(now));
     let per_user = follows.then_some(Value::Number(after.into()));
     let defaults = [(Setting::OpensAt, first.map(Value::Time)), (Setting::PerUserLimit, per_user)];
@@ -161,7 +161,7 @@ pub(crate) fn with_defaults(
     Ok(SpecChange::new(defaults.chain(change.values().clone())))
 }
 
-/// A reminder comes with the first end of coupons, and goes with the last one.
+/// A reminder comes with the first expiry of coupons, and goes with the last one.
 fn with_reminder(change: SpecChange, spec: &CampaignSpec) -> SpecChange {
     let mut changed = spec.values();
     changed.extend(change.values().clone());
@@ -174,7 +174,7 @@ fn with_reminder(change: SpecChange, spec: &CampaignSpec) -> SpecChange {
     SpecChange::new([(Setting::RemindDays, Value::Number(days))].into_iter().chain(change.values().clone()))
 }
 
-/// Whether coupons end.
+/// Whether coupons expire.
 fn has_end(values: &SettingValues) -> bool {
     let is_set =
         |setting: Setting| values.get(&setting).is_some_and(|v| Some(v) != setting.info().default.value());
@@ -183,7 +183,7 @@ fn has_end(values: &SettingValues) -> bool {
         || matches!(values.get(&Setting::ChoiceTimes), Some(Value::Text(text)) if choice_times::has_expiry(text))
 }
 
-/// Completes the change that publishes a draft as `spec`. Refuses a draft whose times have passed meanwhile.
+/// Completes the change that publishes a draft as `spec`. Rejects a draft whose times have passed meanwhile.
 pub(crate) fn with_publication(
     change: SpecChange,
     spec: &CampaignSpec,
@@ -233,7 +233,7 @@ pub(crate) fn check_change(
     check_first_round(&changed).map(|()| changed)
 }
 
-/// The answer to a change of a setting that is fixed by now.
+/// The response to a change of a setting that is fixed by now.
 pub(crate) fn too_late(setting: Setting, spec: &CampaignSpec, is_fixed_by_intake: bool) -> Problem {
     let why = match (setting, setting.info().changes) {
         _ if is_fixed_by_intake => "cannot change, because the campaign has an intake topic",
@@ -263,12 +263,12 @@ pub(crate) fn too_late(setting: Setting, spec: &CampaignSpec, is_fixed_by_intake
              and then correct the producer. In a new campaign, the winners could win again"
         }
         (_, Changes::OnlyLonger) => "can only make coupons valid for longer after the opening",
-        _ => "cannot change after the opening, because people have pressed under these conditions",
+        _ => "cannot change after the opening, because people have claimed under these conditions",
     };
     Problem::new(ProblemType::TooLate).detail(format!("{} {why}", setting.name())).field(setting.name())
 }
 
-/// The answer to a change that a closed campaign does not take.
+/// The response to a change that a closed campaign does not take.
 pub(crate) fn closed(change: &SpecChange) -> Problem {
     let lives_on = |setting: &&Setting| setting.can_change_after_closing();
     let names: Vec<&str> = Setting::ALL.iter().filter(lives_on).map(|setting| setting.name()).collect();
@@ -280,7 +280,7 @@ pub(crate) fn closed(change: &SpecChange) -> Problem {
     Problem::verdict(Verdict::Closed).detail(detail).field(fixed)
 }
 
-/// The answer to a `create` for a campaign that exists with another definition.
+/// The response to a `create` for a campaign that exists with another definition.
 pub(crate) fn conflict(wanted: &CampaignSpec, existing: &CampaignSpec) -> Problem {
     let (wanted, existing) = (wanted.values(), existing.values());
     let different = Setting::ALL.iter().filter(|setting| wanted.get(setting) != existing.get(setting));
@@ -290,7 +290,7 @@ pub(crate) fn conflict(wanted: &CampaignSpec, existing: &CampaignSpec) -> Proble
         .field(names.first().copied().unwrap_or("id"))
 }
 
-/// Names the wrong member, so that a form can show the problem beside it.
+/// Names the wrong field, so that a form can show the problem beside it.
 fn invalid_field(field: &str, detail: impl ToString) -> Problem {
     Problem::invalid(detail).field(field)
 }
@@ -299,10 +299,10 @@ fn invalid_times(why: String) -> Problem {
     invalid_field("choice_times", format!("choice_times: {why}"))
 }
 
-/// The members of a body. `None` is `null`.
+/// The fields of a body. `None` is `null`.
 type Members = BTreeMap<Setting, Option<Member>>;
 
-/// A member whose type is right.
+/// A field whose type is right.
 enum Member {
     /// It is written as in the log.
     Plain(Value),
@@ -311,7 +311,7 @@ enum Member {
     Json(serde_json::Value),
 }
 
-/// Reads an object with these members: settings, and perhaps `id`.
+/// Reads an object with these fields: settings, and perhaps `id`.
 struct BodyVisitor {
     names: &'static [&'static str],
 }
@@ -363,7 +363,7 @@ fn read_member<'de, A: MapAccess<'de>>(map: &mut A, kind: Kind) -> Result<Option
     })
 }
 
-/// Converts members to values as the log has them.
+/// Converts fields to values as the log has them.
 fn values(members: Members, for_null: fn(Kind) -> Option<Value>) -> Result<SettingValues, Problem> {
     let mut values = SettingValues::new();
     let mut end_of_days = None;
@@ -395,7 +395,7 @@ fn values(members: Members, for_null: fn(Kind) -> Option<Value>) -> Result<Setti
     Ok(values)
 }
 
-/// An object as the log has it. Its members are sorted, so that a retry describes the same campaign.
+/// An object as the log has it. Its fields are sorted, so that a retry describes the same campaign.
 fn object(members: &BTreeMap<String, serde_json::Value>) -> Value {
     let json = serde_json::to_string(members).expect("it was read from JSON");
     Value::text(if members.is_empty() { "" } else { &json })

@@ -28,7 +28,7 @@ use crate::{
     write::{Done, Plan, Write, work},
 };
 
-/// Longest wait for the steps of a long list. After it, the answer has the state `due`.
+/// Longest wait for the steps of a long list. After it, the response has the state `due`.
 const LONGEST_DRAW: Duration = Duration::from_secs(25);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 

@@ -28,7 +28,7 @@ impl RouteState {
         gauge("dibs_issuing_stalled", "1 when no coupons reach the ledger.", &|p| {
             p.issuance.is_stalled().into()
         });
-        gauge("dibs_coupons_refused", "Coupons that wait because the database refuses their rows.", &|p| {
+        gauge("dibs_coupons_refused", "Coupons that wait because the database rejects their rows.", &|p| {
             p.issuance.refused_count()
         });
         gauge("dibs_issuer_fenced", "1 when another issuer has taken over.", &|p| {
@@ -80,7 +80,7 @@ impl RouteState {
             let is_refusing = matches!(verifier.health(), LoginHealth::Refusing(_));
             gauge(
                 "dibs_jwt_logins_refused",
-                "1 when tokens with a valid signature are refused.",
+                "1 when tokens with a valid signature are rejected.",
                 is_refusing.into(),
             );
         }
@@ -102,7 +102,7 @@ impl RouteState {
         if let Some(at) = (self.host.last_followed)() {
             gauge(
                 "dibs_standby_age_seconds",
-                "Age of the latest copy that `dibs backup --follow` has sent.",
+                "Age of the latest backup that `dibs backup --follow` has sent.",
                 age(at),
             );
         }

@@ -178,7 +178,7 @@ fn check_key_is_free(write: &Write, user: &str, grant: &Grant) -> Result<(), Pro
     Ok(())
 }
 
-/// Rejects a coupon whose row the shop's table refuses, or cannot be asked about.
+/// Rejects a coupon whose row the shop's table rejects, or cannot be asked about.
 async fn check_table_accepts(write: &Write, new: Coupon, replaced: Option<Rank>) -> Result<(), Problem> {
     let (app, id) = (&write.app, &write.variable);
     if write.campaign(id, |campaign| app.host.table_of(campaign.spec()).is_none())? {

@@ -13,23 +13,23 @@ use tokio::sync::Mutex;
 use super::ops::failure;
 use crate::RouteState;
 
-/// How long an answer of the database is valid. All consoles share it.
+/// How long a response of the database is valid. All consoles share it.
 const VALID: Duration = Duration::from_secs(2);
 /// Longest wait for the database.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Most refused coupons that an answer lists.
+/// Most rejected coupons that a response lists.
 const LISTED: usize = 100;
 
-/// How long the ledger takes for a small question in µs, or why it does not answer.
+/// How long the ledger takes for a small question in µs, or why it does not respond.
 pub(crate) type Ping = Result<u64, String>;
 
-/// The latest answer of the ledger.
+/// The latest response of the ledger.
 #[derive(Default)]
 pub(crate) struct LedgerPing(Mutex<Option<(Instant, Ping)>>);
 
 impl LedgerPing {
-    /// Asks the ledger a small question, unless its latest answer is still valid.
+    /// Asks the ledger a small question, unless its latest response is still valid.
     pub(crate) async fn ping(&self, app: &RouteState) -> Ping {
         let mut latest = self.0.lock().await;
         if let Some((at, answer)) = &*latest
@@ -40,7 +40,7 @@ impl LedgerPing {
         let start = Instant::now();
         let answer = match tokio::time::timeout(TIMEOUT, (app.host.ping_ledger)()).await {
             Ok(answer) => answer.map(|()| start.elapsed().as_micros() as u64),
-            Err(_) => Err(format!("no answer within {} s", TIMEOUT.as_secs())),
+            Err(_) => Err(format!("no response within {} s", TIMEOUT.as_secs())),
         };
         *latest = Some((Instant::now(), answer.clone()));
         answer

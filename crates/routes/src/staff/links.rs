@@ -34,12 +34,12 @@ use crate::{
 
 /// Largest body with user ids, in bytes.
 pub(crate) const USERS_BYTES: usize = 256 * 1024;
-/// Most repeated rows that an answer lists.
+/// Most repeated rows that a response lists.
 const LISTED: usize = 20;
 /// Most rows that a response lists for one reason.
 const LISTED_DOUBTS: usize = 1_000;
 
-/// Refuses links with which nobody could win.
+/// Rejects links with which nobody could win.
 async fn check_usable(write: &Write) -> Result<(), Problem> {
     let (needs_facts, is_over) = write.campaign(&write.variable, |campaign| {
         (

@@ -47,7 +47,7 @@ pub(crate) fn is_ready(app: &RouteState) -> bool {
 /// Why this node cannot answer claims. `None` if it can, or will as soon as it has replayed the log.
 pub(crate) fn failure(app: &RouteState) -> Option<String> {
     match app.flow.damage() {
-        Some(damage) => Some(format!("restore the data folder from a copy: {damage}")),
+        Some(damage) => Some(format!("restore the data folder from a backup: {damage}")),
         None if app.flow.is_broken() => {
             Some("the log cannot be written any more: restart the server, which verifies it".to_owned())
         }

@@ -1,4 +1,4 @@
-//! A definition in plain terms, and its mistakes. Trials, the checks, the command line and the console all show [`outline`].
+//! A definition in plain terms, and its mistakes. Dry runs, the checks, the command line and the console all show [`outline`].
 
 mod bounds;
 mod mistakes;
@@ -316,10 +316,10 @@ fn coupon_end(spec: &CampaignSpec) -> PlanStatement {
         None => format!("{} after its win", counted(days, "day")),
     });
     let mut text = match (at, by_days) {
-        _ if spec.valid_for_round => "A coupon ends with its round.".into(),
-        (Some(at), Some(days)) => format!("A coupon ends {days}, and at {at} at the latest."),
-        (Some(at), None) => format!("Coupons end at {at}."),
-        (None, Some(days)) => format!("A coupon ends {days}."),
+        _ if spec.valid_for_round => "A coupon expires with its round.".into(),
+        (Some(at), Some(days)) => format!("A coupon expires {days}, and at {at} at the latest."),
+        (Some(at), None) => format!("Coupons expire at {at}."),
+        (None, Some(days)) => format!("A coupon expires {days}."),
         (None, None) => "Coupons never end.".into(),
     };
     text.extend(from.map(|from| format!(" None can be used before {from}.")));

@@ -23,7 +23,7 @@ fn is_search(search: &CampaignSearch) -> bool {
     !search.find.is_empty() || search.state.is_some() || search.label.is_some() || search.draw.is_some()
 }
 
-/// Whether texts, label and draw match. The text to find is in small letters.
+/// Whether strings, label and draw match. The text to find is in small letters.
 fn matches(search: &CampaignSearch, campaign: &Listing, text: &str) -> bool {
     let spec = campaign.spec();
     let texts = [campaign.id().as_str(), &*spec.title, &*spec.labels, &*spec.note];

@@ -69,7 +69,7 @@ fn differences(before: &[u8], after: &[u8]) -> Vec<dibs_flow::Difference> {
         .collect()
 }
 
-/// Refuses an unknown campaign, and waits for what other nodes have stored.
+/// Rejects an unknown campaign, and waits for what other nodes have stored.
 async fn refresh(app: &RouteState, id: &str) -> Result<(), Problem> {
     app.flow.partition(id).state().campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
     Ok(app.flow.refresh_settings().await?)

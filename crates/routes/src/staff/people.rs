@@ -37,7 +37,7 @@ const CLAIMS: usize = 20;
 /// Most similar users in a response.
 const SIMILAR: usize = 5;
 
-/// What a text names.
+/// What a string names.
 struct Found {
     by: FoundBy,
     user: String,
@@ -181,7 +181,7 @@ fn user_of(app: &RouteState, id: &CampaignId, rank: Rank) -> String {
     win.expect("a found coupon exists").user.to_owned()
 }
 
-/// When the user has pressed last in each campaign, in µs. A press that came too late leaves nothing in the log.
+/// When the user has pressed last in each campaign, in µs. An attempt that came too late leaves nothing in the log.
 async fn pressed_in(app: &RouteState, user: &str) -> Option<HashMap<String, i64>> {
     within(app.presses.as_ref()?.reader.campaigns_of([user, Spelling::new(user).canonical()])).await.ok()
 }

@@ -70,7 +70,7 @@ fn spec_of(app: &RouteState, id: &str) -> Option<CampaignSpec> {
     app.flow.partition(id).state().campaign(id).map(|campaign| campaign.spec().clone())
 }
 
-/// A draft can get its codes later. So no codes are imported for a campaign that is then refused.
+/// A draft can get its codes later. So no codes are imported for a campaign that is then rejected.
 fn check_codes(app: &RouteState, id: &CampaignId, spec: &CampaignSpec) -> Result<(), Problem> {
     if spec.codes == CodeSource::Imported && !spec.draft {
         codes::check_stock(app, id, spec.stock)
@@ -165,7 +165,7 @@ pub(crate) async fn delete_draft(write: Arc<Write>) -> Result<Plan, Problem> {
     }))
 }
 
-/// A change that gives a valid definition. The log can still refuse it.
+/// A change that gives a valid definition. The log can still reject it.
 struct CheckedChange {
     id: CampaignId,
     change: SpecChange,
@@ -174,7 +174,7 @@ struct CheckedChange {
     after: CampaignSpec,
     /// With restocks.
     stock: u64,
-    /// Why the log would refuse it after the opening.
+    /// Why the log would reject it after the opening.
     broken_promise: Option<Setting>,
 }
 
@@ -281,7 +281,7 @@ fn check_reductions(campaign: &Campaign, after: &CampaignSpec) -> Result<(), Pro
     Err(Problem::invalid(detail).field("limits"))
 }
 
-/// `apply` has always refused every parameter but `dry_run`.
+/// `apply` has always rejected every parameter but `dry_run`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct NoOptions {}
@@ -333,7 +333,7 @@ pub(crate) async fn apply(write: Arc<Write>) -> Result<Plan, Problem> {
     .with_outline(outline))
 }
 
-/// The answer of `apply`.
+/// The response of `apply`.
 fn applied(
     id: &CampaignId,
     result: ApplyResult,

@@ -20,7 +20,7 @@ use crate::{
     },
 };
 
-/// Presses of a page whose `sold_out_at` is searched among the wins.
+/// Attempts of a page whose `sold_out_at` is searched among the wins.
 const EXPLAINED: usize = 20;
 
 /// The cursor is the number of earlier entries.
@@ -54,7 +54,7 @@ pub(crate) async fn of_user(
         let state = app.flow.partition(&id).state();
         let campaign =
             state.campaign(&id).filter(|_| press.verdict == "sold_out" && !press.choice.is_empty())?;
-        // Neither a limit nor the stock has refused a press for a part that staff have ended.
+        // Neither a limit nor the stock has refused an attempt for a part that staff have ended.
         let is_filled = press.full_limit.is_some() || campaign.free() == 0;
         is_filled
             .then(|| campaign.filled_at(press.full_limit, &press.choice, Timestamp(press.at_us / 1_000)))?
@@ -70,7 +70,7 @@ pub(crate) async fn of_user(
         sold_out_at: (index < EXPLAINED).then(|| sold_out_at(press)).flatten(),
         count: press.count,
     });
-    // The records of an intake topic leave no presses.
+    // The records of an intake topic leave no attempts.
     let has_intake = Subscription::of(&app.flow, &id).is_some();
     Ok(Json(PressesOfUser {
         presses: presses.collect(),

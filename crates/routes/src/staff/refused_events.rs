@@ -1,4 +1,4 @@
-//! Events that their target refuses: why, try one again, then all.
+//! Events that their target rejects: why, try one again, then all.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::{
 
 /// Most reasons in a response.
 const CAUSES: usize = 50;
-/// Most reasons among which a trial looks for its own.
+/// Most reasons among which a dry run looks for its own.
 const COUNTED_CAUSES: usize = 100_000;
 
 fn events(app: &RouteState) -> Result<&RefusedEvents, Problem> {
@@ -95,7 +95,7 @@ pub(crate) async fn retry(write: Arc<Write>) -> Result<Plan, Problem> {
     Ok(Plan::new(work("retry_events", None), step(true), step(false)))
 }
 
-/// The number of refused events that a retry would send.
+/// The number of rejected events that a retry would send.
 async fn count(app: &RouteState, selected: &Retry) -> Result<u64, Problem> {
     Ok(match selected {
         Retry::Event(id) => {

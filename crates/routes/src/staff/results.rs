@@ -193,9 +193,9 @@ pub(crate) async fn show(
     app.scan(count).await
 }
 
-/// The people who have pressed. `None` unless every press since the opening is recorded.
+/// The people who have pressed. `None` unless every attempt since the opening is recorded.
 async fn crowd(app: &RouteState, id: &str, spec: &CampaignSpec, created: Option<Timestamp>) -> Option<Crowd> {
-    // The claims of an intake topic are no presses.
+    // The claims of an intake topic are no attempts.
     let created = created.filter(|_| spec.intake.is_none())?;
     let round_at = Box::new(|us| spec.round_at(Timestamp(us / 1_000)));
     let crowd = within(app.presses.as_ref()?.reader.crowd(id, created.0 * 1_000, round_at)).await.ok()?;

@@ -60,7 +60,7 @@ pub(crate) async fn show(
     }))
 }
 
-/// The refusal of a `resume` that does not say how many wins are missing.
+/// The rejection of a `resume` that does not say how many wins are missing.
 pub(super) fn wins_may_be_missing(id: &str, units: u64) -> Problem {
     Problem::new(ProblemType::WinsMayBeMissing)
         .detail(format!(
@@ -71,7 +71,7 @@ pub(super) fn wins_may_be_missing(id: &str, units: u64) -> Problem {
         .with(|members| members.may_be_missing = Some(units))
 }
 
-/// Refuses to let a campaign continue while the ledger may know wins that the log lacks.
+/// Rejects to let a campaign continue while the ledger may know wins that the log lacks.
 pub(super) async fn check_ledger_is_compared(app: &RouteState, id: &str, units: u64) -> Result<(), Problem> {
     let started = timeout(LEDGER_WAIT, app.flow.partition(id).issuance.reached(0)).await;
     started.map_err(|_| {
@@ -118,7 +118,7 @@ fn reservation_advice(app: &RouteState, receipt: &api::ReceiptOutcome) -> Option
     let state = app.flow.partition(id).state();
     let campaign = state.campaign(id).filter(|campaign| campaign.spec().hold_seconds > 0)?;
     match campaign.win_by_rank(receipt.rank?).map(|win| (win.status, win.issued)) {
-        // A trial adds no win.
+        // A dry run adds no win.
         None | Some((Status::Queued | Status::Reserved, _)) => {
             Some("the win is a reservation. If the customer has paid, confirm it again, or it will expire")
         }
@@ -136,7 +136,7 @@ fn shown_outcome((outcome, win): CheckedReceipt) -> api::ReceiptOutcome {
         ReceiptOutcome::Invalid(error) => (Recovery::Invalid, Some(error.to_string())),
         ReceiptOutcome::UnknownCampaign => (
             Recovery::UnknownCampaign,
-            Some("the campaign is newer than the copy: give the user a coupon of another one".into()),
+            Some("the campaign is newer than the backup: give the user a coupon of another one".into()),
         ),
         ReceiptOutcome::NotLost => (
             Recovery::NotLost,

@@ -29,7 +29,7 @@ pub(super) fn routes() -> impl Iterator<Item = Route> {
                     "recall",
                     "Close a campaign, and cancel all its unused coupons and reservations",
                 )
-                .note("Tills refuse them at once. Rows and events follow, and `recall.pending` counts down.")
+                .note("Points of sale (POS) reject them at once. Rows and events follow, and `recall.pending` counts down.")
                 .body::<Recall>()
                 .problems(&[DrawPending]),
         ];

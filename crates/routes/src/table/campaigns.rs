@@ -76,7 +76,7 @@ fn definitions() -> Vec<Route> {
             .up_to(DEFINITION_BYTES)
             .named("campaigns", "changeCampaign", "Change the definition of a campaign")
             .note("Only the given fields change. After the opening, only a few can, such as `title` and `closes_at`. For another one, \
-                 the answer names it in `field`.")
+                 the response names it in `field`.")
             .body::<ChangeCampaign>()
             .answers::<Campaign>()
             .revised()
@@ -212,7 +212,7 @@ fn attachments() -> Vec<Route> {
             .named("campaigns", "addPicture", "Store a picture for event pages")
             .file(pages::PICTURE_BYTES, "PNG, JPEG or WebP, at most 512 KiB.")
             .answers::<Picture>()
-            .status(200, "The trial.")
+            .status(200, "The dry run.")
             .status(201, "The picture is stored. Everybody can read it at `/dibs-picture-ID`."),
         route(Question, Key(OPERATE), POST, "/v1/code-files", codes::preview)
             .named("campaigns", "readCodeFile", "Show what an import would understand of a file")
@@ -256,7 +256,7 @@ fn reports() -> Vec<Route> {
             .named(
                 "campaigns",
                 "listPressesOfUser",
-                "List what a user has pressed in a campaign, with the answers",
+                "List a user's attempts in a campaign, with the responses",
             )
             .query::<OfUser>()
             .query::<staff::presses::PageOfPresses>()
@@ -270,7 +270,7 @@ fn reports() -> Vec<Route> {
             .named(
                 "campaigns",
                 "showLive",
-                "Show a campaign with its answer times, the state of the ledger and the latest proof",
+                "Show a campaign with its response times, the state of the ledger and the latest proof",
             )
             .query::<Lean>()
             .answers::<Live>(),
@@ -286,7 +286,7 @@ fn reports() -> Vec<Route> {
             )
             .answers::<WallPass>(),
         read(Key(READ_USER), "/v1/campaigns/{id}/results", results::show)
-            .named("console", "getResults", "Count pressed, won and used, by round, choice and time")
+            .named("console", "getResults", "Count attempts, wins and redemptions, by round, choice and time")
             .query::<ResultsBy>()
             .answers::<Results>(),
         read(Key(READ_USER), "/v1/campaigns/{id}/winners", winners::list)

@@ -42,13 +42,13 @@ fn pages() -> Vec<Route> {
         read(Anyone, "/v1/campaigns/{id}/choices", customers::choices::show)
             .named("campaigns", "listChoices", "List what customers can choose, and what is sold out in the open or the next round")
             .for_backend()
-            .note("A parameter with the name of a choice, such as `?store=gangnam`, fixes that choice. Caches may keep the answer for a second.")
+            .note("A parameter with the name of a choice, such as `?store=gangnam`, fixes that choice. Caches may keep the response for a second.")
             .query::<LaterRound>()
             .answers::<Choices>(),
         route(Free, Anyone, GET, "/e/{id}", event_page::show),
         route(Free, Anyone, POST, "/e/{id}", event_page::press),
         read(Anyone, "/v1/campaigns/{id}/opening", customers::presses::opening)
-            .named("campaigns", "showOpening", "Show the first moments of a campaign: who pressed when, and who won")
+            .named("campaigns", "showOpening", "Show the first moments of a campaign: who claimed when, and who won")
             .answers::<Opening>()
             .problems(&[KafkaFailed]),
         read(Anyone, "/v1/campaigns/{id}/events", streams::events)
@@ -58,7 +58,7 @@ fn pages() -> Vec<Route> {
                  and the next ones after changes, at most four per second.")
             .problems(&[TooManyStreams]),
         route(Question, Anyone, POST, "/v1/symbols", symbols::make)
-            .named("coupons", "makeSymbols", "Draw a text as a QR code and as a barcode")
+            .named("coupons", "makeSymbols", "Draw a string as a QR code and as a barcode")
             .body::<SymbolText>()
             .answers::<Symbols>(),
     ]
@@ -72,8 +72,8 @@ fn claims() -> Vec<Route> {
             .body::<ClaimRequest>()
             .answers::<ClaimOfUser>()
             .status(200, "The user already has this win.")
-            .status(201, "The claim has won. The win is stored durably before this response is sent. Two simultaneous presses of a user, or a \
-                 retry after a lost answer, can both get 201 for the same coupon. Do not pay out for each 201: pay once for each \
+            .status(201, "The claim has won. The win is stored durably before this response is sent. Two simultaneous attempts of a user, or a \
+                 retry after a lost response, can both get 201 for the same coupon. Do not pay out for each 201: pay once for each \
                  `campaign` and `rank`, with a unique key in your database, or consume the event `issued`.")
             .status(202, "The user is on the waitlist.")
             .appends()

@@ -52,7 +52,7 @@ fn access() -> Vec<Route> {
             )
             .body::<CreateApiKey>()
             .answers::<ApiKey>()
-            .status(200, "The trial.")
+            .status(200, "The dry run.")
             .status(201, "The new API key.")
             .problems(&[KeyExists, NoAdminKey, OutcomeUnknown]),
         read(Key(ADMINISTER), "/v1/api-keys", api_keys::list)
@@ -67,7 +67,7 @@ fn access() -> Vec<Route> {
             .named("console", "signIn", "Exchange an API key for a cookie, for browsers")
             .body::<SignIn>()
             .answers::<Session>()
-            .status(200, "The cookie ends with the key.")
+            .status(200, "The cookie expires with the key.")
             .problems(&[AdminKeyRequired]),
         read(Anyone, "/v1/session", session::show)
             .named(
@@ -95,7 +95,7 @@ fn events() -> Vec<Route> {
             .answers::<DeadLetterGroups>()
             .problems(&[UnknownTopic, KafkaFailed]),
         read(Key(OPERATE), "/v1/dead-letters/{topic}", dead_letters::show)
-            .named("dead-letters", "showDeadLetters", "Show the dead letters of a topic")
+            .named("dead-letters", "showDeadLetters", "Show the dead-lettered records of a topic")
             .query::<LetterQuery>()
             .answers::<DeadLetters>()
             .problems(&[UnknownTopic, KafkaFailed]),
@@ -103,7 +103,7 @@ fn events() -> Vec<Route> {
             .named(
                 "dead-letters",
                 "replayDeadLetters",
-                "Send dead letters to their original topic, in order. Changes nothing without `execute`",
+                "Send dead-lettered records to their original topic, in order. Changes nothing without `execute`",
             )
             .body::<ReplayDeadLetters>()
             .answers::<Replayed>()
@@ -112,17 +112,17 @@ fn events() -> Vec<Route> {
             .named(
                 "dead-letters",
                 "dropDeadLetters",
-                "Mark dead letters as not needed. Changes nothing without `execute`",
+                "Mark dead-lettered records as not needed. Changes nothing without `execute`",
             )
             .body::<DropDeadLetters>()
             .answers::<Dropped>()
             .problems(&[UnknownTopic, KafkaFailed]),
         read(Key(OPERATE), "/v1/refused-events", refused_events::list)
-            .named("events", "listRefusedEvents", "Count the events that their receiver refuses, by reason")
+            .named("events", "listRefusedEvents", "Count the events that their receiver rejects, by reason")
             .answers::<RefusedEvents>()
             .problems(&[LedgerUnavailable]),
         write(Key(OPERATE), POST, "/v1/refused-events", refused_events::retry)
-            .named("events", "retryRefusedEvents", "Send refused events again")
+            .named("events", "retryRefusedEvents", "Send rejected events again")
             .body::<RetryEvents>()
             .answers::<RetriedEvents>()
             .problems(&[UnknownEvent, LedgerUnavailable]),
@@ -131,7 +131,7 @@ fn events() -> Vec<Route> {
             .answers::<RefusedEvent>()
             .problems(&[UnknownEvent, LedgerUnavailable]),
         write(Key(OPERATE), DELETE, "/v1/refused-events/{id}", refused_events::skip)
-            .named("events", "skipRefusedEvent", "Delete a refused event without sending it")
+            .named("events", "skipRefusedEvent", "Delete a rejected event without sending it")
             .answers::<SkippedEvent>()
             .problems(&[UnknownEvent, LedgerUnavailable]),
     ]
@@ -168,7 +168,7 @@ fn data() -> Vec<Route> {
             .named(
                 "operations",
                 "showTakeOver",
-                "Show what the log may lack since it was restored from a copy",
+                "Show what the log may lack since it was restored from a backup",
             )
             .query::<take_over::PageOfUnsettled>()
             .answers::<TakeOver>(),
@@ -204,7 +204,7 @@ fn data() -> Vec<Route> {
             .named("operations", "startErasure", "Erase a user in all campaigns, for good")
             .body::<StartErasure>()
             .answers::<Erasure>()
-            .status(200, "The trial.")
+            .status(200, "The dry run.")
             .status(202, "The server pauses and erases. Ask the same node for the result.")
             .problems(&[ErasureRunning]),
         read(Key(OPERATE), "/v1/erasures/{id}", erasures::show)

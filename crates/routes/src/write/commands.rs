@@ -13,7 +13,7 @@ use super::{Done, Plan, Write};
 use crate::{view::with_note, wire::problem::Problem};
 
 impl Plan {
-    /// Plans commands to the campaign of the path, and answers with that campaign. `explain` describes a refusal.
+    /// Plans commands to the campaign of the path, and responds with that campaign. `explain` describes a rejection.
     pub(crate) fn of_commands(
         write: &Arc<Write>,
         work: Work,
@@ -53,7 +53,7 @@ impl Write {
             .ok_or_else(|| Problem::unknown_campaign(id))
     }
 
-    /// Gives a command the request key of this write, which differs for each caller.
+    /// Gives a command the idempotency key of this write, which differs for each caller.
     pub(crate) fn keyed(
         &self,
         id: &str,
@@ -87,7 +87,7 @@ impl Write {
         if self.is_resumed() { Ok(()) } else { self.expect_revision(revision).map(drop) }
     }
 
-    /// The refusal that [`Write::send`] would return now.
+    /// The rejection that [`Write::send`] would return now.
     pub(crate) fn foresee(&self, id: &str, command: &Command<'_>) -> Result<Option<Verdict>, Problem> {
         if self.has_sent(id, command) {
             return Ok(None);
@@ -97,7 +97,7 @@ impl Write {
         self.campaign(id, |campaign| campaign.refusal(command, now))
     }
 
-    /// Sends a command, which the log compares with `If-Match`. Returns its refusal.
+    /// Sends a command, which the log compares with `If-Match`. Returns its rejection.
     pub(crate) async fn send(&self, id: &str, command: &Command<'_>) -> Result<Option<Verdict>, Problem> {
         if self.has_sent(id, command) {
             return Ok(None);
@@ -125,7 +125,7 @@ impl Write {
             .unwrap_or(false)
     }
 
-    /// The campaign as it is now, as the answer.
+    /// The campaign as it is now, as the response.
     pub(crate) fn show_campaign(&self, id: &str) -> Result<Done, Problem> {
         // The revision comes first, so that it is never newer than what the caller sees.
         let revision = self.revision(id);

@@ -1,4 +1,4 @@
-//! The `Idempotency-Key` of a write: what it stands for, and the answer that the journal keeps for it.
+//! The `Idempotency-Key` of a write: what it stands for, and the response that the journal keeps for it.
 
 use std::{
     collections::HashMap,
@@ -31,9 +31,9 @@ pub(super) struct IdempotencyKey {
     pub(super) given: String,
     /// Stands for the caller, the scope and the key.
     id: String,
-    /// Stands for these and for the request. It is the request key of its commands.
+    /// Stands for these and for the request. It is the idempotency key of its commands.
     pub(super) digest: String,
-    /// An answer can contain a new API key or a user id. So nobody reads it without the request and the caller's token.
+    /// A response can contain a new API key or a user id. So nobody reads it without the request and the caller's token.
     cipher: LessSafeKey,
 }
 
@@ -73,7 +73,7 @@ impl IdempotencyKey {
         };
         let id = hash(&[b"key", caller.key.as_bytes(), scope.as_bytes(), given.as_bytes()]);
         let members = checked.members.as_ref().map(canonical);
-        let query = serde_json::to_vec(&checked.query).expect("texts are JSON");
+        let query = serde_json::to_vec(&checked.query).expect("strings are JSON");
         let request =
             [head.method.as_str().as_bytes(), path.as_bytes(), &query, members.as_deref().unwrap_or(body)];
         let digest = hash(&[b"request", id.as_ref(), hash(&request).as_ref()]);
@@ -89,9 +89,9 @@ impl IdempotencyKey {
         RequestMark { key: self.id.clone(), digest: self.digest.clone(), answer: None }
     }
 
-    /// Encrypts an answer. One that is too large becomes an empty text.
+    /// Encrypts a response. One that is too large becomes an empty string.
     pub(super) fn seal(&self, answer: &Done) -> String {
-        let mut bytes = serde_json::to_vec(answer).expect("an answer is JSON");
+        let mut bytes = serde_json::to_vec(answer).expect("a response is JSON");
         if bytes.len() > ANSWER_BYTES {
             return String::new();
         }
@@ -102,7 +102,7 @@ impl IdempotencyKey {
             Aad::empty(),
             &mut bytes,
         );
-        sealed.expect("the answer is small");
+        sealed.expect("the response is small");
         BASE64.encode(&[&nonce, &bytes[..]].concat())
     }
 
@@ -115,7 +115,7 @@ impl IdempotencyKey {
             )
             .ok()
         };
-        open().ok_or_else(|| not_repeated("it was carried out. Its answer was too large to keep, or belongs to an earlier API key of this name"))
+        open().ok_or_else(|| not_repeated("it was carried out. Its response was too large to keep, or belongs to an earlier API key of this name"))
     }
 }
 
@@ -130,9 +130,9 @@ fn subject(path: &str, variable: &str) -> String {
     }
 }
 
-/// The same bytes for the same JSON, whatever its spaces and the order of its members.
+/// The same bytes for the same JSON, whatever its spaces and the order of its fields.
 fn canonical(members: &impl serde::Serialize) -> Vec<u8> {
-    let text = serde_json::to_vec(members).expect("members are JSON");
+    let text = serde_json::to_vec(members).expect("fields are JSON");
     let Ok(mut value) = serde_json::from_slice::<Value>(&text) else { return text };
     value.sort_all_objects();
     value.to_string().into_bytes()

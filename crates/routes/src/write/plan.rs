@@ -48,7 +48,7 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    /// `trial` changes nothing, and gives the refusal that `effect` would give now, or an answer of the same shape.
+    /// `trial` changes nothing, and gives the rejection that `effect` would give now, or a response of the same shape.
     pub(crate) fn new(
         work: Work,
         trial: impl Future<Output = Result<Done, Problem>> + Send + 'static,
@@ -65,7 +65,7 @@ impl Plan {
         }
     }
 
-    /// A plan whose trial has nothing more to check.
+    /// A plan whose dry run has nothing more to check.
     pub(crate) fn checked(
         work: Work,
         preview: Done,
@@ -79,7 +79,7 @@ impl Plan {
         Plan { is_idle: true, ..Plan::checked(work, answer.clone(), async { Ok(answer.changed(false)) }) }
     }
 
-    /// Adds the resulting definition in plain terms to the answer of the trial. Only a trial computes it.
+    /// Adds the resulting definition in plain terms to the response of the dry run. Only a dry run computes it.
     pub(crate) fn with_outline(self, outline: impl FnOnce() -> CampaignPlan + Send + 'static) -> Plan {
         let trial = self.trial;
         let trial = async move {
@@ -104,12 +104,12 @@ impl Plan {
         Plan { effect: Box::pin(effect), ..self }
     }
 
-    /// For routes that have a spelling of their own for a trial. Its answer stays without `trial`.
+    /// For routes that have a spelling of their own for a dry run. Its response stays without `trial`.
     pub(crate) fn only_tried_if(self, is_dry_run: bool) -> Plan {
         Plan { is_dry_run, ..self }
     }
 
-    /// For an answer that names a customer, or will be out of date. A retry is planned again, so its effect must be safe to repeat.
+    /// For a response that names a customer, or will be out of date. A retry is planned again, so its effect must be safe to repeat.
     pub(crate) fn forget_answer(self) -> Plan {
         Plan { keeps_answer: false, ..self.safe_to_repeat() }
     }
@@ -125,7 +125,7 @@ impl Plan {
     }
 }
 
-/// The answer of a write.
+/// The response of a write.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Done {
     status: u16,
@@ -165,7 +165,7 @@ impl Done {
         Done { status: status.as_u16(), ..self }
     }
 
-    /// Marks an answer that can name a customer.
+    /// Marks a response that can name a customer.
     pub(crate) fn personal(self) -> Done {
         Done { is_personal: true, ..self }
     }
@@ -175,7 +175,7 @@ impl Done {
         Done { turn: Some(Arc::new(turn)), ..self }
     }
 
-    /// Gives the answer an `ETag`.
+    /// Gives the response an `ETag`.
     pub(crate) fn revision(self, revision: u64) -> Done {
         Done { revision: Some(revision), ..self }
     }

@@ -224,7 +224,7 @@ impl Sagas {
         })
     }
 
-    /// Refuses what [`Sagas::pause`] would refuse.
+    /// Rejects what [`Sagas::pause`] would reject.
     ///
     /// # Errors
     /// If no topic can have this name.

@@ -97,7 +97,7 @@ async fn read(cluster: &Cluster, partitions: usize) -> Result<Vec<Option<Vec<u8>
     Ok(found.into_iter().map(newest).collect())
 }
 
-/// Converts the texts in the snapshots of a partition, as [`Machine::convert_texts`] does. Takes and returns values by their keys.
+/// Converts the strings in the snapshots of a partition, as [`Machine::convert_texts`] does. Takes and returns values by their keys.
 /// Incomplete snapshots are left out.
 pub fn convert_snapshots(
     records: HashMap<String, Vec<u8>>,

@@ -1,4 +1,4 @@
-//! Snapshots whose texts are replaced.
+//! Snapshots whose strings are replaced.
 
 use dibs_saga::{LogRecord, Machine, TextPlace, runtime::convert_snapshots};
 

@@ -1,7 +1,7 @@
 //! Three nodes, services with databases, and faults. One seed determines everything.
 //!
 //! Nodes crash, lag, and believe that they still run the partition. Commands arrive late, twice and out of order. Services
-//! crash, refuse, fail, answer late or twice or with invalid data, or not at all. `SEED=17` repeats one world, and
+//! crash, reject, fail, answer late or twice or with invalid data, or not at all. `SEED=17` repeats one world, and
 //! `SEEDS=100000` runs more of them.
 
 use std::collections::BTreeMap;
@@ -181,7 +181,7 @@ impl World {
         service.position += 1;
         let value: serde_json::Value = serde_json::from_slice(&command.value).unwrap();
         let key = value["key"].as_str().unwrap().to_owned();
-        // Always the same for a key, so that every attempt is refused.
+        // Always the same for a key, so that every attempt is rejected.
         let refuses =
             Rng::with_seed(self.seed ^ key.bytes().fold(7, |h, b| h * 31 + u64::from(b))).u8(..100) < 8;
         let forgets = self.forgets_compensations;

@@ -48,7 +48,7 @@ fn definition(rng: &mut Rng) -> (String, Definition) {
     (text, definition)
 }
 
-/// The reaction to an attempt. It depends on nothing else. Parallel steps only succeed or refuse: the order of their retries
+/// The reaction to an attempt. It depends on nothing else. Parallel steps only succeed or reject: the order of their retries
 /// would depend on time.
 fn react(seed: u64, definition: &Definition, (step, direction, attempt): Attempt) -> Reaction {
     let number = step as u64 * 10_000 + u64::from(attempt) * 10 + direction as u64;

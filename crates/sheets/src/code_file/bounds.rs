@@ -19,7 +19,7 @@ pub(super) const PARTS: usize = 10_000;
 /// Most cell styles. Excel allows 65,490.
 pub(super) const STYLES: usize = 100_000;
 
-/// The refusal of a file that has more than this.
+/// The rejection of a file that has more than this.
 pub(super) fn exceeded(limit: impl std::fmt::Display) -> Unclear {
     Unclear::new("too_large", format!("the file has more than {limit}. Copy only the codes into a new file"))
 }

@@ -193,7 +193,7 @@ impl CustomerList {
     }
 }
 
-/// Refuses a document that reads as text, because any of its lines could be a member id. Shops export HTML under the name `.xls`.
+/// Rejects a document that reads as text, because any of its lines could be a member id. Shops export HTML under the name `.xls`.
 fn refuse_document(first: &Row) -> Result<(), Unclear> {
     const STARTS: [&str; 12] = [
         "%pdf",

@@ -1,4 +1,4 @@
-//! What the parameters of an address mean. One that is not known here goes to the driver, which refuses unknown ones.
+//! What the parameters of an address mean. One that is not known here goes to the driver, which rejects unknown ones.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ const IGNORED: &str = "\
     usecursorfetch usejdbccomplianttimezoneshift uselegacydatetimecode uselocalsessionstate useserverprepstmts \
     useunicode zerodatetimebehavior";
 
-/// Parameters about security, with the values that Dibs meets anyway. Other values are refused.
+/// Parameters about security, with the values that Dibs meets anyway. Other values are rejected.
 const MET: &[(&str, &[&str])] = &[
     ("allowpublickeyretrieval", &["true"]),
     ("built_in_roots", &["true"]),

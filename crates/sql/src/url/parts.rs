@@ -7,7 +7,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_e
 /// What is encoded in a part of a URL.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// Errors quote nothing, because any part of a text that is not understood can be the password.
+/// Errors quote nothing, because any part of a string that is not understood can be the password.
 const MALFORMED_URL: &str = "this is not SCHEME://USER:PASSWORD@HOST:PORT/DATABASE?NAME=VALUE. Leave out quotes around it. In a value, write & as %26";
 const MALFORMED_KEYWORDS: &str = "this is not PostgreSQL's host=HOST user=USER dbname=DATABASE, with a value in '…' if it \
                                   has spaces or is empty. For a file of this name, write sqlite:PATH";
@@ -198,7 +198,7 @@ fn encode(bytes: &[u8]) -> String {
     percent_encode(bytes, RESERVED).to_string()
 }
 
-/// Whether a text without `://` was meant for a server: `jdbc:h2:mem`, `user:password@tcp(host)/shop`, `db:5432/shop`.
+/// Whether a string without `://` was meant for a server: `jdbc:h2:mem`, `user:password@tcp(host)/shop`, `db:5432/shop`.
 fn resembles_an_address(text: &str) -> bool {
     let first = text.split('/').next().unwrap_or_default();
     // An env file can leave the quotes around an address.

@@ -10,7 +10,7 @@ fn address(text: &str) -> Address {
     }
 }
 
-/// Why an address is refused before any connection.
+/// Why an address is rejected before any connection.
 fn refusal(text: &str) -> String {
     text.parse::<DatabaseUrl>().and_then(|url| url.check()).expect_err(text)
 }

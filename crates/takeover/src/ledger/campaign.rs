@@ -48,7 +48,7 @@ impl LostEnd<'_> {
                 && verdict != Verdict::Done
             {
                 return Err(TakeOverError::Conflict(format!(
-                    "the log refuses rank {} of {id}: {}",
+                    "the log rejects rank {} of {id}: {}",
                     win.rank,
                     verdict.name()
                 )));
@@ -97,16 +97,16 @@ impl LostEnd<'_> {
         };
         match self.partition.command(id.as_str(), &Command::Create(Box::new(spec)), ACTOR).await?.verdict {
             Verdict::Created => {
-                tracing::warn!(%id, "the campaign is newer than the copy. It gets its coupons from the ledger, and is closed");
+                tracing::warn!(%id, "the campaign is newer than the backup. It gets its coupons from the ledger, and is closed");
                 Ok(())
             }
             other => {
-                Err(TakeOverError::Conflict(format!("the log refuses the campaign {id}: {}", other.name())))
+                Err(TakeOverError::Conflict(format!("the log rejects the campaign {id}: {}", other.name())))
             }
         }
     }
 
-    /// The request key of commands that must count once.
+    /// The idempotency key of commands that must count once.
     fn key(&self) -> String {
         format!("restore-{}", self.restore.offset)
     }
@@ -144,7 +144,7 @@ impl LostEnd<'_> {
                 || !has_same_terms(row, &campaign_row(copied, row.partition))
         };
         if copied.is_some_and(was_changed) {
-            tracing::warn!(id = %row.id, "the campaign was changed after the copy was made: repeat `dibs campaign change`");
+            tracing::warn!(id = %row.id, "the campaign was changed after the backup was made: repeat `dibs campaign change`");
         }
         commands
     }

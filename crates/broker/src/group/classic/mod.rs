@@ -66,7 +66,7 @@ pub(crate) struct Member {
     pub(crate) assignment: Bytes,
     joining: Option<Token>,
     syncing: Option<Token>,
-    /// When the session ends. Ignored while the member waits for an answer, except for new members.
+    /// When the session ends. Ignored while the member waits for a response, except for new members.
     deadline: u64,
     /// The member has not been in a generation yet.
     new: bool,

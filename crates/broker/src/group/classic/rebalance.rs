@@ -205,7 +205,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Repeats the last answer for a member that joins again without a change.
+    /// Repeats the last response for a member that joins again without a change.
     pub(super) fn answer_unchanged(&mut self, now: Now, token: Token, id: &str, fx: &mut Effects) {
         if let Some(member) = self.members.get_mut(id) {
             member.renew_session(now);

@@ -1,4 +1,4 @@
-//! Members with the classic protocol in a consumer group, during a migration between the two protocols. The answers
+//! Members with the classic protocol in a consumer group, during a migration between the two protocols. The responses
 //! look like those of a classic group, but no member waits for another.
 //!
 //! The member epoch is the generation. The coordinator tells a member to rejoin when it must revoke partitions or can

@@ -52,7 +52,7 @@ impl Heartbeat {
     }
 }
 
-/// The answer to a heartbeat.
+/// The response to a heartbeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HeartbeatAnswer {
     pub(crate) member: String,
@@ -367,7 +367,7 @@ fn check(member: &Member, heartbeat: &Heartbeat) -> Result<(), Rejection> {
     if heartbeat.epoch > current.epoch {
         return wrong("greater");
     }
-    // The answer with the new epoch may have been lost. Then the member owns nothing beyond its assignment.
+    // The response with the new epoch may have been lost. Then the member owns nothing beyond its assignment.
     let is_assigned =
         |t: &Uuid, ps: &BTreeSet<i32>| current.assigned.get(t).is_some_and(|has| ps.is_subset(has));
     let missed_answer = heartbeat.epoch == current.previous

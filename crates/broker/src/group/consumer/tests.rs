@@ -84,7 +84,7 @@ struct Client {
     owned: PartitionSet,
     /// The assignment to reach after the client has revoked partitions.
     goal: Option<PartitionSet>,
-    /// Whether the next heartbeat has all fields, as after a lost answer.
+    /// Whether the next heartbeat has all fields, as after a lost response.
     full: bool,
     state: ClientState,
     leads: Vec<(String, Bytes)>,
@@ -410,7 +410,7 @@ impl Simulation {
         self.process(fx);
     }
 
-    /// Replays the records. Clients that waited for an answer ask again.
+    /// Replays the records. Clients that waited for a response ask again.
     fn restart(&mut self) {
         let mut shard = GroupShard::new(self.config.clone());
         for record in &self.records {

@@ -204,7 +204,7 @@ impl Script {
         }
     }
 
-    /// Writes the answers and the group's new state.
+    /// Writes the responses and the group's new state.
     fn take(&mut self, fx: Effects) {
         for (_, answer) in fx.answers {
             let line = match answer {

@@ -100,7 +100,7 @@ pub(crate) enum MemberState {
 pub(crate) struct CurrentAssignment {
     /// −2 while a static member is temporarily away.
     pub(crate) epoch: i32,
-    /// The epoch before. A member whose last answer was lost still sends it.
+    /// The epoch before. A member whose last response was lost still sends it.
     pub(crate) previous: i32,
     pub(crate) state: MemberState,
     pub(crate) assigned: Partitions,

@@ -34,7 +34,7 @@ pub struct HistoryWriter {
 }
 
 impl HistoryWriter {
-    /// Starts to convert a partition of the log. A dry run writes nothing, and cannot be committed.
+    /// Starts to convert a partition of the log. A test writes nothing, and cannot be committed.
     pub fn open(
         cluster: &Cluster,
         number: u32,

@@ -1,4 +1,4 @@
-//! The brakes of a campaign without parts.
+//! The emergency controls of a campaign without parts.
 
 use dibs_decide::Status;
 use dibs_model::{Brake, CampaignSpec, Verdict};

@@ -1,10 +1,10 @@
-//! A request key names one command.
+//! An idempotency key names one command.
 
 use dibs_model::{Command, Verdict};
 
 use super::Twin;
 
-/// What a request key is unique for, and the key.
+/// What an idempotency key is unique for, and the key.
 fn scope<'c>(command: &'c Command<'_>) -> Option<(String, &'c str)> {
     let (scope, key) = match command {
         Command::Confirm { user, key, .. } => (format!("confirm {user}"), key),

@@ -1,4 +1,4 @@
-//! Remembers accepted tokens, so that a press needs no second check of its signature. The event page shows its token before the opening.
+//! Remembers accepted tokens, so that an attempt needs no second check of its signature. The event page shows its token before the opening.
 
 use std::{
     collections::HashMap,

@@ -1,4 +1,4 @@
-//! Tells whether the settings refuse the shop's own customers.
+//! Tells whether the settings reject the shop's own customers.
 //!
 //! Only unexpired tokens with a valid signature count, because everybody can send others.
 
@@ -12,7 +12,7 @@ use super::{
     refusal::{Reason, Refusal},
 };
 
-/// Different tokens that must be refused in a row after an accepted one. A few may be meant for another service of the same provider.
+/// Different tokens that must be rejected in a row after an accepted one. A few may be meant for another service of the same provider.
 const IN_A_ROW: usize = 10;
 
 /// What the tokens since the start, or since the latest change of the settings, say about the login.
@@ -22,7 +22,7 @@ pub enum LoginHealth {
     Untested,
     /// Tokens are accepted.
     Working,
-    /// Tokens with a valid signature are refused. The text says why the latest one was.
+    /// Tokens with a valid signature are rejected. The text says why the latest one was.
     Refusing(&'static str),
 }
 

@@ -87,7 +87,7 @@ fn in_base64url(jwk: &Value) -> Value {
     jwk
 }
 
-/// Returns the usual algorithm of a key, and its content. Members that Dibs does not use, such as `x5c`, may have any type.
+/// Returns the usual algorithm of a key, and its content. Fields that Dibs does not use, such as `x5c`, may have any type.
 fn material(jwk: &Value) -> Option<(Algorithm, DecodingKey)> {
     let parameters = AlgorithmParameters::deserialize(jwk).ok()?;
     let usual = match &parameters {
@@ -102,7 +102,7 @@ fn material(jwk: &Value) -> Option<(Algorithm, DecodingKey)> {
     Some((usual, DecodingKey::from_jwk(&jwk).ok()?))
 }
 
-/// Names the member that makes a key of a known type and curve unreadable. The library's errors do not.
+/// Names the field that makes a key of a known type and curve unreadable. The library's errors do not.
 fn check_members(jwk: &Value, kind: (Option<&str>, Option<&str>)) -> anyhow::Result<()> {
     let members: &[&str] = match kind {
         (Some("oct"), _) => &["k"],

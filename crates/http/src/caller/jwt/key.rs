@@ -74,7 +74,7 @@ fn check_secret(secret: &[u8]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Some libraries write leading zeros, which ring refuses (RFC 7518, 6.3.1.1).
+/// Some libraries write leading zeros, which ring rejects (RFC 7518, 6.3.1.1).
 fn without_leading_zeros(number: &[u8]) -> &[u8] {
     &number[number.iter().take_while(|byte| **byte == 0).count()..]
 }

@@ -51,7 +51,7 @@ pub(super) fn secret(file: &[u8]) -> anyhow::Result<Vec<Key>> {
 
 /// Decodes an HMAC secret in base64 or base64url, with or without padding and line breaks.
 ///
-/// Java's jjwt takes any text of this alphabet, and ignores the bits that fill no byte. Many secrets are such texts.
+/// Java's jjwt takes any text of this alphabet, and ignores the bits that fill no byte. Many secrets are such strings.
 pub(super) fn base64_secret(file: &[u8]) -> anyhow::Result<Vec<Key>> {
     refuse_other_forms(file)?;
     let mut text = without_byte_order_mark(file).to_vec();

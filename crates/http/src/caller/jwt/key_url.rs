@@ -124,7 +124,7 @@ fn keys_url(url: &str, document: &[u8]) -> anyhow::Result<String> {
     let Ok(Discovery { issuer, jwks_uri }) = serde_json::from_slice(document) else {
         bail!("its discovery document has no issuer and jwks_uri. Give the URL of the keys as --jwt-key");
     };
-    // Section 4.3. Tokens have the issuer of the document, so they would be refused anyway.
+    // Section 4.3. Tokens have the issuer of the document, so they would be rejected anyway.
     ensure!(
         issuer == url,
         "its discovery document names the issuer {issuer:?}. Set --jwt-issuer to exactly that"
@@ -155,7 +155,7 @@ fn client(url: &str) -> anyhow::Result<Client> {
 fn download(url: &str) -> anyhow::Result<Vec<u8>> {
     let client = client(url)?;
     let response = client.get("", &[("accept", "application/json, application/jwk-set+json, */*")])?;
-    ensure!(response.status() == 200, "{} answers with status {}", client.shown_url(), response.status());
+    ensure!(response.status() == 200, "{} responds with status {}", client.shown_url(), response.status());
     Ok(response.read(key_file::MAX_BYTES)?)
 }
 

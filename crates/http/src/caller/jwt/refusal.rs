@@ -1,10 +1,10 @@
-//! Why a token is refused: a label for the metrics, and a sentence for the caller.
+//! Why a token is rejected: a label for the metrics, and a sentence for the caller.
 
 use metrics::counter;
 
 use crate::wire::problem::Problem;
 
-/// A refused token. The sentence never quotes it.
+/// A rejected token. The sentence never quotes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Refusal {
     pub(super) reason: Reason,
@@ -62,14 +62,14 @@ impl Reason {
         }
     }
 
-    /// Counts refusals for this reason.
+    /// Counts rejections for this reason.
     pub(super) fn count_by(self, refusals: u64) {
         counter!("dibs_jwt_refusals_total", "reason" => self.label()).increment(refusals);
     }
 }
 
 impl Refusal {
-    /// Counts the refusal, and returns its answer.
+    /// Counts the rejection, and returns its response.
     pub(super) fn report(self) -> Problem {
         self.reason.count_by(1);
         match self.reason {

@@ -1,4 +1,4 @@
-//! Verifies one token with `jsonwebtoken`, and says why it is refused.
+//! Verifies one token with `jsonwebtoken`, and says why it is rejected.
 
 use std::{fmt, marker::PhantomData};
 
@@ -61,7 +61,7 @@ pub(super) fn validation(
     validation
 }
 
-/// The names in a text with commas between them.
+/// The names in a string with commas between them.
 pub(super) fn names(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|name| !name.is_empty())
 }
@@ -152,7 +152,7 @@ impl<'t> Token<'t> {
     }
 
     /// Decodes a token that `jsonwebtoken` cannot read as it is. Such a token has the algorithm `Ed25519`, an unexpected type in
-    /// its header, or other values than texts in the list of `iss` or `aud`.
+    /// its header, or other values than strings in the list of `iss` or `aud`.
     ///
     /// The library validates claims only as part of a token. So after the signature is verified, it gets them in a new one.
     fn decode_unusual(&self, key: &Key, validation: &Validation) -> Result<Claims, Error> {
@@ -174,7 +174,7 @@ impl<'t> Token<'t> {
     }
 }
 
-/// Says why a token is refused. The library's own texts can quote the token.
+/// Says why a token is rejected. The library's own strings can quote the token.
 fn reason(error: &Error) -> Refusal {
     let claim = match error.kind() {
         ErrorKind::InvalidSignature => return Reason::Signature.because("the JWT's signature is not valid"),
@@ -288,7 +288,7 @@ impl Validated {
     }
 }
 
-/// Reads a member for which `null` is not the same as its absence.
+/// Reads a field for which `null` is not the same as its absence.
 fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(member: D) -> Result<Option<T>, D::Error> {
     T::deserialize(member).map(Some)
 }

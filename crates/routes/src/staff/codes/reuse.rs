@@ -18,7 +18,7 @@ use crate::{
     write::Write,
 };
 
-/// Most campaigns that an answer names.
+/// Most campaigns that a response names.
 const NAMED: usize = 10;
 
 /// What the lists of other campaigns have of a file.
@@ -148,7 +148,7 @@ impl OtherLists {
     pub(super) fn refuse_codes_in_use(&self) -> Result<(), Problem> {
         if let Some((campaign, (line, code))) = &self.set_aside {
             let detail = format!(
-                "a win of {campaign} that a take-over has lost may have {code} of line {line}. If your partner confirms that \
+                "a win of {campaign} that a failover has lost may have {code} of line {line}. If your partner confirms that \
                  these codes are unused, take them out with `dibs campaign remove-codes {campaign} FILE` first"
             );
             return Err(refusal(detail, *line, code)
@@ -214,7 +214,7 @@ fn refusal(detail: String, line: usize, code: &str) -> Problem {
         .with(|members| (members.line, members.cell) = (Some(line), Some(code.into())))
 }
 
-/// Index of the first code that a take-over has set aside.
+/// Index of the first code that a failover has set aside.
 fn first_set_aside(app: &RouteState, id: &CampaignId, found: &[(usize, u32)]) -> Option<usize> {
     let is_set_aside = app.flow.set_aside_codes(id);
     found.iter().filter(|(_, number)| is_set_aside(*number)).map(|(index, _)| *index).min()

@@ -1,4 +1,4 @@
-//! Refuses a valid definition or change that would not do what it says.
+//! Rejects a valid definition or change that would not do what it says.
 
 use std::ops::RangeInclusive;
 
@@ -11,7 +11,7 @@ use dibs_model::{
 use super::{choice_times, invalid_field, invalid_times};
 use crate::wire::problem::Problem;
 
-/// Refuses settings that are unclear or that contradict each other. A campaign that has them already keeps them.
+/// Rejects settings that are unclear or that contradict each other. A campaign that has them already keeps them.
 pub(super) fn check_meaning(
     spec: &CampaignSpec,
     before: Option<&CampaignSpec>,
@@ -37,7 +37,7 @@ pub(super) fn check_meaning(
     Ok(())
 }
 
-/// Refuses a change of a setting that cannot have its effect. Before the opening it checks only `closes_at`, because people edit a
+/// Rejects a change of a setting that cannot have its effect. Before the opening it checks only `closes_at`, because people edit a
 /// plan one setting at a time.
 pub(super) fn check_effect(
     spec: &CampaignSpec,
@@ -47,7 +47,7 @@ pub(super) fn check_effect(
     let (change, old) = (Changed { spec, before, now }, before.values());
     for (setting, _) in spec.values().into_iter().filter(|(setting, value)| old.get(setting) != Some(value)) {
         let is_checked = before.has_begun(now) || setting == Setting::ClosesAt;
-        // The log refuses it, because the campaign has ended.
+        // The log rejects it, because the campaign has ended.
         let is_too_late = !before.draft && now >= before.ends_at() && !setting.can_change_after_closing();
         if let Some(why) = (is_checked && !is_too_late).then(|| change.why_idle(setting)).flatten() {
             let name = setting.name();
@@ -72,7 +72,7 @@ impl Changed<'_> {
         let is_over = self.openings(spec).next().is_none();
         let reason = match setting {
             Setting::ClosesAt => return self.why_closing_is_idle(),
-            // The log refuses it with a better reason.
+            // The log rejects it with a better reason.
             Setting::Rounds | Setting::Choices | Setting::Limits
                 if before.broken_promise(spec, now).is_some() =>
             {
@@ -90,22 +90,22 @@ impl Changed<'_> {
             Setting::ValidUntil
                 if spec.validity.until > before.validity.until && self.keeps_coupon_ends() =>
             {
-                "valid_days ends every coupon earlier. Change it too"
+                "valid_days makes every coupon expire earlier. Change it too"
             }
             Setting::ValidUntil
                 if spec.validity.until > before.validity.until
                     && spec.allotment.span().valid_until <= before.validity.until =>
             {
-                "choice_times ends every coupon earlier. Change it too"
+                "choice_times makes every coupon expire earlier. Change it too"
             }
             Setting::ChoiceTimes => return self.why_times_are_idle(),
             Setting::ValidDays if self.keeps_coupon_ends() => {
-                "valid_until ends every coupon earlier. Change it too"
+                "valid_until makes every coupon expire earlier. Change it too"
             }
             Setting::RemindDays if spec.validity.remind_days > 0 && now >= self.last_coupon_end() => {
-                "all coupons have ended"
+                "all coupons have expired"
             }
-            Setting::MaxRedemptions if now >= self.last_coupon_end() => "all coupons have ended",
+            Setting::MaxRedemptions if now >= self.last_coupon_end() => "all coupons have expired",
             Setting::CancelUntil
                 if spec.service_cancels && before.service_cancels && self.extends_cancelling() =>
             {
@@ -155,7 +155,7 @@ impl Changed<'_> {
             _ if end == spec.ends_at() => {
                 format!("the last round ends at {}. A longer campaign needs more rounds", Time(end))
             }
-            _ => format!("the coupons end at {}. Change valid_until too", Time(end)),
+            _ => format!("the coupons expire at {}. Change valid_until too", Time(end)),
         })
     }
 

@@ -8,7 +8,7 @@ use serde_json::{Map, Value as Json};
 
 use super::rounds::FIELDS as DAILY;
 
-/// `values` has all settings of a definition, or those of a change. What cannot keep the past stays as it is, and the log refuses it.
+/// `values` has all settings of a definition, or those of a change. What cannot keep the past stays as it is, and the log rejects it.
 pub(super) fn keep(values: &mut SettingValues, stored: &CampaignSpec, now: Timestamp) {
     let before = stored.values();
     // A later database of zones must not make an unchanged file differ.

@@ -92,7 +92,7 @@ struct Chance {
     coupon_end: Option<Timestamp>,
 }
 
-/// Presses in a new campaign for each step and store, so that no press uses the units of another one.
+/// Attempts in a new campaign for each step and store, so that no attempt uses the units of another one.
 fn chances(spec: &CampaignSpec) -> Vec<Chance> {
     let try_claims = |(step, store, now)| {
         let mut state = State::new(1);

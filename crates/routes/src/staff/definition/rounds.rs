@@ -35,7 +35,7 @@ pub(super) fn for_log(mut rounds: Value) -> Result<(Value, Option<Timestamp>), S
             .map_err(|error| format!("daily needs a list of times, zone, from and days: {error}"))?
             .times()?;
         end = times.pop().map(Timestamp).filter(|_| !fields.contains_key("open_seconds"));
-        // An answer has both.
+        // A response has both.
         if listed.is_some_and(|listed| listed != times) {
             return Err("daily and at give different times. Set only one of them".into());
         }

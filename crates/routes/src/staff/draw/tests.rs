@@ -170,7 +170,7 @@ fn a_long_list_is_drawn_in_steps_through_restarts_and_late_claims() {
     assert!(positions.is_sorted() && positions[0] > 3_000, "{positions:?}");
 }
 
-/// 2,000 people, and 100 scripts with ten accounts and one card each. The scripts press first, and again after each return.
+/// 2,000 people, and 100 bots with ten accounts and one card each. The bots press first, and again after each return.
 /// Three rounds of an hour, with two pairs of each size in the whole event.
 fn three_rounds() -> Event {
     let rounds = json!({"every_seconds": 3_600, "count": 3});
@@ -245,7 +245,7 @@ fn scripts_with_ten_accounts_get_their_fair_share() {
         all += event.campaign().win_count() as usize;
         of_scripts += event.campaign().wins_after(0).filter(|win| win.user.starts_with("script")).count();
     }
-    println!("scripts have {of_scripts} of {all} wins");
+    println!("bots have {of_scripts} of {all} wins");
     assert!(all == 20 * 120 && of_scripts * 100 <= all * 6, "{of_scripts} of {all}");
 }
 

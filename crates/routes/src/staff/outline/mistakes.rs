@@ -53,7 +53,7 @@ pub(super) fn in_times(
     if loses_rounds || (until < end && end != Timestamp::NEVER) {
         let lost = if loses_rounds { "the last round begins" } else { "the campaign closes" };
         let text = format!(
-            "Coupons end at {}, before {lost}. Nobody can win after that. Set a later valid_until.",
+            "Coupons expire at {}, before {lost}. Nobody can win after that. Set a later valid_until.",
             Time(until)
         );
         found.push(state(Kind::CouponsEndEarly, text, at(until)));
