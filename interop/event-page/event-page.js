@@ -61,6 +61,8 @@ const refusals = /Failed to load resource/;
 async function customer(user, options = {}) {
   const context = await browser.newContext({
     viewport: sizes.phone,
+    // As on a real phone. With bars of one pixel, zbar misreads about one barcode in fifty.
+    deviceScaleFactor: 2,
     locale: 'ko',
     timezoneId: 'Asia/Seoul',
     reducedMotion: 'reduce',
