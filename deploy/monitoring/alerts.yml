@@ -6,7 +6,7 @@ groups:
         expr: up{job="dibs"} == 0
         for: 1m
         annotations:
-          summary: "{{ $labels.instance }} does not answer."
+          summary: "{{ $labels.instance }} does not respond."
       - alert: DibsNodeNotReady
         expr: haproxy_server_status{proxy="repeatable", state="UP"} == 0
         for: 1m
@@ -27,7 +27,7 @@ groups:
         expr: min by (job, partition) (dibs_issuing_stalled) == 1
         for: 1m
         annotations:
-          summary: "No coupons of partition {{ $labels.partition }} reach the ledger. Users still get their answers."
+          summary: "No coupons of partition {{ $labels.partition }} reach the ledger. Users still get their responses."
       - alert: DibsRowLeftOut
         expr: increase(dibs_dead_letters_total[5m]) > 0
         annotations:
@@ -46,7 +46,7 @@ groups:
         expr: max by (job) (dibs_relay_blocked) > 0
         for: 1m
         annotations:
-          summary: "An event is refused, and holds back later events of its user. See `dibs relay refused`."
+          summary: "An event is rejected, and holds back later events of its user. See `dibs relay refused`."
       - alert: DibsEventsNotTaken
         expr: max by (job) (dibs_relay_failing_seconds) > 900
         annotations:
@@ -63,7 +63,7 @@ groups:
         expr: max by (job) (dibs_coupons_refused) > 0
         for: 1m
         annotations:
-          summary: "The database refuses coupons. They wait until the cause is gone. `GET /v1/ledger` names it."
+          summary: "The database rejects coupons. They wait until the cause is gone. `GET /v1/ledger` names it."
       - alert: DibsBackupOld
         expr: min by (job) (dibs_backup_age_seconds) > 26 * 3600
         annotations:
@@ -131,21 +131,21 @@ groups:
         expr: dibs_jwt_logins_refused == 1
         for: 1m
         annotations:
-          summary: "{{ $labels.instance }} refuses tokens with a valid signature. The checks of a campaign name the setting."
+          summary: "{{ $labels.instance }} rejects tokens with a valid signature. The checks of a campaign name the setting."
       # It also finds a wrong key. Everybody can cause it while few customers are signed in.
       - alert: DibsTokensRefused
         expr: >-
           sum by (job) (increase(dibs_jwt_refusals_total{reason!="missing"}[5m]))
           > 100 + 9 * sum by (job) (increase(dibs_jwt_accepted_total[5m]))
         annotations:
-          summary: "Over 90 % of the tokens are refused. The label `reason` of dibs_jwt_refusals_total says why."
+          summary: "Over 90 % of the tokens are rejected. The label `reason` of dibs_jwt_refusals_total says why."
       - alert: DibsKeysNotFetched
         expr: >-
           increase(dibs_jwt_key_fetches_total{result="failed"}[5m]) > 0
           unless ignoring (result) increase(dibs_jwt_key_fetches_total{result="done"}[5m]) > 0
         for: 15m
         annotations:
-          summary: "{{ $labels.instance }} cannot fetch the keys of the identity provider. It will refuse tokens of new keys."
+          summary: "{{ $labels.instance }} cannot fetch the keys of the identity provider. It will reject tokens of new keys."
       - alert: DibsErasureOverdue
         expr: max by (job) (dibs_erasure_due_campaigns) > 0
         for: 2d

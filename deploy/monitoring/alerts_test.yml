@@ -208,7 +208,7 @@ tests:
           - labels: '{alertname="DibsIntakeStalled", campaign="stuck"}'
             value: 1
 
-  - name: 500 of 500 tokens are refused between two scrapes.
+  - name: 500 of 500 tokens are rejected between two scrapes.
     interval: 15s
     input_series:
       - series: dibs_jwt_accepted_total{job="dibs", instance="a"}

@@ -771,8 +771,8 @@ await test('the editor offers a draw against scripts, also with choices, quantit
   await shown(page, '예비 순번대로 드려요');
   await inspect(page, 'editor-draw-ko');
   await press(page, 'English');
-  await field(page, 'Presses in the first 10 seconds count the same').uncheck();
-  await field(page, 'Presses in the first 10 seconds count the same').check();
+  await field(page, 'Claims in the first 10 seconds count the same').uncheck();
+  await field(page, 'Claims in the first 10 seconds count the same').check();
   await inspect(page, 'editor-draw-en');
   await press(page, '한국어');
   await showMore(page);

@@ -21,7 +21,7 @@ const TEXTS = {
     benefit: 'A free strawberry latte',
     conditions: ['Regular size, ordered in the store', 'Not together with other discounts'],
     names: { store: 'Store', seongsu: 'Seongsu', yeonnam: 'Yeonnam', pangyo: 'Pangyo' },
-    till: { label: 'Name of the till', name: 'Till 1', save: 'Save and start', valid: 'Valid' },
+    till: { label: 'Name of this POS', name: 'POS 1', save: 'Save and start', valid: 'Valid' },
   },
   ko: {
     title: '딸기 위크',

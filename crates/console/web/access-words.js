@@ -72,7 +72,7 @@ export const words = {
     configured: 'From the settings of the server. It can be changed only there.',
     created: (day, by) => `Made ${day}${by ? ` by ${by}` : ''}`,
     until: (end) => `Until ${end}`,
-    endless: 'No end',
+    endless: 'No expiry',
     ended: 'Expired',
     give: 'Give access',
     giveFirst: 'Make my admin key',
@@ -84,7 +84,7 @@ export const words = {
     endHint: 'Without one, the key works until you revoke it.',
     roles: {
       operator: { name: 'Marketing and support', may: 'Runs events, finds people, cancels coupons, erases users' },
-      till: { name: 'Till', may: 'Checks and redeems coupons, and undoes that' },
+      till: { name: 'POS', may: 'Checks and redeems coupons, and undoes that' },
       viewer: { name: 'Read-only', may: 'Sees events, results and customers' },
       admin: { name: 'Administrator', may: 'Does everything, and gives access' },
       backend: { name: 'Shop’s server', may: 'A program that claims, cancels and redeems for customers' },

@@ -177,7 +177,7 @@ const en = {
     done: 'Resumed',
     units: 'Coupons to keep unsold',
     effects: (c, { units }) => [
-      `Up to ${count(c.may_be_missing)} wins may be missing in the copy.`,
+      `Up to ${count(c.may_be_missing)} wins may be missing from the backup.`,
       `Coupons that stay unsold for these customers: ${count(Math.min(units, c.may_be_missing))}.`,
       'They count in no limit of a choice or a round.',
       ...(c.hold_seconds ? ['Confirm lost payments again first. Otherwise their coupons go to other customers.'] : []),
@@ -225,7 +225,7 @@ const en = {
     stock_limit: 'This event cannot have so many coupons. Add fewer, or create a new event.',
     wins_may_be_missing: 'The restored wins have not been compared with the database yet. Try again in a moment.',
     idempotency_key_reused: 'Your earlier request has worked. Go back, reload, and check the stock.',
-    lost: 'The server has not answered, so this may not be done. Press again: it counts only once.',
+    lost: 'The server has not responded, so this may not be done. Press again: it counts only once.',
   },
 };
 

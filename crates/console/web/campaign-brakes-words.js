@@ -198,7 +198,7 @@ const en = {
   addOne: (name) => `Add one ${name}`,
   addOption: 'Add an option',
   reason: 'Reason',
-  reasonHint: 'Customers and tills see this text. You cannot change it later.',
+  reasonHint: 'Customers and POS terminals see this text. You cannot change it later.',
   round: 'Round',
   roundHint: (n) => `Leave it empty for all rounds. You can name round ${n} or a later one.`,
   wholeRound: 'The whole round',
@@ -212,7 +212,7 @@ const en = {
   recalled: 'The unused coupons are recalled',
   because: (reason) => `Reason: ${reason}`,
   pending: (n) =>
-    n ? `Coupons still to go through: ${count(n)}. Tills refuse them already.` : 'All of them are cancelled.',
+    n ? `Coupons still to go through: ${count(n)}. POS terminals reject them already.` : 'All of them are cancelled.',
   stopped: 'Redemptions are stopped',
   parts: { paused: (name) => `Paused: ${name}`, closed: (name) => `Ended: ${name}` },
   brakes: {
@@ -221,8 +221,8 @@ const en = {
       yes: 'Stop redemptions',
       done: 'Redemptions are stopped',
       effects: (c, { units, people }) => [
-        `Unused coupons (${count(units)}) are refused until you resume. People affected: ${count(people)}.`,
-        'No coupon is cancelled, and none gets a later end.',
+        `Unused coupons (${count(units)}) are rejected until you resume. People affected: ${count(people)}.`,
+        'No coupon is cancelled, and none gets a later expiry.',
         c.state !== 'closed' && 'This does not stop claims. To stop them too, pause the event.',
       ],
     },
@@ -242,7 +242,7 @@ const en = {
         isCounted
           ? `Unused wins (${count(units)}) are cancelled. People who lose a coupon or a place: ${count(people)}.`
           : 'All unused wins are cancelled. Their number is unknown, because the shop’s table has not been read.',
-        'Tills refuse them at once. Used coupons stay as they are.',
+        'POS terminals reject them at once. Used coupons stay as they are.',
         c.state === 'closed' ? 'This cannot be undone.' : 'The event ends too. This cannot be undone.',
       ],
     },
@@ -308,7 +308,7 @@ const en = {
     draw_pending: 'The draw is about to take place. Try again after it.',
     changed_meanwhile: 'Nothing was done, because the event was changed elsewhere. Go back, and try again.',
     idempotency_key_reused: 'Your earlier request has worked. Go back, and reload.',
-    lost: 'The server has not answered, so this may not be done. Press again: it counts only once.',
+    lost: 'The server has not responded, so this may not be done. Press again: it counts only once.',
   },
 };
 

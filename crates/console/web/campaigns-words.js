@@ -309,7 +309,7 @@ const en = {
   nthRound: (n) => `Round ${n}`,
   roundSoldOut: (n) => `Round ${n} sold out`,
   restIsPaused: 'Only the rest is paused',
-  drawnTooLate: 'Nobody has won, because the coupons or the time to pay had ended before the draw.',
+  drawnTooLate: 'Nobody has won, because the coupons or the time to pay had expired before the draw.',
   roundOpens: ({ round, at }) => `Round ${round} ${timeWords(at)}`,
 
   back: 'All events',
@@ -457,7 +457,7 @@ const en = {
     beacon: ({ draws_by_itself: drawsByItself, error }) =>
       error ?? (drawsByItself ? 'good' : 'none, so an operator must draw'),
     intake: intakeCheck,
-    issuing: ({ refused, error }) => error ?? `${count(refused)} refused by the database`,
+    issuing: ({ refused, error }) => error ?? `${count(refused)} rejected by the database`,
     backup: ({ backed_up_at: at }) => (at ? `latest: ${timeWords(at)}` : 'never made'),
     nodes: ({ nodes }) =>
       nodes > 1 ? `${nodes} servers are running` : 'only one server, so its failure stops the event',
@@ -474,30 +474,30 @@ const en = {
     database: ({ latency_us: us, error }) => error ?? `${millis(us)} ms`,
     claimers: ({ proven_by: by }) =>
       ({
-        gateway: 'the gateway proves it',
+        gateway: 'the reverse proxy identifies them',
         jwt: 'a JWT proves it',
         link: 'a personal link proves it',
         request: 'the request names them',
       })[by],
     log: ({ ready, partitions, error }) => error ?? (ready === partitions ? 'good' : `${ready} of ${partitions} ready`),
     events: ({ refused, failing_seconds: seconds, error }) =>
-      error ?? (refused ? `${count(refused)} refused` : seconds ? `failing for ${count(seconds)} s` : 'good'),
+      error ?? (refused ? `${count(refused)} rejected` : seconds ? `failing for ${count(seconds)} s` : 'good'),
   },
 
   rehearsal: 'Rehearsal',
   rehearsalLead: (n, scripts) =>
-    `${n} simulated people and ${scripts} scripts press within one second on this server. No real coupon is issued, and no data stay.`,
+    `${n} simulated people and ${scripts} bots claim within one second on this server. No real coupon is issued, and no data stay.`,
   rehearse: 'Rehearse the opening',
   again: 'Run again',
   running: (n) => `${n} people are pressing`,
   passed: 'Rehearsal passed',
   rehearsed: (n, time) =>
-    `The coupons were exact, and all ${n} people got an answer within ${time}. All rehearsal data is deleted.`,
+    `The coupons were exact, and all ${n} people got a response within ${time}. All rehearsal data is deleted.`,
   paceKept: (pace) => `The pace was kept (${pace}).`,
   paceMissed: (pace) => `The pace was missed (${pace}).`,
-  overtaken: 'Lost to a later press',
-  scriptsWin: 'Scripts win before people do',
-  scriptsWon: (scripts, won, fair) => `${scripts} scripts won ${won} of the coupons. Their fair share is ${fair}.`,
+  overtaken: 'Lost to a later claim',
+  scriptsWin: 'Bots win before people do',
+  scriptsWon: (scripts, won, fair) => `${scripts} bots won ${won} of the coupons. Their fair share is ${fair}.`,
   scriptsRemedy: 'If the coupon is valuable, use a draw. Then speed gives no advantage.',
   scriptsDrawn: 'In the draw, speed gives no advantage.',
   failed: 'Rehearsal failed',
@@ -507,7 +507,7 @@ const en = {
   rehearsalError: (error) => `It stopped early. Tell your developers: ${error}`,
   twice: 'Issued twice',
   over: 'Oversold',
-  slow: 'Answer time for 99%',
+  slow: 'Response time for 99%',
 
   draw: 'Draw',
   drawNow: 'Draw now',

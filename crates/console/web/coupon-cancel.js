@@ -41,13 +41,13 @@ const words = {
     reasons: { customer_request: 'Customer’s request', abuse: 'Abuse', mistake: 'Mistake', other: 'Other' },
     refusals: {
       in_use:
-        'This coupon has been used, so it cannot be cancelled. To undo a mistake, start at the till or the online order.',
-      cancellation_pending: 'The shop’s database has not answered yet. If the coupon is unused, it will be cancelled.',
+        'This coupon has been used, so it cannot be cancelled. To undo a mistake, start at the POS or the online order.',
+      cancellation_pending: 'The shop’s database has not responded yet. If the coupon is unused, it will be cancelled.',
       replaced: 'This coupon has been replaced. Reload the page, and cancel the new one.',
       expired: 'This coupon has expired, so there is nothing to cancel.',
       draw_pending: 'The draw is about to take place. Try again after it.',
       unknown_coupon: 'This coupon cannot be found. Reload the page.',
-      lost: 'The server has not answered, so the coupon may still be valid. Press again: it counts only once.',
+      lost: 'The server has not responded, so the coupon may still be valid. Press again: it counts only once.',
     },
   },
 };

@@ -130,7 +130,7 @@ const words = {
       recalled: 'The coupons of this event were recalled, so none can be granted.',
       codes_missing: 'All imported codes are given out. Import another one first.',
       draw_pending: 'The draw is about to take place. Try again after it.',
-      cancellation_pending: 'The shop’s database has not answered yet. If the coupon is unused, it will be replaced.',
+      cancellation_pending: 'The shop’s database has not responded yet. If the coupon is unused, it will be replaced.',
       lost: 'The server has not responded. Press again: only one coupon is issued.',
     },
   },

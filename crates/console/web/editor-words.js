@@ -225,7 +225,7 @@ const en = {
     once: ['Opens once', 'It opens at a set time, and the first to press win.'],
     daily: ['Opens daily', 'Each day has its own coupons, at the same time.'],
     choice: ['With a choice', 'Each store or item has a quantity, and customers choose.'],
-    draw: ['Draw', 'People enter for a while, and a draw decides. Fast scripts gain nothing.'],
+    draw: ['Draw', 'People enter for a while, and a draw decides. Fast bots gain nothing.'],
     pay: ['Pay to confirm', 'A coupon is reserved, and a payment in time confirms it.'],
     copy: ['Copy an earlier event', 'The same settings, with new dates.'],
   },
@@ -320,7 +320,7 @@ const en = {
   holdsAll: 'With a pace of 0, all winners wait until you raise it.',
   admitsAll: 'Without a pace, all queued winners enter at once.',
   confirmsUnpaid: 'Customers can confirm by themselves, and get the coupon without paying.',
-  countTheSame: (span) => `Presses in the first ${span} count the same`,
+  countTheSame: (span) => `Claims in the first ${span} count the same`,
   noDraws: 'To use draws, ask your developers to start the server with --beacon.',
   manualDraw:
     'The event will stall until staff draw by hand. Ask your developers for --beacon, or clear the entry time before it opens.',
@@ -353,7 +353,7 @@ const en = {
       header: 'It is not clear whether this row is a header or a code.',
       no_codes: 'The file has no codes. Check the file.',
       empty_cell: 'A row has no code.',
-      not_a_code: 'A cell is no code. A code has up to 64 letters, digits, - and _.',
+      not_a_code: 'A cell is not a valid code. A code has up to 64 letters, digits, - and _.',
       changed_by_excel: "Excel seems to have changed a code. Upload the partner's own file.",
       rounded: "All codes have zeros after 15 digits, as if Excel had rounded them. Upload the partner's own file.",
       word: 'A row looks like a header or a missing value. Remove it, and upload the file again.',
@@ -403,7 +403,7 @@ const en = {
   oneLanguage: (lang) =>
     `You are editing the ${lang === 'ko' ? 'Korean' : 'English'} texts. The others stay, unless you delete their line. To edit them, switch the console’s language and reload.`,
   expiresBeforeSlot:
-    'Its coupons would expire before they can be used. Under “Coupons are valid”, choose a longer time or “No end”.',
+    'Its coupons would expire before they can be used. Under “Coupons are valid”, choose a longer time or “No expiry”.',
   afterLastRound: (time) =>
     `The last round ends on ${time}, and a later closing time adds no round. Choose an earlier time, or clear it.`,
   refusals: {

@@ -147,7 +147,7 @@ const en = {
       'This event needs facts such as a grade or a device, which a link cannot carry. Make one without them, and list only eligible customers.',
     link_users:
       'This customer has no link, so nothing was withdrawn. Check the event and the customer. After a restore, upload the list again first.',
-    state: 'The event has ended, so only customers whose coupons have not ended can get links.',
+    state: 'The event has ended, so only customers whose coupons have not expired can get links.',
     backend_only: 'This server takes claims only from your shop’s backend. Ask your developers about --backend-only.',
   },
   withdrawOne: 'Withdraw one link',
@@ -166,7 +166,7 @@ const en = {
   ofEnded: 'This event has ended. Links to running events still work.',
   allWithdrawn: 'All links are withdrawn.',
   badUser: 'This cannot be a customer’s id. Check it.',
-  lost: 'The server has not answered, so the link may still work. Press again.',
+  lost: 'The server has not responded, so the link may still work. Press again.',
 };
 
 export const linkWords = () => (document.documentElement.lang === 'ko' ? ko : en);

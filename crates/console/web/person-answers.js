@@ -237,7 +237,7 @@ const answers = {
     expired: (p) => [
       enWon(p),
       p.admittedAt && `Your turn came at ${enTime(p.admittedAt)}.`,
-      'No payment was confirmed in time, so the reservation has ended.',
+      'No payment was confirmed in time, so the reservation has expired.',
     ],
     cancelled: (p) => [
       enWon(p),
@@ -266,7 +266,7 @@ const answers = {
     ],
     sold_out: (p) => [
       enPressed(p),
-      'Coupons went in the order in which our server recorded the presses, and none was left at your turn.',
+      'Coupons went in the order in which our server recorded the requests, and none was left at your turn.',
       EN_SORRY,
     ],
     none_left: (p) => [
@@ -274,7 +274,7 @@ const answers = {
       p.soldOutAt
         ? `The last coupon for ${enWish(p)}${enRound(p)} went on ${day(p.soldOutAt, 'en-GB')} at ${clockTime(p.soldOutAt)}.`
         : `Not enough was left of ${enWish(p)}${enRound(p)}.`,
-      isOvertaken(p) && 'Coupons go in the order in which our server records the presses.',
+      isOvertaken(p) && 'Coupons go in the order in which our server records the requests.',
       EN_SORRY,
     ],
     withheld: (p) => [enPressed(p), 'No coupon could be issued at that time.'],
@@ -288,7 +288,7 @@ const answers = {
     token_expired: (p) => [`${enCame(p)} your login had expired, so we could not accept your request.`],
     link_ended: (p) => [`${enCame(p)} the event and its coupons were over, so your link no longer opened.`],
     link_withdrawn: (p) => [`${enCame(p)} we had withdrawn your link, so it no longer opened.`],
-    not_open: (p) => [enPressed(p), 'The event had not opened yet, and we found no press after the opening.'],
+    not_open: (p) => [enPressed(p), 'The event had not opened yet, and we found no request after the opening.'],
     outside_times: (p) => [enPressed(p), 'That coupon was not open for your claim at that time.'],
     between: (p) => [enPressed(p), 'No round was open at that time.'],
     paused: (p) => [enPressed(p), 'The event was paused at that time. We are sorry for the trouble.'],

@@ -58,13 +58,13 @@ const words = {
       'The user’s id leaves the records of all events. This cannot be undone.',
       'Reservations and places on waitlists are cancelled. Coupons keep working by their codes.',
       'Their personal links end. With a login or a new link, this person can win again in running events.',
-      'The server pauses, so all customers and tills wait. That takes about 30 seconds for each GB of data.',
+      'The server pauses, so all customers and POS terminals wait. That takes about 30 seconds for each GB of data.',
       'Earlier backups and downloads keep the id. Delete them yourself.',
     ],
     refusals: {
       erasure_running: 'Another erasure is running. Try again in a moment.',
       no_such_route: 'This server cannot erase from the console. Ask your developers.',
-      lost: 'The server has not answered, so the erasure may have begun. Pressing again does no harm.',
+      lost: 'The server has not responded, so the erasure may have begun. Pressing again does no harm.',
     },
     running: ['Erasing', () => 'The server pauses for it. Keep this page open until it shows the result.'],
     done: [

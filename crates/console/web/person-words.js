@@ -298,7 +298,7 @@ export const words = {
       'The order number of a redemption cannot be searched. Only orders that Dibs runs as sagas can.',
       'Erased users can be found only by a coupon code.',
     ],
-    notSearched: 'Presses could not be searched. This person may have pressed without winning.',
+    notSearched: 'Attempts could not be searched. This person may have pressed without winning.',
     choose: 'Choose an event',
     restore: ({ restored_at: at, complete_until: until }) =>
       `Restored from a backup at ${enTime(at)}. What happened between ${enTime(until)} and then may be missing.`,
@@ -317,7 +317,7 @@ export const words = {
     coupons: 'Coupons of this person',
     sameCode: 'Coupons with this code',
     events: 'Took part in',
-    knownEvents: 'Took part in (presses could not be searched)',
+    knownEvents: 'Took part in (attempts could not be searched)',
     sameOrder: 'The customer with this order number',
     similar: 'Winners with a similar id',
     cancel: 'Cancel coupon',
@@ -354,7 +354,7 @@ export const words = {
       won: ['Won', (p) => `${enWon(p)} The coupon has not been used.`],
       ended: [
         'The coupon has expired',
-        (p) => `${enWon(p)} It was not used by ${p.valid_until ? enTime(lastMoment(p)) : 'its end'}.`,
+        (p) => `${enWon(p)} It was not used by ${p.valid_until ? enTime(lastMoment(p)) : 'its expiry'}.`,
       ],
       useless: ['No uses are left', (p) => `${enWon(p)} The event allows no further redemptions.`],
       queued: [
@@ -368,9 +368,9 @@ export const words = {
       ],
       held: [
         'Must still pay',
-        (p) => `${enWon(p)} Without a payment by ${enTime(p.confirm_by)}, the reservation ends.`,
+        (p) => `${enWon(p)} Without a payment by ${enTime(p.confirm_by)}, the reservation expires.`,
       ],
-      expired: ['Did not pay in time', (p) => `${enWon(p)} The reservation has ended.`],
+      expired: ['Did not pay in time', (p) => `${enWon(p)} The reservation has expired.`],
       recalled: ['The coupon was recalled', (p) => `${enWon(p)} It can no longer be used. Reason: ${p.recall_reason}`],
       stopped: ['Redemptions are stopped', (p) => `${enWon(p)} The coupon cannot be used until they are resumed.`],
       early: ['The coupon is not valid yet', (p) => `${enWon(p)} It can be used from ${enTime(p.valid_from)}.`],
@@ -419,21 +419,21 @@ export const words = {
       ],
       token_expired: ['Refused: the login had expired', (p) => `Came with an expired login at ${enTime(p.pressedAt)}.`],
       link_ended: [
-        'Refused: the link had ended',
+        'Refused: the link had expired',
         (p) => `At ${enTime(p.pressedAt)}, the event and its coupons were over.`,
       ],
       link_withdrawn: [
         'Refused: the link was withdrawn',
         (p) => `Was refused at ${enTime(p.pressedAt)}, and needs a new link to take part.`,
       ],
-      not_open: ['Pressed only before the opening', 'No later press of this person is recorded.'],
+      not_open: ['Pressed only before the opening', 'No later attempt of this person is recorded.'],
       outside_times: [
         'Pressed outside the times for their claim',
         'In this event, options or groups have their own times.',
       ],
-      between: ['Pressed while no round was open', 'No press of this person is recorded during a round.'],
-      paused: ['Pressed during a pause', 'No later press of this person is recorded.'],
-      closed: ['Pressed after the end', 'No press of this person is recorded while the event was open.'],
+      between: ['Pressed while no round was open', 'No attempt of this person is recorded during a round.'],
+      paused: ['Pressed during a pause', 'No later attempt of this person is recorded.'],
+      closed: ['Pressed after the end', 'No attempt of this person is recorded while the event was open.'],
       other: ['Pressed, and has no coupon', 'The steps below show what the server answered.'],
       upcoming: ['This event has not opened yet', (p) => `It opens at ${enTime(p.since)}.`],
       never: [
@@ -448,7 +448,7 @@ export const words = {
       none: [
         'Did not win in this event',
         (p) =>
-          `Not all presses${p.from ? ` before ${enTime(p.from)}` : ''} are known. They were late, or never pressed.`,
+          `Not all attempts${p.from ? ` before ${enTime(p.from)}` : ''} are known. They were late, or never pressed.`,
       ],
     },
     steps: {
@@ -458,12 +458,12 @@ export const words = {
       soldOut: 'Sold out',
       refused: 'Was refused',
       refusedAgain: (n) => (n === 1 ? 'Was refused once more' : `Was refused ${count(n)} more times`),
-      refusals: { token_expired: 'Login expired', link_ended: 'Link ended', link_withdrawn: 'Link withdrawn' },
+      refusals: { token_expired: 'Login expired', link_ended: 'Link expired', link_withdrawn: 'Link withdrawn' },
       round: (n) => `Round ${n}`,
       nth: (n) => `Number ${count(n)}`,
       used: (p) => `Somebody else had used this ${enUsed(p)}`,
       again: (n) => (n === 1 ? 'Pressed once more' : `Pressed ${count(n)} more times`),
-      sameAnswer: 'Same answer. The first press counts.',
+      sameAnswer: 'Same response. The first attempt counts.',
       won: 'Won',
       accepted: 'Request accepted',
       entered: 'Entered the draw',

@@ -119,7 +119,7 @@ const en = {
         ? 'Its rounds repeat until it is ended.'
         : `It has ${counted(n, 'round')}.${at ? ` The last one begins on ${timeWords(at)}.` : ''}`,
     closes: ({ at }) => (at ? `Nobody can win from ${timeWords(at)} on.` : 'It has no closing time.'),
-    draw: ({ seconds }) => `A draw orders those who press within ${duration('en', seconds)} after an opening.`,
+    draw: ({ seconds }) => `A draw orders those who enter within ${duration('en', seconds)} after an opening.`,
     units: ({ units }) => `Winners get at most ${counted(units, 'coupon')}.`,
     restocked: ({ units }) => `The total includes ${counted(units, 'coupon')} from restocks.`,
     limit: (value) => `A limit allows ${enLimit(value)}.`,
@@ -146,17 +146,17 @@ const en = {
       const start =
         (from ? ` None can be used before ${timeWords(from)}.` : '') +
         (differs ? ' The times of an option can shorten this.' : '');
-      if (withRound) return `A coupon ends with its round.${start}`;
+      if (withRound) return `A coupon expires with its round.${start}`;
       const lastDay = days === 1 ? 'the day of its win' : `day ${count(days ?? 0)}, counted from the day of its win`;
       const byDays = days && (zone ? `with ${lastDay} (${zone})` : `${counted(days, 'day')} after its win`);
       const ends = [byDays, at && `on ${timeWords(at)}`].filter(Boolean);
-      return (ends.length ? `A coupon ends ${ends.join(', and at the latest ')}.` : 'Coupons never end.') + start;
+      return (ends.length ? `A coupon expires ${ends.join(', and at the latest ')}.` : 'Coupons never expire.') + start;
     },
     redemptions: ({ units }) => `Only ${counted(units, 'coupon')} can be used.`,
     opening_passed: ({ at }) => `The opening (${timeWords(at)}) has passed. Check its date.`,
     end_passed: ({ at }) => `The end (${timeWords(at)}) has passed, so nobody can win.`,
     coupons_end_early: ({ at }) =>
-      `Coupons end on ${timeWords(at)}, before the event does. Nobody can win after that. Let them last longer.`,
+      `Coupons expire on ${timeWords(at)}, before the event does. Nobody can win after that. Let them last longer.`,
     stock_unreachable: ({ units, stock }) =>
       `The limits let winners get only ${count(units)} of ${counted(stock, 'coupon')}. Lower the total, or raise the limits.`,
     limit_unreachable: (value) =>

@@ -128,7 +128,7 @@ impl<L: Ledger> Issuers<L> {
         }
     }
 
-    /// Reads which coupons the database has rejected to the issuer of another node. Never returns.
+    /// Reads which coupons the database has rejected for the issuer of another node. Never returns.
     async fn follow_waiting(&self, partition: &Partition) {
         loop {
             let seen = partition.issuance.next_offset();

@@ -1,4 +1,4 @@
-//! Rejects to start with a clock that is far ahead, and reports a wrong one (docs/decisions/0030). Its note of the time also tells
+//! Refuses to start with a clock that is far ahead, and reports a wrong one (docs/decisions/0030). Its note of the time also tells
 //! the next start when an outage began.
 
 use std::{fs, io, path::Path, sync::Arc, time::Duration};

@@ -83,7 +83,7 @@ fn every_usual_form_of_a_file_gives_the_same_campaign() {
   - Every customer can take part.
   - One person gets at most 1 coupon in all.
   - A cancelled win still counts for its owner.
-  - Coupons never end.\n";
+  - Coupons never expire.\n";
     for _ in 0..2 {
         assert_eq!(apply(&server, &["--dry-run"], &[("a.json", later.as_bytes())]), (0, plan.into()));
     }

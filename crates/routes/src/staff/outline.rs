@@ -320,7 +320,7 @@ fn coupon_end(spec: &CampaignSpec) -> PlanStatement {
         (Some(at), Some(days)) => format!("A coupon expires {days}, and at {at} at the latest."),
         (Some(at), None) => format!("Coupons expire at {at}."),
         (None, Some(days)) => format!("A coupon expires {days}."),
-        (None, None) => "Coupons never end.".into(),
+        (None, None) => "Coupons never expire.".into(),
     };
     text.extend(from.map(|from| format!(" None can be used before {from}.")));
     text.extend(differs.then_some(" The times of a choice can shorten this."));

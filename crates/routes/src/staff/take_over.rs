@@ -71,7 +71,7 @@ pub(super) fn wins_may_be_missing(id: &str, units: u64) -> Problem {
         .with(|members| members.may_be_missing = Some(units))
 }
 
-/// Rejects to let a campaign continue while the ledger may know wins that the log lacks.
+/// Refuses to let a campaign continue while the ledger may know wins that the log lacks.
 pub(super) async fn check_ledger_is_compared(app: &RouteState, id: &str, units: u64) -> Result<(), Problem> {
     let started = timeout(LEDGER_WAIT, app.flow.partition(id).issuance.reached(0)).await;
     started.map_err(|_| {
