@@ -1,4 +1,4 @@
-# Dibs on a Kafka cluster. deploy/README.md lists the commands, and the Secret that you create first.
+# Three Dibs nodes with their log in your database. deploy/README.md lists the commands, and the Secret that you create first.
 # Three manifests and one list of settings need no templates, so there is no Helm chart.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
@@ -9,7 +9,7 @@ resources:
 images:
   - name: dibs
     newName: registry.example.com/dibs
-    newTag: 0.1.0
+    newTag: 0.3.0
 configMapGenerator:
   # Its name contains a hash of its content, so that a change restarts the nodes one by one.
   - name: dibs

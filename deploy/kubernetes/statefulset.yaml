@@ -1,4 +1,4 @@
-# A StatefulSet and not a Deployment: each node keeps its volume with its copy of the log. After a restart or an upgrade
+# A StatefulSet and not a Deployment: each node keeps its volume with its replica of the log. After a restart or an upgrade
 # it continues where it stopped. With an empty folder, it would have to read the whole log again.
 apiVersion: apps/v1
 kind: StatefulSet
@@ -60,13 +60,14 @@ spec:
               value: /etc/dibs/dibs-secret
             - name: DIBS_LEDGER_PASSWORD_FILE
               value: /etc/dibs/ledger-password
-            - name: DIBS_LOG_CONFIG
-              value: /etc/dibs/client.properties
+            - name: DIBS_PUBLIC_LISTEN
+              value: 0.0.0.0:8081
           ports:
+            - name: public
+              containerPort: 8081
             - name: http
               containerPort: 8080
-          # Allows 6 s of failures, because Kafka replaces a failed leader in 3 to 4 s. All nodes can fail in this time,
-          # and must not all be removed.
+          # Allows 6 s of failures, so that a short failover of the database does not remove all nodes at once.
           readinessProbe:
             httpGet:
               path: /readyz
