@@ -24,7 +24,12 @@ env:
 jobs:
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 360 || 90 }}
+    # The stages install packages of Debian 12.
+    container:
+      image: rust:1.95.0-bookworm
+      # Namespaces and loop devices need privileges, killed servers an init process, and PostgreSQL more than 64 MB of shared memory.
+      options: --privileged --init --shm-size 1g
+    timeout-minutes: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 360 || 120 }}
     steps:
       - uses: actions/checkout@v7
         with:
@@ -34,25 +39,15 @@ jobs:
           init-shell: none
       - name: Install the compiler of rust-toolchain.toml
         run: rustup toolchain install
-      # Namespaces and loop devices need root. Without it, their checks are skipped.
+      - name: Prepare the system
+        # The checkout belongs to the runner's user, and the container runs as root.
+        run: |
+          git config --system --add safe.directory "$GITHUB_WORKSPACE"
+          .ci/bootstrap
       - name: Run the stages
-        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run ${STAGES:+"$STAGES"}
+        run: .ci/run ${STAGES:+"$STAGES"}
       - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: logs
           path: target/ci
-
-  macos:
-    runs-on: macos-15
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v7
-        with:
-          persist-credentials: false
-      - name: Install the compiler of rust-toolchain.toml
-        run: rustup toolchain install
-      - name: Build everything
-        run: cargo build --workspace --all-targets --locked
-      - name: Run the first command of the README
-        run: cargo run --locked -- demo

@@ -1,0 +1,25 @@
+# Dibs publishes no package for macOS, so a release does not wait for this workflow.
+name: macos
+
+on:
+  push:
+    branches: ['**']
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - name: Install the compiler of rust-toolchain.toml
+        run: rustup toolchain install
+      - name: Build everything
+        run: cargo build --workspace --all-targets --locked
+      - name: Run the first command of the README
+        run: cargo run --locked -- demo
