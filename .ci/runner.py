@@ -4,6 +4,7 @@ import argparse
 import os
 import shutil
 import signal
+import subprocess
 import sys
 import tempfile
 import time
@@ -11,6 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from changes import changed_files, stages_for
 from passes import Passes
 
 from counts import SKIP, Counts, count
@@ -196,11 +198,30 @@ def main(table: Sequence[Stage], logs: Path) -> int:
     parser.add_argument(
         "--list", action="store_true", help="print the stages, where they last passed, and their commands"
     )
+    parser.add_argument(
+        "--changed",
+        nargs="?",
+        const="HEAD",
+        metavar="COMMIT",
+        help="run the gate's stages for the files changed since COMMIT (default: HEAD). --all adds their long stages",
+    )
     arguments = parser.parse_args()
     known = [stage.name for stage in table]
     if unknown := [name for name in arguments.stages if name not in known]:
         parser.error(f"there is no stage {', '.join(unknown)}. The stages are: {', '.join(known)}")
     gate = [stage.name for stage in select(table, {stage.name for stage in table if stage.is_gate})]
+    if arguments.changed:
+        try:
+            wanted = {name for path in changed_files(arguments.changed) for name in stages_for(path) or gate}
+        except subprocess.CalledProcessError as error:
+            parser.error(error.stderr.decode().strip())
+        if not wanted:
+            parser.error(f"no file has changed since {arguments.changed}. Name an earlier commit, such as HEAD~1")
+        if not arguments.all and (long_stages := wanted - set(gate)):
+            print(f"With --all, these stages would run too: {' '.join(sorted(long_stages))}")
+            wanted -= long_stages
+        arguments.stages += wanted
+        table = select(table, set(arguments.stages))
     if arguments.list:
         passes = Passes(logs)
         for stage in table:

@@ -238,3 +238,16 @@ def test_all_repeats_a_stage_that_has_failed_after_its_pass(run, commit, tmp_pat
     (tmp_path / "works").unlink()
     run(table)
     assert run(table, "--all")[0] == 1
+
+
+def test_changed_runs_the_stages_of_the_changed_files(run, commit, tmp_path):
+    table = [*(gate(name, "true") for name in ("lint", "tests", "crash", "console")), Stage("fuzz", "true", 60)]
+    base = commit()
+    assert run(table, "--changed")[0] == 2
+    (tmp_path / "crates/log").mkdir(parents=True)
+    (tmp_path / "crates/log/new.rs").touch()
+    assert started(run(table, "--changed")[1]) == ["lint", "tests", "crash"]
+    commit()
+    assert started(run(table, "--changed", base, "--all")[1]) == ["lint", "tests", "crash", "fuzz"]
+    (tmp_path / "without-a-rule").touch()
+    assert started(run(table, "--changed")[1]) == ["lint", "tests", "crash", "console"]

@@ -4,17 +4,12 @@ import re
 import subprocess
 from pathlib import Path
 
+from changes import CRATES, PATHS, RUST
+
 from stages import STAGES
 
 ROOT = Path(__file__).resolve().parents[2]
 NAMES = [stage.name for stage in STAGES]
-
-
-def read_table_of_changes():
-    """Returns the folders and the stages that HACKING.md names in its table."""
-    table = (ROOT / "HACKING.md").read_text().split("| a change in |")[1].split("\n\n")[0]
-    rows = [[re.findall(r"`([^`]+)`", cell) for cell in row.split("|")[1:-1]] for row in table.splitlines()[2:]]
-    return {name for row in rows for name in row[0]}, {name for row in rows for cell in row[1:] for name in cell}
 
 
 def test_names_are_unique_and_needs_come_first():
@@ -45,10 +40,10 @@ def test_the_gate_needs_no_release_build():
     assert [line for line in gate if "release" in line] == []
 
 
-def test_hacking_names_the_stages_of_every_crate():
+def test_every_crate_has_its_stages():
     crates = {manifest.parent.name for manifest in ROOT.glob("crates/*/Cargo.toml")}
-    assert crates - read_table_of_changes()[0] == set()
+    assert crates == set(" ".join(CRATES).split())
 
 
-def test_hacking_names_only_stages_that_exist():
-    assert read_table_of_changes()[1] - set(NAMES) == set()
+def test_changes_select_only_stages_that_exist():
+    assert set(" ".join([RUST, *CRATES.values(), *PATHS.values()]).split()) - set(NAMES) == set()

@@ -1,0 +1,59 @@
+"""Finds the stages that check a change, for `.ci/run --changed`."""
+
+from fnmatch import fnmatch
+
+from passes import git
+
+RUST = "format clippy tests"
+# Crates, and the stages that they need in addition to those of all Rust code.
+CRATES = {
+    "model decide sim": "crash docs fresh-seeds fuzz",
+    "log": "crash broker-crash crash-long disk-full power-cut fresh-seeds fuzz",
+    "flow presses": "demo crash databases failover crash-long stall cluster-faults fresh-seeds",
+    "coupon keys audit": "demo docs console examples",
+    "ledger sql conformance": "databases crash ledger-faults relay-faults",
+    "relay": "databases docs examples relay-faults",
+    "reconcile backup dead-letters trace outbound": "databases docs",
+    "takeover clock": "databases crash ledger-faults fresh-seeds",
+    "erasure": "databases docs cluster-erasure",
+    "api http routes": "docs reference console event-page openapi examples gateway",
+    "console sheets": "console event-page packages pictures",
+    "rush": "demo docs gateway",
+    "broker certificate": "broker-crash kafka-client broker-crash-long kafka-clients fresh-seeds fuzz",
+    "client cluster": "databases failover database-failover database-faults mariadb-faults"
+    " cluster-faults cluster-migration client-failover truncation apache-kafka",
+    "saga": "docs kafka-clients fresh-seeds",
+    "server dibs": "reference databases crash docs failover cluster-migration deploy packages",
+}
+# Patterns of other paths, and their stages. Every pattern that matches counts.
+PATHS = {
+    # Rust tests check the links and the snippets of all pages.
+    "*.md docs/*": "tests docs",
+    "docs/reference/* interop/reference/*": "reference",
+    "README.md .ci/tests/* .github/*": "self-test",
+    "Cargo.lock deny.toml": f"{RUST} licences databases advisories macos",
+    "deploy/*": "tests alerts gateway event-page deploy packages",
+    "examples/*": "tests examples",
+    "fuzz/*": "fuzz",
+    "interop/console/*": "console event-page pictures",
+    "interop/event-page/*": "event-page",
+    "interop/docs/*": "docs",
+    "interop/openapi/*": "openapi",
+    "interop/pictures/*": "pictures",
+}
+
+
+def changed_files(base: str) -> list[str]:
+    """Returns the files that differ from the merge base with `base`, including uncommitted and new ones."""
+    changed = git("diff", "--name-only", "--no-renames", "-z", "--merge-base", base, "--")
+    new = git("ls-files", "-z", "--others", "--exclude-standard")
+    return (changed + new).decode().split("\0")[:-1]
+
+
+def stages_for(path: str) -> set[str] | None:
+    """Returns the stages that check a file. `None` if no rule matches, so that it needs the whole gate."""
+    found = [stages for patterns, stages in PATHS.items() if any(fnmatch(path, each) for each in patterns.split())]
+    for crates, stages in CRATES.items():
+        if any(path.startswith(f"crates/{crate}/") for crate in crates.split()):
+            found += [RUST, stages]
+    return {"lint", *" ".join(found).split()} if found else None
