@@ -85,7 +85,7 @@ def member_rows(schema: Json, prefix: str = "") -> Iterator[list[str]]:
 
 def format_members(schema: Json) -> str:
     rows = [] if "oneOf" in schema else member_rows(schema)
-    return table(["member", "type", "required", "meaning"], rows) or f"Type: {format_type(schema)}."
+    return table(["field", "type", "required", "meaning"], rows) or f"Type: {format_type(schema)}."
 
 
 def format_parameters(parameters: list[Json]) -> str:
@@ -131,7 +131,7 @@ class ApiPages:
         self.own_types = {name for name in names if references[name] == 1}
 
     def format_content(self, label: str, part: Json) -> Iterator[str]:
-        text = prose(part.get("description", "")).removeprefix("The answer.")
+        text = prose(part.get("description", "")).removeprefix("The response.")
         for name, header in part.get("headers", {}).items():
             text += f" Header `{name}`: {prose(header['description'])}"
         kinds = []
@@ -167,7 +167,7 @@ class ApiPages:
             yield from self.format_content("Body" if body.get("required") else "Optional body", body)
         for status, response in operation["responses"].items():
             if "$ref" not in response:
-                yield from self.format_content(f"Answer {status}", response)
+                yield from self.format_content(f"Response {status}", response)
         if problems := [f"{status} {code_list(names)}" for status, names in self.list_problems(route)]:
             yield f"**[Problems](api.md#problems):** {'; '.join(problems)}."
 

@@ -10,30 +10,21 @@ from pathlib import Path
 from api_pages import ApiPages
 from command_pages import render_commands
 from exchanges import reduce_to_shape
-from markup import page
 from recorder import GenerationError
 from story import record_examples
 from variables import check_variables
 
 ROOT = Path(__file__).resolve().parents[2]
 FOLDER = ROOT / "docs/reference"
-INDEX = """\
-These pages are generated from the program. For guides, see the [manual](../README.md).
 
-| page | what you find there |
-| --- | --- |
-| [HTTP API](api.md) | Every route with its roles, parameters and members, and a real request and answer |
-| [Types](api-types.md) | The objects that routes share, such as a [campaign](api-types.md#campaign) |
-| [Problems](api.md#problems) | The errors and refusals of the routes, by status |
-| [Commands](commands.md) | Every command with its flags and their defaults |
-| [Server settings](commands-server.md#dibs-serve) | The flags of `dibs serve` |
-| [Variables](commands.md#variables) | The environment variables |
 
-A running server shows its API reference at `/console/reference`. That page needs no API key."""
+def generated_files() -> list[Path]:
+    """The other pages of the folder are written by hand."""
+    return [*FOLDER.glob("api*.md"), *FOLDER.glob("commands*.md")]
 
 
 def check(pages: dict[str, str]) -> None:
-    stored = {file.name: file.read_text(encoding="utf-8") for file in FOLDER.glob("*.md")}
+    stored = {file.name: file.read_text(encoding="utf-8") for file in generated_files()}
     differences: list[str] = []
     for name in sorted(stored.keys() | pages.keys()):
         before = reduce_to_shape(stored.get(name, ""))
@@ -47,7 +38,7 @@ def check(pages: dict[str, str]) -> None:
 
 def write(pages: dict[str, str]) -> None:
     FOLDER.mkdir(exist_ok=True)
-    for file in FOLDER.glob("*.md"):
+    for file in generated_files():
         file.unlink()
     for name, text in pages.items():
         (FOLDER / name).write_text(text, encoding="utf-8")
@@ -63,8 +54,7 @@ def main() -> None:
     if not binary.is_file():
         raise GenerationError(f"{binary} does not exist. Run cargo build, or set DIBS.")
     check_variables(ROOT)
-    pages = {"README.md": page("Reference", INDEX)}
-    pages |= render_commands(binary)
+    pages = render_commands(binary)
     pages |= ApiPages(record_examples(binary)).render()
     if arguments.check:
         check(pages)

@@ -13,7 +13,7 @@ use crate::schema::ONE_LINE;
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Recall {
-    /// What customers and tills are told. At most 500 bytes.
+    /// The message for customers and points of sale. At most 500 bytes.
     #[schemars(length(min = 1, max = limits::REASON_BYTES), pattern(ONE_LINE))]
     pub recall_reason: String,
 }
@@ -55,7 +55,7 @@ pub struct StoppedPart {
 /// The recall of a campaign.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Recalled {
-    /// What customers and tills are told.
+    /// The message for customers and points of sale.
     pub reason: String,
     /// Number of wins that it has yet to reach. Points of sale (POS) reject them already.
     pub pending: u64,

@@ -78,7 +78,7 @@ pub struct Campaign {
     pub recall: Option<Recalled>,
     /// The values of choices and the rounds that are paused or have ended. Absent if there are none.
     pub stopped_parts: Option<Vec<StoppedPart>>,
-    /// Only for staff: how each setting can change now. `only_more`: an end can become later, a number larger, and `data` can get more
+    /// Only for staff: how each setting can change now. `only_more`: a deadline can become later, a number larger, and `data` can get more
     /// fields. `from_next_round`: choices can get more values, and rounds and limits can change from the next round on.
     /// `not_now`: the state of the campaign fixes it. `never`: it is fixed from the creation on.
     pub can_change: Option<BTreeMap<String, Mutability>>,
@@ -170,7 +170,7 @@ pub struct Draw {
     pub first_rank: Option<u32>,
     /// Number of entries that won with the draw. They have the first ranks.
     pub winners: Option<u64>,
-    /// True if the coupons or the reservations of this draw had ended before it, so that nobody has won. Otherwise absent.
+    /// True if the coupons or the reservations of this draw had expired before it, so that nobody has won. Otherwise absent.
     pub too_late: Option<bool>,
     /// The round of the campaign that is drawn. Only in a campaign with rounds.
     pub campaign_round: Option<u32>,
@@ -282,7 +282,7 @@ pub struct Applied {
     pub changes: Vec<Difference>,
     /// Whether this call opens the campaign.
     pub opens_now: bool,
-    /// Whether the campaign ends with this call, because one of its ends has passed.
+    /// Whether the campaign ends with this call, because one of its deadlines has passed.
     pub ends_now: bool,
     /// Whether it is a draft afterwards.
     pub draft: bool,
@@ -304,7 +304,7 @@ pub struct Restock {
 #[skip_serializing_none]
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Resume {
-    /// After a restore: units that stay unsold, for wins that the copy lacks. Count each win with its quantity. Send it again to change the number.
+    /// After a restore: units that stay unsold, for wins that the backup lacks. Count each win with its quantity. Send it again to change the number.
     #[schemars(with = "Option<u64>")]
     pub missing_wins: Option<Value>,
 }
@@ -333,7 +333,7 @@ names! {
     Users { Header = "header", Jwt = "jwt", Body = "body" }
 }
 
-/// What everybody may know of a campaign.
+/// The public status of a campaign.
 #[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 pub struct CampaignStatus {
@@ -356,7 +356,7 @@ pub struct CampaignStatus {
     pub page_revision: Option<u64>,
     /// Whether the waitlist has capacity.
     pub waitlist: bool,
-    /// How the server knows who the user is. With `body`, it believes every request, so the event page offers no button.
+    /// How the server knows who the user is. With `body`, it trusts the user id in the request, so the event page offers no button.
     pub users: Users,
     /// Present if personal links are the only way to take part.
     pub links_only: Option<bool>,

@@ -27,7 +27,7 @@ pub struct ClaimRequest {
     /// Number of units, all or none. The default is 1.
     #[schemars(range(min = 1, max = limits::PER_USER))]
     pub quantity: Option<u32>,
-    /// What is true of the user. Only with a key that may act for users. Otherwise facts come from the JWT. A campaign that needs no facts
+    /// Attributes of the user, such as a membership grade. Only with a key that may act for users. Otherwise facts come from the JWT. A campaign that needs no facts
     /// ignores the field.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub facts: BTreeMap<String, Value>,
@@ -134,7 +134,7 @@ pub struct WinDetails {
     /// What was won.
     #[serde(flatten)]
     pub terms: Terms,
-    /// Number in line of a `queued` win. Its turn has come when `admitted` of the campaign's status reaches it.
+    /// Queue number of a `queued` win. Its turn has come when `admitted` of the campaign's status reaches it.
     pub queue_number: Option<u32>,
     /// Time until which the win must be confirmed.
     pub confirm_by: Option<Time>,
@@ -182,7 +182,7 @@ pub struct WinDetails {
     /// The order that has redeemed the coupon. Not shown to customers, and not in the response to a claim.
     pub order: Option<String>,
     /// The order that has confirmed the win. It stays after a cancellation, so that you can refund it. Not shown to customers and
-    /// tills, and not in the response to a claim.
+    /// points of sale, and not in the response to a claim.
     pub confirming_order: Option<String>,
     /// Name of the API key that redeemed or cancelled the coupon. Shown to staff only.
     pub api_key: Option<String>,

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
-/// What the caller says about a file with codes.
+/// Options for reading a file with codes.
 #[derive(Deserialize, JsonSchema)]
 pub struct FileOptions {
     /// Name of the column with the codes, or its number from 1. By default, it is found by its content.

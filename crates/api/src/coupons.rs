@@ -41,7 +41,7 @@ pub struct AtStore {
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Redeem {
-    /// Name of the till, shop or person that accepts the coupon.
+    /// Name of the point of sale (POS), shop or person that accepts the coupon.
     #[schemars(length(min = 1, max = limits::REDEEMER_BYTES), pattern(ONE_LINE))]
     pub by: String,
     /// The order that uses the coupon. The same order with the same `by` and API key is a retry, and `Idempotency-Key` has no effect.

@@ -1,4 +1,4 @@
-//! Records that their receivers could not take: dead letters and rejected events.
+//! Records that their receivers could not take: dead-lettered records and rejected events.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde_with::skip_serializing_none;
 
 use crate::Time;
 
-/// A position in the dead letters.
+/// A position in the dead-lettered records.
 const LETTER: &str = "^.+-[0-9]+@[0-9]+$";
 
 /// Which letters a request is about.
@@ -95,7 +95,7 @@ pub struct ReplayDeadLetters {
     pub transform: Option<String>,
 }
 
-/// Numbers of dead letters. Add those of all pages.
+/// Numbers of dead-lettered records. Add those of all pages.
 #[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 pub struct DeadLetterGroups {
@@ -122,7 +122,7 @@ pub struct DeadLetterGroup {
     pub message: String,
 }
 
-/// A page of dead letters.
+/// A page of dead-lettered records.
 #[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 pub struct DeadLetters {
@@ -139,7 +139,7 @@ pub struct DeadLetter {
     pub letter: String,
     /// The topic of the original record.
     pub topic: String,
-    /// When it became a letter.
+    /// When it was dead-lettered.
     pub time: Time,
     /// Class of the exception.
     pub cause: String,
@@ -171,9 +171,9 @@ impl From<&Option<Vec<u8>>> for RecordText {
 #[skip_serializing_none]
 #[derive(Default, Serialize, JsonSchema)]
 pub struct Replayed {
-    /// Number of records. A record with several dead letters is sent once.
+    /// Number of records. A record that was dead-lettered several times is sent once.
     pub replayed: usize,
-    /// In a dry run, the number of further dead letters of the same records. They are not sent.
+    /// In a dry run, the number of further dead-lettered duplicates of the same records. They are not sent.
     pub duplicates: Option<usize>,
     /// In a dry run, the consumer groups that will receive the records, including those that did not fail.
     pub consumer_groups: Option<Vec<ReceivingGroup>>,
@@ -194,7 +194,7 @@ pub struct ReceivingGroup {
     pub topic: String,
     /// Id of the consumer group.
     pub group: String,
-    /// Number of selected dead letters whose header names this group.
+    /// Number of selected dead-lettered records whose header names this group.
     pub dead_letters: u64,
 }
 

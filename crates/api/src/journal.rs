@@ -106,7 +106,7 @@ pub struct CampaignChanges {
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct CampaignChange {
     /// `sold_out`: The last free coupon was won. Only listed while no coupon is free. `set_aside`: The campaign began to wait after a
-    /// restore. `recover`: Lost wins were taken back. `settle`: The wait ended.
+    /// restore. `recover`: Lost wins were recovered. `settle`: The wait ended.
     #[schemars(extend("x-extensible-enum" = CHANGES))]
     pub change: String,
     /// Who made it.
@@ -173,7 +173,7 @@ const CHANGES: [&str; 26] = [
     "grant",
 ];
 
-/// What people did lately.
+/// Recent actions of staff.
 #[derive(Serialize, JsonSchema)]
 pub struct Actions {
     /// A day ago.

@@ -87,7 +87,7 @@ pub struct Session {
     pub api_key: Option<String>,
     /// Whether this role may read the ids of users.
     pub reads_users: Option<bool>,
-    /// How the event page knows who presses. With `body`, it has no button.
+    /// How the event page identifies the user. With `body`, it has no button.
     pub users: Option<Users>,
     /// True if only the shop's backend can claim (`--backend-only`). Otherwise absent.
     pub backend_only: Option<bool>,
@@ -106,7 +106,7 @@ pub struct WallPass {
     pub campaign: String,
     /// Send it as `Authorization: Wall PASS`.
     pub pass: String,
-    /// When the pass ends.
+    /// When the pass expires.
     pub ends_at: Time,
 }
 

@@ -10,7 +10,7 @@ use serde_with::skip_serializing_none;
 pub const USERS: usize = 1_000;
 
 names! {
-    /// What names the customers of a campaign's links: a phone number, an e-mail address, or any other id.
+    /// The kind of id in a campaign's links: a phone number, an e-mail address, or any other id.
     IdKind { Phone = "phone", Email = "email", Member = "member" }
 }
 
@@ -33,7 +33,7 @@ names! {
     }
 }
 
-/// What the caller says about a list of customers.
+/// Options for reading a list of customers.
 #[derive(Default, Deserialize, JsonSchema)]
 pub struct ListOptions {
     /// The first links of a campaign fix it. It can be left out if the ids leave no doubt.
@@ -85,7 +85,7 @@ pub struct Link {
 pub struct LinkSheet {
     /// Number of different customers.
     pub count: usize,
-    /// What names the customers.
+    /// The kind of customer id.
     pub id_kind: IdKind,
     /// The name of each column. Empty if the file has no header.
     pub columns: Vec<String>,

@@ -83,7 +83,7 @@ pub struct CheckValue {
     pub log_ahead_ms: Option<i64>,
     /// `clock`: how far the machine's clock has jumped ahead of the server's own time. Absent without a jump.
     pub jump_seconds: Option<u64>,
-    /// `certificate`: its expiry. `pace`: that of the coupons.
+    /// `certificate`: its expiry. `pace`: the expiry of the coupons.
     pub valid_until: Option<Time>,
     /// `disk`: free space for the log.
     pub free_bytes: Option<u64>,
@@ -91,7 +91,7 @@ pub struct CheckValue {
     pub latency_us: Option<u64>,
     /// `claimers`: `gateway`, `jwt`, `link` or `request`.
     pub proven_by: Option<&'static str>,
-    /// `log`: number of partitions that answer.
+    /// `log`: number of partitions that respond.
     pub ready: Option<usize>,
     /// `log`: number of all partitions.
     pub partitions: Option<usize>,
@@ -124,7 +124,7 @@ pub struct Rehearse {
     /// Simulated users. Each one claims once.
     #[schemars(range(min = 1, max = Rehearse::USERS))]
     pub users: u64,
-    /// Bots that press before the users. With bots, the rehearsal has a draw if this campaign has one.
+    /// Bots that claim before the users. With bots, the rehearsal has a draw if this campaign has one.
     #[schemars(range(min = 1, max = Rehearse::SCRIPTS))]
     pub scripts: Option<u64>,
 }
@@ -166,7 +166,7 @@ pub struct RehearsalResult {
     pub elapsed_ms: u64,
     /// 99th percentile of the response times, in microseconds.
     pub p99_us: u64,
-    /// People who were among the first to press, and lost to somebody later.
+    /// People who were among the first to claim, and lost to a later claim.
     pub passed: u64,
     /// People with a connection of their own. The others have waited for these connections.
     pub connections: u64,
@@ -224,7 +224,7 @@ pub struct Live {
     pub proof: Option<Proof>,
 }
 
-/// Who has pressed.
+/// The users who have claimed.
 #[derive(Serialize, JsonSchema)]
 pub struct LivePresses {
     /// Number of people by the verdict that they got.
@@ -235,12 +235,12 @@ pub struct LivePresses {
     pub all_nodes: bool,
 }
 
-/// How fast this node answers.
+/// Response times of this node.
 #[derive(Serialize, JsonSchema)]
 pub struct LiveAnswers {
     /// Claims that it answered in the last 10 s.
     pub count: u64,
-    /// Median answer time, in microseconds.
+    /// Median response time, in microseconds.
     pub p50_us: u64,
     /// 99th percentile.
     pub p99_us: u64,
@@ -309,7 +309,7 @@ pub struct LastCoupon {
     pub at: Time,
     /// Microseconds after the opening.
     pub after_us: i64,
-    /// Place in the line.
+    /// Position in the order of arrival.
     pub number: u64,
 }
 
@@ -318,7 +318,7 @@ pub struct LastCoupon {
 pub struct OpeningPress {
     /// Microseconds after the opening.
     pub after_us: i64,
-    /// Place in the line.
+    /// Position in the order of arrival.
     pub number: u64,
     /// Its response.
     #[schemars(extend("enum" = ["won", "waitlisted", "sold_out"]))]
@@ -330,6 +330,6 @@ pub struct OpeningPress {
 pub struct OpeningCrowd {
     /// Length of a step.
     pub step_ms: i64,
-    /// Number of people who pressed in each step.
+    /// Number of people who claimed in each step.
     pub counts: Vec<u32>,
 }

@@ -43,7 +43,7 @@ pub struct MovedClock {
 /// The result of an audit.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Audit {
-    /// Whether the ledger says what the log says, in all that was compared. See `not_yet_issued` and `not_compared` for the rest.
+    /// Whether the ledger matches the log, in all that was compared. See `not_yet_issued` and `not_compared` for the rest.
     pub exact: bool,
     /// Number of records in the log.
     pub records: u64,
@@ -139,7 +139,7 @@ pub struct RefusedCoupon {
 #[skip_serializing_none]
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 pub struct TakeOver {
-    /// When a server started on the copy.
+    /// When a server started on the backup.
     pub restored_at: Option<Time>,
     /// Any write from this time until the restore may be missing.
     pub complete_until: Option<Time>,
@@ -158,7 +158,7 @@ pub struct TakeOver {
 pub struct EarlierRestore {
     /// The beginning of the gap.
     pub complete_until: Time,
-    /// When a server started on the copy.
+    /// When a server started on the backup.
     pub restored_at: Time,
 }
 
@@ -210,7 +210,7 @@ names! {
 pub struct ReceiptOutcome {
     /// Whether the win was taken back.
     pub outcome: Recovery,
-    /// Why the win was not taken back or has no coupon, and what to do.
+    /// Why the win was not recovered or has no coupon, and what to do.
     pub detail: Option<String>,
     /// Absent if the receipt is not valid.
     pub campaign: Option<String>,

@@ -16,7 +16,7 @@ pub struct PersonSearch {
 }
 
 names! {
-    /// What the searched text has turned out to be.
+    /// The kind of value that the search has matched.
     FoundBy { User = "user", Code = "code", Order = "order" }
 }
 
@@ -32,7 +32,7 @@ pub struct Person {
     pub user: String,
     /// At most 20 campaigns: first those in which the user has a place, then those with a personal link, then those that opened last.
     pub campaigns: Vec<CampaignOfPerson>,
-    /// Whether the attempts of all campaigns were searched. If not, the user may have pressed in a campaign that is not listed.
+    /// Whether the attempts of all campaigns were searched. If not, the user may have claimed in a campaign that is not listed.
     pub presses_searched: Option<bool>,
     /// Absent if there is no campaign.
     #[serde(flatten)]
@@ -133,7 +133,7 @@ pub struct PressOfUser {
     pub at: Time,
     /// When the last of them arrived.
     pub last_at: Time,
-    /// Place in the line. Absent if the attempt was not in line, for example before the opening.
+    /// Position in the order of arrival. Absent if the attempt did not compete for a coupon, for example before the opening.
     pub number: Option<u64>,
     /// Their response. `token_expired`, `link_ended` and `link_withdrawn` are refusals of the customer's token, also before an attempt.
     pub verdict: String,

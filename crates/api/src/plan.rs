@@ -13,7 +13,7 @@ use crate::Time;
 pub struct CampaignPlan {
     /// When it opens, how many coupons there are for whom, how often one person can win, and when coupons expire.
     pub terms: Vec<PlanStatement>,
-    /// What Dibs accepts, but hardly anybody means.
+    /// A combination of settings that is valid, but probably a mistake.
     pub mistakes: Vec<PlanStatement>,
 }
 
@@ -85,6 +85,6 @@ pub struct StatementValue {
     pub valid_from: Option<Time>,
     /// `coupon_end`: true if `choice_times` gives some values a validity of their own. `at` is then the latest expiry.
     pub differs_by_choice: Option<bool>,
-    /// `coupon_end`, `hold`: true if it ends with its round.
+    /// `coupon_end`, `hold`: true if it expires with its round.
     pub ends_with_round: Option<bool>,
 }

@@ -181,7 +181,7 @@ problem_types! {
     UnknownKey("unknown_key", 404, "There is no such API key")
     /// While API keys exist, one must have the role `admin`.
     NoAdminKey("no_admin_key", 409, "No key would have the role admin")
-    /// The topic does not exist, or has no dead letters.
+    /// The topic does not exist, or has no dead-lettered records.
     UnknownTopic("unknown_topic", 404, "There is no such topic")
     /// Kafka did not respond, or rejected the request.
     KafkaFailed("kafka_failed", 503, "Kafka did not respond, or rejected")

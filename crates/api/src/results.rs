@@ -16,7 +16,7 @@ pub struct ResultsBy {
     pub by: Option<String>,
 }
 
-/// Pressed, won and used, by round, choice and time.
+/// Attempts, wins and redemptions, by round, choice and time.
 #[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 pub struct Results {
@@ -50,7 +50,7 @@ pub struct Tally {
     pub unknown: Option<u64>,
     /// Can still be used.
     pub unused: u64,
-    /// Have ended unused.
+    /// Expired unused.
     pub expired: u64,
     /// Were cancelled.
     pub cancelled: u64,
@@ -74,7 +74,7 @@ pub struct Tally {
     pub value: Option<String>,
     /// The stock, or the limit that counts exactly this round and value.
     pub capacity: Option<u64>,
-    /// Different people who have pressed. Absent unless every attempt is recorded.
+    /// Distinct users who made an attempt. Absent unless every attempt is recorded.
     pub pressed: Option<u64>,
 }
 
@@ -90,7 +90,7 @@ pub struct ResultStep {
 }
 
 names! {
-    /// What has become of a win, as staff say it.
+    /// The state of a win in the list of winners.
     WinnerState { Unused = "unused", Used = "used", Expired = "expired", Cancelled = "cancelled", Held = "held", Lapsed = "lapsed", Unknown = "unknown", Queued = "queued" }
 }
 

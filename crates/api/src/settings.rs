@@ -197,7 +197,7 @@ struct Rounds {
     count: Option<u32>,
     /// The start of each round.
     at: Option<Vec<Time>>,
-    /// Local times of each day, such as `10:00`. Answers have `at` too.
+    /// Local times of each day, such as `10:00`. Responses have `at` too.
     daily: Option<Vec<String>>,
     /// With `daily`: the time zone, such as `Asia/Seoul`.
     zone: Option<String>,

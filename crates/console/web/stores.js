@@ -1,4 +1,4 @@
-// Which choice of an event is that of its stores. docs/api.md has the rule, which the server applies to coupons.
+// Which choice of an event is that of its stores. docs/reference/http-details.md has the rule, which the server applies to coupons.
 /** @import { Schemas } from './api-types.js' */
 
 const STORE_NAMES = ['store', 'shop', 'branch', '매장', '지점', '점포'];

@@ -1,4 +1,4 @@
-//! The store of a coupon. docs/api.md describes the rule.
+//! The store of a coupon. docs/reference/http-details.md describes the rule.
 
 use dibs_api::coupons::AtStore;
 use dibs_console::{Language, Offer};

@@ -19,7 +19,7 @@ pub(super) fn routes() -> impl Iterator<Item = Route> {
             write(Key(OPERATE), POST, "/v1/campaigns/{id}/redemptions/stop", brakes::stop_redemptions).named(
                 "campaigns",
                 "stopRedemptions",
-                "Refuse redemptions until they are resumed. Claims go on",
+                "Reject redemptions until they are resumed. Claims go on",
             ),
             write(Key(OPERATE), POST, "/v1/campaigns/{id}/redemptions/resume", brakes::resume_redemptions)
                 .named("campaigns", "resumeRedemptions", "Accept redemptions again"),
