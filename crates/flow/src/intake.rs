@@ -316,7 +316,7 @@ impl Intake {
             AppendError::Full => CommandError::Overloaded,
             other => CommandError::Unavailable(other.to_string().into()),
         })?;
-        debug_assert!(self.queue.back().is_none_or(|last| last.ticket < ticket));
+        assert!(self.queue.back().is_none_or(|last| last.ticket < ticket));
         self.silent_since.get_or_insert_with(Instant::now);
         Ok(ticket)
     }

@@ -9,6 +9,10 @@ use std::{
 
 use dibs_sim::{Mutation, Summary, Violation, run, run_cluster};
 
+/// The server's allocator. The system's would take a tenth of the time.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// A kind of world.
 type World = fn(u64, Mutation) -> Result<Summary, Violation>;
 
@@ -88,7 +92,7 @@ fn nodes_never_contradict_each_other() {
 }
 
 /// Returns the first violation that the mutation causes and `is_meant` accepts.
-fn find_violation(world: World, mutation: Mutation, is_meant: impl Fn(&str) -> bool) {
+fn find_violation(world: World, mutation: Mutation, mut is_meant: impl FnMut(&str) -> bool) {
     let mut found = None;
     worlds(world, 0..3_000, mutation, |result| {
         found = result.err().filter(|violation| is_meant(&violation.what));
@@ -121,9 +125,11 @@ fn nodes_without_tickets_are_found_out() {
 /// The simulation must detect this: a node that is behind does not find what another one has acknowledged.
 #[test]
 fn nodes_that_answer_from_an_old_copy_are_found_out() {
-    for fault in ["is not found", "is unknown", "its retry is told"] {
-        find_violation(cluster, Mutation::EndIgnored, |what| what.contains(fault));
-    }
+    let mut missing = vec!["is not found", "is unknown", "its retry is told"];
+    find_violation(cluster, Mutation::EndIgnored, |what| {
+        missing.retain(|fault| !what.contains(fault));
+        missing.is_empty()
+    });
 }
 
 /// The simulation must detect this: under rules 1 a late retry changes something.

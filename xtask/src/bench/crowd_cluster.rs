@@ -239,7 +239,7 @@ fn print(rows: &[[Vec<Measured>; 2]], rounds: usize, people: u32) {
     if late > 0 {
         println!("They leave out {late} runs in which pages still loaded after the opening.");
     }
-    if cfg!(debug_assertions) {
+    if std::env::current_exe().is_ok_and(|path| path.ends_with("debug/xtask")) {
         println!(
             "The bound is not optimised. For that, run `cargo run --release -p xtask -- bench crowd --cluster`."
         );

@@ -26,8 +26,19 @@ const EXCLUDED_PROBLEMS: [&str; 3] = ["erasure_running", "not_ready", "kafka_fai
 #[test]
 fn every_documented_response_occurs() {
     let coverage = Coverage::default();
+    // Each part has its own servers, and mostly waits for them.
+    std::thread::scope(|scope| {
+        for part in [call_one_server, call_special_servers, writes::try_every_route] {
+            let coverage = &coverage;
+            scope.spawn(move || part(coverage));
+        }
+    });
+    check_coverage(&coverage);
+}
+
+fn call_one_server(coverage: &Coverage) {
     let server = Server::start(&["--admin-key", ADMIN_KEY, "--test-clock"]);
-    let api = Api::with_coverage(&server.address, &coverage);
+    let api = Api::with_coverage(&server.address, coverage);
     create_campaigns(&api);
     list_campaigns(&api);
     change_campaigns(&api);
@@ -41,13 +52,10 @@ fn every_documented_response_occurs() {
     plans::check_validity(&api);
     plans::find_by_label(&api);
     plans::prepare_draws(&api);
-    draws::check_fixed_result(&coverage);
-    draws::check_ended_coupons(&coverage);
     import_codes(&api);
     offers::check_pages(&api);
     offers::check_files_of_codes(&api);
     results::check_report(&api);
-    results::check_erasure(&coverage);
     remove_codes(&api);
     claim_again(&api);
     claim_coupons(&api);
@@ -59,35 +67,40 @@ fn every_documented_response_occurs() {
     checkout::roll_orders_back(&api);
     checkout::refuse_other_stores(&api);
     checkout::pay_once(&api);
-    crate::shop_checkout::check_answers(&coverage);
     list_coupons(&server, &api);
     call_operator_endpoints(&api);
     watch_a_campaign(&api);
     verify_receipts(&api);
     call_with_invalid_requests(&api);
-    call_with_user_header(&coverage);
-    roles::check_roles_of_every_operation(&coverage);
-    roles::check_that_an_admin_key_remains(&coverage);
-    roles::check_limit_of_code_guesses(&coverage);
-    presses::check_recorded_presses(&coverage);
-    pages::check_that_foreign_pages_change_nothing(&coverage);
-    sagas::call_saga_operations(&coverage);
-    retries::check_late_retries(&coverage);
-    dead_letters::check_every_call(&coverage);
-    call_console_operations(&coverage);
-    event_page::check_status(&coverage);
-    take_over::check_standby(&coverage);
-    test_clock::check_answers(&coverage);
-    crate::pace::check_responses(&coverage);
-    crate::links::check_answers(&coverage);
-    writes::try_every_route(&coverage);
-    call_with_too_many_streams(&coverage);
-    call_with_invalid_paths(&coverage);
-    call_with_incomplete_bodies(&coverage);
-    audit_without_a_table(&coverage);
     overload::call_with_unwritable_log(&server, &api);
-    overload::call_while_overloaded(&coverage);
-    check_coverage(&coverage);
+}
+
+/// Each of these calls starts a server with the settings that it needs.
+fn call_special_servers(coverage: &Coverage) {
+    draws::check_fixed_result(coverage);
+    draws::check_ended_coupons(coverage);
+    results::check_erasure(coverage);
+    crate::shop_checkout::check_answers(coverage);
+    call_with_user_header(coverage);
+    roles::check_roles_of_every_operation(coverage);
+    roles::check_that_an_admin_key_remains(coverage);
+    roles::check_limit_of_code_guesses(coverage);
+    presses::check_recorded_presses(coverage);
+    pages::check_that_foreign_pages_change_nothing(coverage);
+    sagas::call_saga_operations(coverage);
+    retries::check_late_retries(coverage);
+    dead_letters::check_every_call(coverage);
+    call_console_operations(coverage);
+    event_page::check_status(coverage);
+    take_over::check_standby(coverage);
+    test_clock::check_answers(coverage);
+    crate::pace::check_responses(coverage);
+    crate::links::check_answers(coverage);
+    call_with_too_many_streams(coverage);
+    call_with_invalid_paths(coverage);
+    call_with_incomplete_bodies(coverage);
+    audit_without_a_table(coverage);
+    overload::call_while_overloaded(coverage);
 }
 
 /// Fails if a documented response or problem type has not occurred.

@@ -49,13 +49,16 @@ pub(crate) fn files_with(path: &Path, text: &str) -> Vec<PathBuf> {
 /// Calls `probe` repeatedly until it returns a value. Fails after [`TIMEOUT`].
 #[track_caller]
 pub(crate) fn wait_until<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + TIMEOUT;
+    let started = Instant::now();
     loop {
         if let Some(found) = probe() {
             return found;
         }
-        assert!(Instant::now() < deadline, "timeout after {TIMEOUT:?}: {what}");
-        std::thread::sleep(Duration::from_millis(5));
+        assert!(started.elapsed() < TIMEOUT, "timeout after {TIMEOUT:?}: {what}");
+        // A long wait polls less often, and leaves the CPU to other tests.
+        std::thread::sleep(
+            (started.elapsed() / 10).clamp(Duration::from_millis(5), Duration::from_millis(50)),
+        );
     }
 }
 

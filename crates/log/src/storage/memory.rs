@@ -179,6 +179,12 @@ impl MemoryStorage {
     }
 }
 
+/// Like `bytes.resize(len, 0)`, which writes one byte at a time in a test build.
+fn resize_zeroed(bytes: &mut Vec<u8>, len: usize) {
+    bytes.truncate(len);
+    bytes.append(&mut vec![0; len - bytes.len()]);
+}
+
 impl Node {
     fn crash(&mut self, random: &mut Random) {
         match self {
@@ -203,7 +209,7 @@ impl Node {
                         1 => durable.len(),
                         _ => low + random.below((high - low) as u64 + 1) as usize,
                     };
-                    durable.resize(len, 0);
+                    resize_zeroed(durable, len);
                 }
                 for sector in std::mem::take(dirty) {
                     let from = sector * SECTOR;
@@ -229,7 +235,7 @@ impl Node {
         let old = now.len();
         if old != new {
             *len_dirty = true;
-            now.resize(new, 0);
+            resize_zeroed(now, new);
             // The new zeros differ from the old bytes on the disk, so these sectors are dirty.
             dirty.extend(old.min(new) / SECTOR..old.max(new).div_ceil(SECTOR));
         }
@@ -237,7 +243,7 @@ impl Node {
 
     fn sync(&mut self) {
         if let Node::File { now, durable, dirty, len_dirty } = self {
-            durable.resize(now.len(), 0);
+            resize_zeroed(durable, now.len());
             for sector in std::mem::take(dirty) {
                 let from = sector * SECTOR;
                 let end = (from + SECTOR).min(now.len());
@@ -511,7 +517,7 @@ impl File for MemoryFile {
             if end > from {
                 if end > now.len() {
                     *len_dirty = true;
-                    now.resize(end, 0);
+                    resize_zeroed(now, end);
                 }
                 now[from..end].copy_from_slice(&bytes[..end - from]);
                 dirty.extend(from / SECTOR..end.div_ceil(SECTOR));

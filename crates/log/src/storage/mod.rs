@@ -45,7 +45,7 @@ pub trait File: Send + Sync {
     /// less than `len` only at the end of the file.
     fn read_into(&self, out: &mut Vec<u8>, len: usize, position: u64) -> io::Result<usize> {
         let start = out.len();
-        out.resize(start + len, 0);
+        out.append(&mut vec![0; len]);
         let done = self.read_at(&mut out[start..], position);
         out.truncate(start + done.as_ref().map_or(0, |n| *n));
         done

@@ -213,7 +213,7 @@ impl ConsumerGroup {
         member.current = current.unwrap_or_default();
         for partition in partitions_of(&member.current) {
             let other = self.owners.insert(partition, id.to_owned());
-            debug_assert!(other.is_none(), "{partition:?} is {other:?}'s and {id}'s");
+            assert!(other.is_none(), "{partition:?} is {other:?}'s and {id}'s");
         }
     }
 
