@@ -2,7 +2,7 @@
 //!
 //! A campaign always uses the rules version of its `create`. What an old log means must never change (HACKING: changing the rules).
 //!
-//! A concept that counts wins takes part in three places: `admit` asks it, `add_win` takes from it, and `release` gives back.
+//! Each counter of wins is used in three places: `admit` checks it, `add_win` increments it, and `release` decrements it.
 
 mod admission;
 mod brakes;
@@ -91,14 +91,15 @@ pub struct Campaign {
     orders: Orders,
     withdrawals: Withdrawals,
     grants: Grants,
-    /// Empty after the campaign is closed. No claim in it could win now, unless a draw, a `settle` or the next round is due or the coupons have expired.
+    /// Empty after the campaign is closed. A claim is served as soon as it can win, with a few exceptions.
+    /// It keeps waiting while a draw, a `settle` or the next round is due, and after the coupons have expired.
     waitlist: Queue,
     parking: Parking,
     restocks: Restocks,
     history: History,
     requests: Requests,
-    /// The digests of accepted commands, by idempotency key. They have lists of their own, because older rules depend on how long
-    /// `requests` keeps a key.
+    /// Digests of accepted commands, by idempotency key.
+    /// They are separate from `requests`, because the verdicts of older rules depend on when `requests` evicts a key.
     digests: Requests,
     lost: Lost,
     parts: Parts,
@@ -196,7 +197,8 @@ impl Campaign {
         }
         self.parking.reset_unless_tracked(command);
         let verdict = self.carry_out(context, command, &mut emit);
-        // Invariant 5. A bug must stop the process before a caller or the ledger sees an oversold unit.
+        // Last guard against overselling (invariant 5). Example: the stock is 100, and a bug lets a claim win unit 101.
+        // The process panics here, before the caller or the ledger sees that win.
         assert!(self.live() <= self.stock, "campaign {} is oversold at offset {}", self.id(), context.offset);
         self.parking.reset_unless_tracked(command);
         self.remember_digest(command, verdict);
@@ -210,7 +212,7 @@ impl Campaign {
         command: &Command<'_>,
         emit: &mut impl FnMut(Event),
     ) -> Verdict {
-        // Other commands leave it to the next record. They could change a win twice, and the ids of events would not keep the order.
+        // Only `claim` and `open` catch up. Another command could change one win twice in a record, and misorder its event ids.
         if matches!(command, Command::Claim { .. } | Command::Open) && self.is_behind(context.now) {
             self.catch_up(context, emit);
         }
@@ -279,7 +281,8 @@ impl Campaign {
         }
     }
 
-    /// The first time at which `open`, `end`, `close`, `expire`, `remind`, `sweep` or `dequeue` has something to do. [`Timestamp::NEVER`] if there is none.
+    /// The first time at which `open`, `end`, `close`, `expire`, `remind`, `sweep` or `dequeue` has something to do.
+    /// [`Timestamp::NEVER`] if there is none.
     pub(crate) fn due_at(&self) -> Timestamp {
         self.due_times().into_iter().fold(Timestamp::NEVER, Timestamp::min)
     }

@@ -17,7 +17,7 @@ pub struct CodeNumbers {
     same: Rank,
     /// Numbers of the other wins.
     numbers: BTreeMap<Rank, u32>,
-    /// The same the other way round.
+    /// The inverse of `numbers`.
     ranks: BTreeMap<u32, Rank>,
     /// Highest number that a win has.
     last: u32,

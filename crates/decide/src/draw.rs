@@ -15,7 +15,8 @@ pub const QUANTITY: &str = "quantity";
 
 const DIGITS: &[u8; 16] = b"0123456789abcdef";
 
-/// Identifies a user in the public list of a draw up to rules 4: the SHA-256 of `CAMPAIGN:USER`, in hexadecimal. An erased user keeps the entry.
+/// Identifies a user in the public list of a draw up to rules 4: the SHA-256 of `CAMPAIGN:USER`, in hexadecimal.
+/// An erased user keeps the entry.
 pub fn entry(campaign: &str, user: &str) -> String {
     if let Some(entry) = dibs_model::alias::draw_entry(user) {
         return entry.into();
@@ -84,7 +85,7 @@ fn with_values<'a>(mut line: String, values: impl Iterator<Item = (&'a str, &'a 
     line
 }
 
-/// The bytes of a beacon's signature. `None` unless the text has 96 small hexadecimal digits.
+/// The bytes of a beacon's signature. `None` unless the string has 96 lowercase hexadecimal digits.
 pub fn signature_bytes(signature: &str) -> Option<[u8; 48]> {
     let digit = |digit: u8| DIGITS.iter().position(|known| *known == digit).map(|value| value as u8);
     let (pairs, []) = signature.as_bytes().as_chunks::<2>() else { return None };

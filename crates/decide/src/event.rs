@@ -41,7 +41,7 @@ pub enum Event {
         /// Last number, included.
         to: u32,
     },
-    /// The win waits for its turn. If it ends before that, it has no further event.
+    /// The win waits for its turn. If it is cancelled or expires before that, it has no further event.
     Queue {
         /// Rank of the win.
         rank: Rank,

@@ -115,7 +115,7 @@ impl Listing {
         }
     }
 
-    /// Whether the campaign has been closed or sold out for 30 days. Lists leave it out, unless somebody searches.
+    /// Whether the campaign has been closed or sold out for 30 days. Lists omit it, but searches find it.
     pub fn is_old(&self, now: Timestamp) -> bool {
         let Form::InMemory(campaign, _) = &self.0 else { return true };
         let closed_at = Some(campaign.summary().closes_at).filter(|at| *at <= now);

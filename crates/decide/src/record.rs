@@ -38,6 +38,6 @@ pub(crate) struct Context<'a> {
     pub(crate) is_checkout_in_shop: bool,
     /// See [`crate::State::era`].
     pub(crate) era: u32,
-    /// Whether the waitlist is served to the winners of a draw. Their wins are no offers.
+    /// Whether the waitlist is served to the winners of a draw. Their wins do not count as offers.
     pub(crate) is_draw: bool,
 }

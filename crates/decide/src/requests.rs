@@ -26,11 +26,11 @@ pub(crate) enum Action<'a> {
     /// Contains who redeems the coupon, because two tills may use the same key.
     Redeem(&'a str),
     Unredeem,
-    /// A redemption for an order has arrived. Contains who redeems the coupon, or nothing for anybody.
+    /// A redemption for an order has arrived. Contains the till's name, or an empty string for any till.
     Present(&'a str),
-    /// The undo of an order has overtaken its redemption. Contains the same.
+    /// The undo of an order arrived before its redemption, which must now be rejected. Contains the till's name, like `Present`.
     Block(&'a str),
-    /// An API key has an order of its own with the number of the one that has the coupon. Contains its name.
+    /// An API key has presented its own order with the same number as the order that redeemed the coupon. Contains the key's name.
     Rival(&'a str),
     Restock,
     Change,
@@ -51,7 +51,7 @@ pub(crate) struct Requests {
 
 encode_fields!(Requests { users, coupons, operators });
 
-/// A command with an idempotency key. A claim or a redemption is none, because its win has its key and its values.
+/// A command with an idempotency key. Claims and redemptions are excluded, because the win stores their keys and values.
 pub(crate) struct Request<'c> {
     command: &'c Command<'c>,
     action: Action<'c>,
@@ -81,8 +81,8 @@ impl<'c> Request<'c> {
         (!key.is_empty()).then(|| Request { command, action, subject: format!("{subject}"), key })
     }
 
-    /// The JSON of a command is a format, so the digest never changes. It leaves the sender out, which a first try before an
-    /// upgrade has not named.
+    /// Checksum of the command's JSON, which is a stable format.
+    /// It omits the sender, so that a retry still matches an attempt from an older release, which recorded none.
     pub(crate) fn digest(&self) -> u32 {
         let mut command = self.command.clone();
         match &mut command {

@@ -1,20 +1,20 @@
-//! The times at which a log was restored from a copy (docs/decisions/0029).
+//! The times at which a log was restored from a backup (docs/decisions/0029).
 
 use dibs_model::{Offset, Timestamp};
 
 use crate::encoding::encode_fields;
 
-/// A `restore` record. The log that was copied may have had more records from this offset on.
+/// A `restore` record. The original log may have had more records from this offset on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Restore {
     /// Offset of the record.
     pub offset: Offset,
     /// Time of the record.
     pub at: Timestamp,
-    /// Time up to which the copy was complete.
+    /// Time up to which the backup was complete.
     pub since: Timestamp,
-    /// Tells the records from here on from those that were lost. It is 0 before the first restore. It grows with each second, so
-    /// that two restores of one copy differ too.
+    /// Distinguishes the records after this restore from the lost ones. It is 0 before the first restore.
+    /// It derives from the time in seconds, so two restores of the same backup differ too.
     pub era: u32,
 }
 

@@ -52,7 +52,7 @@ pub struct State {
     unarchived: BTreeMap<CampaignId, CampaignIndex>,
     /// Campaigns in which time alone changes something, by the next time at which it does.
     due: BTreeSet<(Timestamp, CampaignIndex)>,
-    /// Campaigns whose draw can still happen, by the end of their attempts.
+    /// Campaigns whose draw can still happen, by their entry deadline.
     undrawn: BTreeSet<(Timestamp, CampaignIndex)>,
     /// All campaigns by [`Campaign::touched_at`].
     touched: BTreeSet<Touched>,
@@ -65,7 +65,7 @@ pub struct State {
     withdrawing: BTreeSet<CampaignIndex>,
     /// Campaigns with open reservations.
     reserving: BTreeSet<CampaignIndex>,
-    /// Start and end of the latest time without records that could be an outage. An `outage` takes it.
+    /// Start and end of the latest gap between records that is long enough to be an outage. An `outage` command consumes it.
     pub(crate) silence: Option<(Timestamp, Timestamp)>,
     seed: u64,
 }
@@ -178,8 +178,8 @@ impl State {
         }
     }
 
-    /// Only the part of an outage without records counts, because a record shows that some node was running. A second report of
-    /// the same outage finds no silence.
+    /// Extends open reservations by the length of an outage. Only the time without records counts, because a record proves a running node.
+    /// A second report of the same outage has no effect.
     fn give_time_back(&mut self, since: Timestamp) {
         let outage = self.silence.map(|(from, to)| (from.max(since), to));
         let Some((from, to)) = outage.filter(|(from, to)| to.0 - from.0 >= MIN_OUTAGE_MS) else { return };
@@ -317,7 +317,7 @@ impl State {
         hidden.chain(first_later).min().unwrap_or(Timestamp::NEVER)
     }
 
-    /// Campaigns that wait for their draw although their round is published at this time, each with that round.
+    /// Campaigns that still wait for their draw although the beacon has published its seed, each with that beacon round.
     pub fn due_draws(&self, now: Timestamp) -> impl Iterator<Item = (&Listing, Round)> {
         let ended = self.undrawn.range(..=(now, CampaignIndex::MAX));
         let campaigns = ended.map(|(end, index)| (&self.campaigns[*index as usize], *end));

@@ -127,7 +127,7 @@ pub(crate) struct Winners {
     slots: Vec<Slot>,
     /// Ranks of the slots after those.
     later_ranks: Vec<Rank>,
-    /// The same the other way round.
+    /// The inverse of `later_ranks`.
     later_indexes: BTreeMap<Rank, u32>,
     /// Highest rank that a win has or that is set aside.
     last_used: Rank,

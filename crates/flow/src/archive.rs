@@ -32,7 +32,7 @@ impl ScratchArchive {
             None => self.store.scratch_file().map(|file| self.file.get_or_init(|| file))?,
         };
         let position = *end;
-        // On a full disk, the log needs the space of a partial write.
+        // Truncate a partial write, because the log needs that space on a full disk.
         file.write_at(bytes, position).inspect_err(|_| drop(file.set_len(position)))?;
         *end += bytes.len() as u64;
         Ok(position)
@@ -75,7 +75,7 @@ impl Archiver {
 
     /// Returns the campaigns that it has looked at.
     pub(crate) fn step<'a>(&mut self, state: &'a mut State, now: Timestamp) -> &'a [Listing] {
-        // A monthly event opens just when the previous one becomes old.
+        // Do not archive just before an opening. A monthly campaign opens exactly when the previous one becomes old.
         let is_quiet = state.next_opening(now, PASS_SECONDS).is_none();
         let from = self.next as usize;
         let end = match is_quiet.then(|| state.archive_idle(&self.archive, now, self.next)).flatten() {

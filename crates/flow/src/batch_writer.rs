@@ -37,7 +37,7 @@ enum Target {
 }
 
 impl BatchWriter {
-    /// Writes to a log, or to the partition in the cluster that it is a copy of.
+    /// Writes to a log, or to the partition in the cluster that it is a replica of.
     pub(crate) fn new(
         log: Arc<PartitionLog>,
         cluster: Option<Arc<dyn RemoteLog>>,

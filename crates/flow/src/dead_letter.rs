@@ -1,5 +1,5 @@
-//! Writes dead-lettered records: copies of records that cannot be processed, with the same partition number in the topic
-//! `<topic>-dlt`. The partition goes on.
+//! Copies records that cannot be processed to the dead-letter topic `<topic>-dlt`, under the same partition number.
+//! Processing then continues with the next record.
 
 use std::{collections::BTreeSet, fmt::Display, sync::Arc};
 
@@ -16,7 +16,7 @@ use crate::{
     remote::RemoteLog,
 };
 
-/// Why a record is a dead-lettered record. The name is written where Spring has the class of an exception.
+/// Why a record is dead-lettered. The name is written where Spring has the class of an exception.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
     /// It is not a command, or not one for this partition.
@@ -55,8 +55,7 @@ pub(crate) struct DeadLetters {
     topic: String,
     timestamp_type: &'static str,
     writer: BatchWriter,
-    /// Offsets of the original records whose dead-lettered records are written or about to be. The caller may read these
-    /// records again.
+    /// Offsets of the records that are dead-lettered or about to be. They prevent duplicates if the caller reads a record again.
     kept: BTreeSet<Offset>,
     /// Dead-lettered records that are not written yet.
     open: BatchBuilder,
@@ -97,8 +96,7 @@ impl DeadLetters {
         Ok(DeadLetters { topic, timestamp_type, writer, kept, open, unwritten })
     }
 
-    /// Writes dead-lettered records of a topic that only the cluster has. A record that is read again after a restart gets another
-    /// dead-lettered record.
+    /// Creates a writer for a topic that only the cluster has. A record that is read again after a restart is dead-lettered again.
     pub(crate) fn in_cluster(
         cluster: Arc<dyn RemoteLog>,
         topic: &str,
@@ -117,7 +115,7 @@ impl DeadLetters {
         }
     }
 
-    /// Adds a dead-lettered record. The next [`DeadLetters::flush`] writes it. Does nothing if the record has one already.
+    /// Dead-letters a record, unless that was done before. The next [`DeadLetters::flush`] writes it.
     pub(crate) fn keep(&mut self, entry: &Entry<'_>, cause: Cause, why: &str) {
         self.keep_with(entry, cause, why, None);
     }
@@ -178,7 +176,7 @@ fn timestamp_type(has_append_time: bool) -> &'static str {
     if has_append_time { "LogAppendTime" } else { "CreateTime" }
 }
 
-/// Offsets, from one on, of the records whose dead-lettered records are in a partition.
+/// The original offsets of the records in a dead-letter partition, starting at `from`.
 fn originals(log: &Arc<PartitionLog>, from: Offset) -> Result<BTreeSet<Offset>, RecordError> {
     let mut found = BTreeSet::new();
     RecordReader::new(log.clone(), 0, Isolation::All).pass_all(|letter| {

@@ -194,7 +194,7 @@ impl Decider {
             self.answer();
         }
         if self.reader.next_offset() >= self.partition.required.load(Ordering::Acquire) {
-            // Before this node takes a `confirm` or a `cancel`.
+            // The log must have the outage and the checkout mode before this node accepts a `confirm` or a `cancel`.
             self.partition.report_outage();
             if !self.partition.is_ready() {
                 self.declare_checkout();
@@ -273,7 +273,7 @@ impl Decider {
         let now = self.partition.clock.now();
         // The clock may have been set back.
         let is_early = (0..CHECK_MS).contains(&now.0.saturating_sub(self.checked.0));
-        // The log must have an outage before any `expire`.
+        // Record an outage before any `expire`, because it extends the deadlines.
         let is_on_duty =
             self.partition.is_active.load(Ordering::Acquire) && !self.partition.outages.is_pending();
         if is_early || !is_on_duty || self.awaits_command() {
@@ -290,7 +290,7 @@ impl Decider {
         }
     }
 
-    /// Tells the log where coupons are used, if it says otherwise. A failed append is repeated.
+    /// Appends a `checkout` if the log's checkout mode differs from the configured one. A failed append is retried.
     fn declare_checkout(&mut self) {
         let in_log = self.partition.state().is_checkout_in_shop();
         let is_due = self.declared.is_none_or(|at| at.elapsed() > COMMAND_TIMEOUT);

@@ -15,7 +15,7 @@ pub enum FlowError {
     /// The log cannot be written.
     #[error("the log cannot be written: {0}")]
     Write(String),
-    /// Somebody has added partitions.
+    /// Partitions were added to `dibs.claims` after the first start.
     #[error(
         "dibs.claims had {first} partitions at the first start, and has {now} now: campaigns would belong to other \
          partitions. Restore the topic"

@@ -86,8 +86,8 @@ impl Flow {
         Flow::open(store, secret, config)?.start_deciders()
     }
 
-    /// Like [`Flow::start`], for a shared log. `store` has a copy of it, which the caller keeps up to date. The
-    /// copies of `dibs.settings` and `dibs.codes` must be complete.
+    /// Like [`Flow::start`], for a shared log. `store` has a replica of it, which the caller keeps up to date.
+    /// The replicas of `dibs.settings` and `dibs.codes` must be complete.
     pub fn start_in_cluster(
         store: Arc<Store>,
         cluster: Arc<dyn RemoteLog>,
@@ -198,7 +198,7 @@ impl Flow {
         Flow { publish: publish.filter(|_| self.cluster.is_none()), ..self }
     }
 
-    /// For a ledger that a standby can use too. The issuers keep the end of the log in it, and leave it to a server that is alive.
+    /// Shares the ledger with a standby. The issuers store the latest records in it, and do not start while another server is alive.
     /// With `may_discard`, they delete the records that this log lacks.
     #[must_use]
     pub fn with_shared_ledger(self, tail: Tail, heartbeat: Arc<Heartbeat>, may_discard: bool) -> Flow {
@@ -234,8 +234,8 @@ impl Flow {
         self.has_conflict.load(Ordering::Acquire) || self.was_replaced()
     }
 
-    /// Waits until the log cannot be read any more or the ledger proves to be another log's, and returns the error. The process must end then, because no
-    /// further verdict can be trusted.
+    /// Waits for a fatal error, such as an unreadable log or a ledger that belongs to another log.
+    /// The process must then exit, because no further verdict can be trusted.
     pub async fn failed(&self) -> String {
         let mut failed = self.failed.subscribe();
         let error = failed.wait_for(Option::is_some).await.expect("the sender lives as long as this");
@@ -291,7 +291,7 @@ impl Flow {
         }
     }
 
-    /// Sets the partitions whose coupons this node writes and whose reservations it ends. Without a cluster, these are all
+    /// Sets the partitions whose coupons this node writes and whose reservations it expires. Without a cluster, these are all
     /// partitions.
     pub fn assign(&self, partitions: BTreeSet<u32>) {
         self.throttle.share(partitions.len(), self.partitions.len());
@@ -316,7 +316,7 @@ impl Flow {
         if *self.issuing.borrow() == Issuing::On {
             self.issuing.send_replace(Issuing::Finish);
         }
-        // The issuer of another node can be ahead of this node's copy of the log.
+        // The issuer of another node can be ahead of this node's replica of the log.
         let behind = |p: &Arc<Partition>| p.log.high_watermark().saturating_sub(p.issuance.next_offset());
         let records: u64 = self.partitions.iter().filter(|p| self.is_assigned(p.number)).map(behind).sum();
         let has_backlog = records > self.throttle.batch_size(BACKLOG_RECORDS) as u64;
@@ -414,7 +414,7 @@ impl Flow {
         self.partitions.iter().all(|partition| partition.is_answering())
     }
 
-    /// Damage that was found in the log. The data folder must be restored from a copy.
+    /// Damage that was found in the log. The data folder must be restored from a backup.
     pub fn damage(&self) -> Option<String> {
         self.store.damage().map(ToString::to_string)
     }
@@ -425,7 +425,7 @@ impl Flow {
     }
 
     /// Rejects a ledger that was written from another log, unless a restore explains it. Accepts a ledger that cannot be read
-    /// now. In a cluster, where the copy of the log may be behind, it checks only the installation. The issuer checks all again.
+    /// now. In a cluster, where the replica of the log may be behind, it checks only the installation. The issuer checks all again.
     ///
     /// Returns whether the ledger has records of the lost end of the log.
     pub async fn check_ledger<L: Ledger>(&self, ledger: &L) -> Result<bool, Mismatch> {

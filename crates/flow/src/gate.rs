@@ -48,7 +48,7 @@ pub fn judge(
         }
     }
     match admission {
-        // The next round begins, a value opens or ends, or coupons return. The state shows none of it before the log has a record of that time.
+        // A round, a choice's time or a return is nearly due. The state shows it only after the next record, so the log must decide.
         _ if is_next_near => {}
         early if early == too_early && admit(latest) != too_early => {}
         Admission::Refuse(verdict) => return Gate::Refuse(verdict),

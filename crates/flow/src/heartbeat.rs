@@ -1,4 +1,7 @@
-//! Signs of life of a server in a shared ledger, so that no standby, clone or restore drill displaces it (docs/decisions/0040).
+//! Heartbeats in a shared ledger, so that no standby, clone or restore drill displaces a running server (docs/decisions/0040).
+//!
+//! Two servers with separate logs would oversell. Example: 60 of 100 units are sold when a standby starts beside the original.
+//! Each would sell the remaining 40, for a total of 140.
 
 use std::time::Duration;
 
@@ -109,7 +112,7 @@ impl Heartbeat {
 
     /// Beats from the moment at which [`Heartbeat::find_rival`] has found none, until [`Heartbeat::end`].
     ///
-    /// The beats continue during a stop, because open requests can take longer than the silence of a dead server.
+    /// The beats continue during a stop, because open requests can take longer than the heartbeat timeout.
     pub async fn run<L: Ledger>(&self, ledger: &L) {
         drop(self.is_free.subscribe().wait_for(|is_free| *is_free).await);
         loop {

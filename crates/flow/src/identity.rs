@@ -42,7 +42,10 @@ pub enum Mismatch {
         /// The same for the log.
         log: String,
     },
-    /// The ledger has rows of records that the log does not have. The log would give their offsets and ranks to others.
+    /// The ledger has rows of records that the log lacks. Continuing would issue their ranks and units twice.
+    ///
+    /// Example: the ledger has ranks 1 to 70, and the log ends at rank 60.
+    /// The next winner would get rank 61 and its code, which another customer already has.
     #[error(
         "the ledger has written partition {partition} up to offset {ledger}, but the log ends at {log}: the log is older than its \
          ledger. {NEXT_STEP}"
@@ -75,7 +78,7 @@ pub enum Mismatch {
          again, restore a new backup of that server into an empty folder"
     )]
     TakenOver(i64),
-    /// The ledger keeps records that the log lacks, and nobody has given them up.
+    /// The ledger keeps records that the log lacks, and the operator has not agreed to discard them.
     #[error(
         "the ledger keeps records of {0} that this log lacks, and the log has gone on without them, as in a drill. Nothing was \
          changed. Restore the backup again into an empty folder, which then gets them. For an older snapshot of the disk, run \
@@ -103,7 +106,7 @@ pub enum Mismatch {
 }
 
 impl Mismatch {
-    /// The restore that explains it: the ledger may have the end of the log that was copied.
+    /// Finds the restore that explains the mismatch. The ledger may then have records that the backup lacked.
     pub fn restore(&self, state: &State, now: Timestamp) -> Option<Restore> {
         let restored_at = self.restored_at()?;
         if restored_at > now.plus_days(WRONG_CLOCK_DAYS) {
@@ -122,7 +125,7 @@ impl Mismatch {
         }
     }
 
-    /// Lets the folder remember a failover, because the ledger may be away at the next start.
+    /// Marks the data folder as replaced after a failover, because the ledger may be unavailable at the next start.
     pub(crate) fn remember(self, store: &Store) -> Mismatch {
         if matches!(self, Mismatch::TakenOver(_))
             && let Err(error) = store.put(REPLACED_FILE, b"")
@@ -162,7 +165,7 @@ pub enum CompareError {
 pub struct Origin {
     /// Offset that the ledger has reached.
     pub next_offset: Offset,
-    /// Those of all partitions. A release before version 2 of the tables leaves them out, or as they are.
+    /// The identities of all partitions. Releases before schema version 2 neither write nor update them.
     identities: Vec<Identity>,
     partition: u32,
 }
@@ -259,7 +262,7 @@ impl Origin {
 
 /// Compares all partitions of a ledger that has no identity yet, because the first one that gets it names the whole ledger.
 ///
-/// A log that `may_lag`, as the copy of a cluster does, can be shorter than the ledger.
+/// A log that `may_lag`, as a replica in a cluster does, can be shorter than the ledger.
 pub(crate) async fn compare_unnamed<L: Ledger>(
     ledger: &L,
     store: &Store,
@@ -330,7 +333,7 @@ pub(crate) fn read_record<T>(
     read: impl Fn(&Entry<'_>) -> T,
 ) -> Result<Option<T>, RecordError> {
     let (mut reader, mut found) = (RecordReader::of_all_records(log.clone(), offset), None);
-    // One byte stands for one batch.
+    // A limit of one byte reads exactly one batch.
     reader.fill(1)?;
     reader.pass(|entry| {
         found = (entry.offset == offset).then(|| read(entry));

@@ -115,7 +115,7 @@ impl ClaimRecord {
         &self.text[self.campaign_at..self.value_at]
     }
 
-    /// Decodes the claim. Of one that the log will call malformed, only the user is left.
+    /// Decodes the claim. For a malformed claim, `read` gets only the user.
     pub(crate) fn with_claim<T>(&self, read: impl FnOnce(Claim<'_>) -> T) -> T {
         match Command::decode(self.value()) {
             Ok(Command::Claim { user, key, params }) => {
@@ -173,7 +173,7 @@ pub(crate) struct Intake {
     by_campaign: HashMap<Box<str>, u64, RandomState>,
     hasher: RandomState,
     limit: usize,
-    /// Since when no command was decided although there are some, or although the last ones were abandoned.
+    /// Start of the current wait for any verdict. Abandoning the commands in flight does not reset it.
     silent_since: Option<Instant>,
     /// Number of commands whose callers were told that the outcome is unknown.
     abandoned: u64,

@@ -3,6 +3,9 @@
 //! The issuer reads the log from where the ledger stands and decides it again. Rows and position are committed in one
 //! transaction under an epoch. So every win ends as one row, whatever crashes, and an issuer that was replaced writes
 //! nothing more (ARCHITECTURE: invariants 6 and 7).
+//!
+//! Example: issuer A stalls with epoch 3, and issuer B acquires epoch 4 and writes ranks 61 to 70.
+//! When A resumes, the ledger rejects its transaction, so those coupons are not issued twice.
 
 mod events;
 mod reminders;
@@ -73,7 +76,7 @@ impl Backoff {
     }
 }
 
-/// What the issuers of a process are told.
+/// Shutdown signal for the issuers of a process.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Issuing {
     /// Go on.
@@ -90,8 +93,8 @@ pub enum IssueError {
     /// Another issuer has the partition now.
     #[error("another issuer has taken over partition {0}")]
     Replaced(u32),
-    /// The ledger is not where this issuer left it, and nobody has taken over. An asynchronous standby misses the last
-    /// commits after a failover.
+    /// The ledger's position has changed, but no other issuer has taken over.
+    /// This happens when the database fails over to an asynchronous replica that lacks the last commits.
     #[error("the ledger was at {expected} and is at {found} now. Its missing coupons are written again")]
     Moved {
         /// Position after the last commit.
@@ -108,7 +111,7 @@ pub enum IssueError {
     /// The log cannot be read.
     #[error(transparent)]
     Log(#[from] RecordError),
-    /// Dead letters cannot be written until a restart.
+    /// The dead-letter topic cannot be written until a restart.
     #[error("{0}")]
     DeadLetter(String),
     /// The note about events on their way cannot be read or removed.
@@ -141,13 +144,13 @@ pub struct Issuer<L> {
     keeper: Option<Keeper>,
 }
 
-/// Where an issuer writes snapshots and dead letters. A replay writes neither.
+/// Where an issuer writes snapshots and dead-lettered records. A replay writes neither.
 #[derive(Clone)]
 pub struct IssuerStorage {
     pub(crate) store: Arc<Store>,
     pub(crate) cluster: Option<Arc<dyn RemoteLog>>,
     pub(crate) import: Arc<CodeImport>,
-    /// Stamps the dead letters.
+    /// Stamps the dead-lettered records.
     pub(crate) clock: Clock,
     /// `None` if all events go through the outbox.
     pub(crate) publish: Option<Publish>,
@@ -268,7 +271,7 @@ impl<L: Ledger> Issuer<L> {
         Ok(bytes)
     }
 
-    /// Decides records of the chunk until there are `limit` changes for the ledger, or enough dead letters. Adds their
+    /// Decides records of the chunk until there are `limit` changes for the ledger, or enough dead-lettered records. Adds their
     /// events to `to_publish`, if there is such a list.
     fn decide(
         &mut self,
@@ -364,7 +367,7 @@ impl<L: Ledger> Issuer<L> {
         changes.retain(|change| !plain_event(change).is_some_and(|event| obsolete.has(event)));
         events.retain(|event| !obsolete.has(event));
         self.wait_for_turn(coupons, partition).await?;
-        // First, because the ledger must not pass a record that is in no dead-letter topic.
+        // Flush first. Once the ledger's position has passed a record, a restart does not dead-letter it again.
         self.flush_dead_letters().await?;
         self.keep_others(false).await?;
         let tail =
@@ -373,7 +376,7 @@ impl<L: Ledger> Issuer<L> {
         let renumberings = std::mem::take(&mut self.renumberings);
         let identity = Some(identity_of(&self.log, &self.state, &self.codes.installation())?);
         let repeats = std::mem::take(&mut self.repeats);
-        // The lost end of the log has written the row of a recovered win.
+        // The failed server may already have written a recovered win to the shop's table.
         let is_recovered = |(_, change): &(Offset, Change)| matches!(change, Change::Issued(new) if self.state.campaign(&new.campaign).is_some_and(|c| c.lost_offset(new.rank).is_some()));
         let has_recovered = self.state.era() > 0 && changes.iter().any(is_recovered);
         let known_end = if has_recovered { to } else { self.known_end };
@@ -515,7 +518,7 @@ impl<L: Ledger> Issuer<L> {
         }
     }
 
-    /// Copies the record whose row the ledger refuses to the dead-letter topic.
+    /// Copies the record whose row the ledger rejects to the dead-letter topic.
     async fn keep_refused(&mut self, offset: Offset, error: &LedgerError) -> Result<(), IssueError> {
         let Some(keeping) = &mut self.keeping else { return Ok(()) };
         let mut reader = RecordReader::new(self.log.clone(), offset, Isolation::All);
@@ -527,7 +530,7 @@ impl<L: Ledger> Issuer<L> {
         self.flush_dead_letters().await
     }
 
-    /// Makes the dead letters durable, and retries until they are.
+    /// Makes the dead-lettered records durable, and retries until they are.
     async fn flush_dead_letters(&mut self) -> Result<(), IssueError> {
         let Some(keeping) = &mut self.keeping else { return Ok(()) };
         let mut backoff = Backoff::new();

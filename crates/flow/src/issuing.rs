@@ -143,7 +143,7 @@ impl<L: Ledger> Issuers<L> {
         }
     }
 
-    /// Waits until another issuer may continue after an error. Never returns after the few errors that no time can heal.
+    /// Waits until another issuer may continue after an error. Never returns after a permanent error.
     async fn recover(&self, partition: &Partition, error: &IssueError, backoff: &mut Backoff) {
         match error {
             // The failover gives the log the lost wins, and rewinds the ledger.
@@ -153,7 +153,8 @@ impl<L: Ledger> Issuers<L> {
             IssueError::Mismatch(mismatch) => self.fail(partition, mismatch.clone()).await,
             IssueError::Replaced(_) => {
                 partition.issuance.set_fenced(true);
-                // Taking the ledger back from a server with a log of its own would mix their coupons.
+                // A single server never reacquires the ledger. The other server has its own log, and may have sold the same units.
+                // Example: both logs share ranks 1 to 60, and each has given rank 61 to a different user.
                 while partition.cluster.is_none() {
                     tokio::time::sleep(FENCED_POLL).await;
                     if let Ok(Some(mismatch)) =
@@ -168,7 +169,10 @@ impl<L: Ledger> Issuers<L> {
         }
     }
 
-    /// Ends the process, because new winners would get the ranks and codes of others. Never returns.
+    /// Stops the process, because it would issue ranks and codes twice. Never returns.
+    ///
+    /// Example: this log ends at rank 60, and another server has written ranks 61 to 70 to the ledger.
+    /// The next winner here would get rank 61 too.
     async fn fail(&self, partition: &Partition, mismatch: Mismatch) {
         let mismatch =
             mismatch.explain(&partition.state(), partition.clock.now()).remember(&self.storage.store);
@@ -182,7 +186,7 @@ impl<L: Ledger> Issuers<L> {
         issuing: &mut watch::Receiver<Issuing>,
     ) -> Result<(), IssueError> {
         if partition.cluster.is_some() {
-            // The ledger may be ahead of this copy of the log.
+            // The ledger may be ahead of this replica of the log.
             partition.ready().await;
         }
         partition.issuance.wait_for_ledger();

@@ -19,7 +19,7 @@ const HASH_BYTES: usize = 12;
 
 const YES: &[&str] = &["true", "True", "TRUE", "yes", "Yes", "YES", "y", "Y", "1"];
 const NO: &[&str] = &["false", "False", "FALSE", "no", "No", "NO", "n", "N", "0"];
-/// So many of the first spellings can only mean a flag in a definition. The others can also be a grade or a country.
+/// Number of leading entries of `YES` and `NO` that always mean a boolean. The others can also be a grade or a country.
 const CERTAIN_SPELLINGS: usize = 3;
 
 /// The fields of a claim beside its user, as a caller has written them.
@@ -66,7 +66,7 @@ impl Flow {
         let choice = asked.choice.as_ref().map_or(Some(Keys::new()), |choice| keys_of(choice, allotment));
         let choice = choice
             .ok_or_else(|| invalid("choice", "choice must be an object with a string for each choice"))?;
-        // 0 is out of range, so the message names the right one.
+        // An invalid quantity becomes 0, so that the error message states the allowed range.
         let quantity =
             asked.quantity.as_ref().map_or(Some(1), |number| number.as_u64()?.try_into().ok()).unwrap_or(0);
         let listed = allotment.axes().iter().filter(|axis| axis.is_fact());
@@ -104,7 +104,7 @@ fn check(condition: &Condition, facts: Option<&BorrowedJson<'_>>) -> Result<(), 
     if condition.accepts(fact.map(readings).as_ref()) { Ok(()) } else { Err(unfit(name, fact)) }
 }
 
-/// Searches all that `path` can lead to, or all of `given` without a path. A value that is overlooked would let the customer in.
+/// Searches for a forbidden value under `path`, or in all of `given` without a path. Missing one would admit an excluded customer.
 ///
 /// Logins write roles as `[{"authority":"staff"}]` or as `{"staff":true}`. So the name of a field counts too, unless it is turned off.
 fn has_forbidden(condition: &Condition, given: &BorrowedJson<'_>, path: Option<&str>) -> bool {
@@ -150,7 +150,7 @@ fn fact_in<'a>(facts: &'a BorrowedJson<'a>, name: &str) -> Option<&'a BorrowedJs
     facts.get(name).or_else(nested).filter(|value| !matches!(value, BorrowedJson::Other(Value::Null)))
 }
 
-/// A list of all that the items of a fact stand for, each item as it was given first.
+/// Lists every interpretation of each item of a fact, starting with the item as it was given.
 fn readings(fact: &BorrowedJson<'_>) -> Value {
     let fact = fact.to_value();
     let items = fact.as_array().map_or(std::slice::from_ref(&*fact), Vec::as_slice);

@@ -53,13 +53,13 @@ pub struct Partition {
     /// Its number, from 0.
     pub number: u32,
     pub(crate) place: Place,
-    /// The log, or a copy of the cluster's.
+    /// The log, or a replica of the cluster's.
     pub(crate) log: Arc<PartitionLog>,
     /// The end of the log when this process opened it.
     pub(crate) first_end: Offset,
     pub(crate) cluster: Option<Arc<dyn RemoteLog>>,
     pub(crate) tickets: Tickets,
-    /// Whether this process does what only one may do: it writes coupons and ends reservations.
+    /// Whether the partition is assigned to this process, which then writes its coupons and expires its reservations.
     pub(crate) is_active: AtomicBool,
     /// Written by the decider only, a chunk of log at a time.
     pub(crate) state: RwLock<State>,
@@ -144,7 +144,7 @@ impl Partition {
         self.state.read().expect("no panic while locked")
     }
 
-    /// Finds the coupons with a code, as somebody may type it, for which `is_meant` holds.
+    /// Finds the coupons with a code, in any accepted spelling, for which `is_meant` holds.
     pub fn find_code(
         self: &Arc<Partition>,
         codes: &Codes,
@@ -259,7 +259,7 @@ impl Partition {
         Origin::read(ledger, self.number).await?.compare(ledger, &self.log, installation).await
     }
 
-    /// Whether this log was restored from a copy of the log that wrote the ledger. Waits until the log has been replayed.
+    /// Whether this log was restored from a backup of the log that wrote the ledger. Waits until the log has been replayed.
     pub(crate) async fn is_restored_from(&self, mismatch: &Mismatch) -> bool {
         self.ready().await;
         mismatch.restore(&self.state(), self.clock.now()).is_some()
@@ -347,7 +347,8 @@ impl Partition {
         self.answer(waiter).await
     }
 
-    /// The result of a `cancel` or a `grant` with this verdict. It stays [`Verdict::Withdrawing`] only if the shop's table does not respond in time.
+    /// Waits for the final verdict of a `cancel` or a `grant`.
+    /// It stays [`Verdict::Withdrawing`] only if the shop's table does not respond in time.
     pub async fn finish_cancel(&self, campaign: &str, verdict: Verdict) -> Verdict {
         let Verdict::Withdrawing { rank } = verdict else { return verdict };
         let result =

@@ -96,7 +96,7 @@ impl Queues {
         });
     }
 
-    /// Tells the callers at the front of a queue that their time is over.
+    /// Fails the timed-out claims at the front of a queue as overloaded.
     pub(crate) fn end_overdue_waits(&self, campaign: &str) {
         let (mut queues, now) = (self.lock(), Instant::now());
         let Some(queue) = queues.get_mut(campaign) else { return };

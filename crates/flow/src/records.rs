@@ -31,7 +31,7 @@ pub const REVISION_HEADER: &str = "dibs-revision";
 /// Header of the record with which an erasure replaces the log of a cluster.
 pub const BARRIER_HEADER: &str = "dibs-history";
 
-/// Whether an erasure has written the record. Nobody needs its dead letter.
+/// Whether an erasure has written the record. Such a record is not dead-lettered.
 pub(crate) fn is_barrier(entry: &Entry<'_>) -> bool {
     entry.headers.is_some_and(|headers| headers.iter().any(|header| header.name == BARRIER_HEADER))
 }
@@ -51,15 +51,17 @@ pub(crate) fn revision(entry: &Entry<'_>) -> Option<u64> {
 }
 
 impl Place {
-    /// Applies a record to the state. A command to a campaign of another partition is malformed: otherwise two partitions
-    /// could create the same campaign.
+    /// Applies a record to the state. A command to a campaign of another partition is malformed, which prevents overselling.
+    ///
+    /// Example: a Kafka client writes the same `create` with a stock of 100 to partitions 0 and 1.
+    /// If both accepted it, they would sell 200 units.
     pub fn apply(
         &self,
         state: &mut State,
         entry: &Entry<'_>,
         events: &mut Vec<(CampaignIndex, Event)>,
     ) -> Verdict {
-        // A claim needs no check: the campaign is unknown here, which is just as well and costs nothing.
+        // Claims skip the partition check for speed. In the wrong partition, their campaign is unknown anyway.
         let value = entry.value.filter(|v| {
             v.starts_with(CLAIM)
                 || self.has(entry.key)
@@ -72,7 +74,7 @@ impl Place {
         )
     }
 
-    /// Why a record became a dead letter, for people.
+    /// Explains why a record was dead-lettered.
     pub(crate) fn reason(&self, entry: &Entry<'_>, cause: Cause) -> String {
         let key = entry.key.map(String::from_utf8_lossy);
         match (cause, key, entry.value.map(Command::decode)) {

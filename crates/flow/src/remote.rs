@@ -1,6 +1,6 @@
 //! Where records are appended: to the log in the data folder, or to the shared log of a cluster.
 //!
-//! With a cluster, the data folder has a copy of the log: the same batches at the same offsets. Every step reads the copy,
+//! With a cluster, the data folder has a replica of the log: the same batches at the same offsets. Every step reads the replica,
 //! so that only appends differ.
 
 use std::{sync::Arc, time::Duration};
@@ -24,14 +24,14 @@ pub trait RemoteLog: Send + Sync {
         headers: &[Header<'_>],
     ) -> Result<(), AppendError>;
 
-    /// Writes a batch to a partition of any topic, and waits until the cluster has it and, for Dibs' own topics, the copy
+    /// Writes a batch to a partition of any topic, and waits until the cluster has it and, for Dibs' own topics, the replica
     /// too. Blocks. After an error the batch may be written or not.
     fn write(&self, topic: &str, partition: u32, batch: Vec<u8>) -> Result<(), String>;
 
     /// The offset after the last record that the cluster has now. `None` if it does not respond.
     fn end_offset<'a>(&'a self, topic: &'static str, partition: u32) -> BoxFuture<'a, Option<Offset>>;
 
-    /// Whether the cluster has answered recently and the copy is nearly up to date.
+    /// Whether the cluster has answered recently and the replica is nearly up to date.
     fn is_current(&self) -> bool;
 }
 

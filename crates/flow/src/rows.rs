@@ -136,7 +136,7 @@ pub fn issued_event_offset(state: &State, campaign: &Campaign, win: &Win<'_>) ->
 fn lost_claim(state: &State, campaign: &Campaign, rank: Rank) -> Option<(u32, Offset)> {
     let lost_offset = campaign.lost_offset(rank)?;
     let win = campaign.win_by_rank(rank).filter(|win| win.offset == win.decided)?;
-    // An older claim won from the waitlist, by a record whose offset nobody knows.
+    // A claim from before the restore won from the waitlist. The offset of the lost record that issued it is unknown.
     state.restores().find(|restore| restore.offset <= lost_offset && restore.offset < win.offset)?;
     let earlier = state.restores().rfind(|restore| restore.at < win.timestamp && restore.offset < win.offset);
     Some((earlier.map_or(0, |restore| restore.era), lost_offset))
@@ -301,7 +301,7 @@ fn campaign_events(campaign: &Campaign) -> impl Iterator<Item = EventKind> {
             (Some(if closes { EventKind::Closed } else { EventKind::Changed }), None)
         }
         Some(ChangeKind::End) => {
-            // Older versions did not record ends. After an upgrade, those of last year are no news.
+            // Older releases recorded no `end`. After an upgrade, campaigns that closed long ago must not emit an event.
             let is_news = change.is_some_and(|c| c.at < campaign.spec().ends_at().plus_days(NEWS_DAYS));
             (is_news.then_some(EventKind::Closed), None)
         }

@@ -35,7 +35,7 @@ use crate::{
 
 /// Record key of the secret's fingerprint.
 const SECRET: &str = "secret";
-/// Record key of the number of partitions of `dibs.claims`. Only in a cluster, where somebody could add partitions.
+/// Record key of the number of partitions of `dibs.claims`. Only in a cluster, where an administrator could add partitions.
 const PARTITIONS: &str = "partitions";
 /// Record key of the time by which the test clock is ahead, in ms.
 const TEST_CLOCK: &str = "test-clock";
@@ -231,7 +231,7 @@ impl Settings {
         if last_admin && !admin_exists && keys.len() > 1 { Err(KeyError::NoAdmin) } else { Ok(()) }
     }
 
-    /// Waits until the copy of the topic has everything below `end`, and applies it.
+    /// Waits until the replica of the topic has everything below `end`, and applies it.
     pub(crate) async fn reached(&self, end: Offset) {
         if let Some(last) = end.checked_sub(1) {
             self.log.committed(last).await;

@@ -1,4 +1,4 @@
-//! Makes one user of ids that look the same: with spaces around them, or with decomposed letters.
+//! Normalises user ids, so that surrounding spaces or decomposed letters do not create a second user.
 //!
 //! This happens before a command is appended. The log has the resulting id, so no verdict depends on a version of Unicode.
 
@@ -54,7 +54,10 @@ impl<'u> Spelling<'u> {
         Some((campaign, self.in_campaign(campaign)))
     }
 
-    /// Earlier releases and Kafka clients append ids as they are. Such a user must keep the coupon, and must not win another one.
+    /// Whether the id must stay as given. Earlier releases and Kafka clients append raw ids, and normalising one could let it win twice.
+    ///
+    /// Example: the limit per user is 1, and `"kim "` with a trailing space has won rank 7.
+    /// If its next claim became `"kim"`, it would win a second coupon.
     fn stays_in(&self, campaign: &Campaign) -> bool {
         campaign.spec().rules < CANONICAL_SINCE || campaign.latest_claim(self.given).is_some()
     }

@@ -19,7 +19,7 @@ use crate::{
     topics::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC},
 };
 
-/// Days after which the ledger deletes a piece. A monthly copy can still be continued.
+/// Days after which the ledger deletes a piece. This is long enough to bring a monthly backup up to date.
 pub const KEPT_DAYS: u32 = 35;
 
 /// Makes and opens the pieces of one installation.
@@ -149,7 +149,7 @@ impl Tail {
     }
 }
 
-/// What a piece is valid for.
+/// The associated data of a piece's encryption. It binds the piece to its track, offsets and number of erasures.
 fn place_of(track: &Track, offsets: &Range<Offset>, erasures: u64) -> String {
     format!("{} {} {} {} {erasures}", track.topic, track.partition, offsets.start, offsets.end)
 }

@@ -138,7 +138,7 @@ impl Throttle {
         Throttle { delay, ..self }
     }
 
-    /// Longest time for which coupons wait during a rush. A ledger with limits has no time to lose.
+    /// Longest time for which coupons wait during a rush. It is zero for a throttled ledger, which is slow to catch up.
     pub(crate) fn delay(&self) -> Duration {
         if self.rate().is_none() && self.latency.is_none() { self.delay } else { Duration::ZERO }
     }

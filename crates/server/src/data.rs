@@ -36,7 +36,7 @@ pub fn open(folder: &Path, topic_defaults: BTreeMap<String, String>) -> anyhow::
     open_with(folder, StoreConfig { defaults: topic_defaults, ..StoreConfig::default() })
 }
 
-/// Opens the data folder of a node in a cluster. If its copy of the log is damaged, deletes it: the node makes a new one.
+/// Opens the data folder of a node in a cluster. If its replica of the log is damaged, deletes it: the node makes a new one.
 pub(crate) fn open_copy(folder: &Path) -> anyhow::Result<Arc<Store>> {
     let config = || StoreConfig { sync_writes: false, ..StoreConfig::default() };
     match open_with(folder, config()) {
@@ -82,17 +82,18 @@ fn open_with(folder: &Path, config: StoreConfig) -> anyhow::Result<Arc<Store>> {
     Ok(store)
 }
 
-/// Whether only a server may take the folder over, because any other record would take the place of those in the ledger.
+/// Whether the folder must first get its missing records from the ledger, which only a server does.
+/// Any other append would take the offsets of those records.
 pub fn needs_tail(folder: &Path) -> bool {
     dibs_backup::may_lack_end(folder) && folder.join(TAIL_KEY_FILE).exists()
 }
 
-/// Opens a data folder, and appends nothing to a backup. It accepts no further backups.
+/// Opens a data folder without recording a restore. A backup folder then accepts no further incremental backups.
 pub(crate) fn open_as_it_is(folder: &Path) -> anyhow::Result<Arc<Store>> {
     open_unconverted(folder, StoreConfig::default())
 }
 
-/// Takes a backup over as it is.
+/// Records the restore in a backup's log, without reading the ledger.
 pub(crate) fn record_restore(folder: &Path, clock: &Clock) -> anyhow::Result<()> {
     let store = open_as_it_is(folder)?;
     note_restore(folder, &store, clock).context("cannot recover from the backup")?;
@@ -141,11 +142,11 @@ fn open_while_converted(folder: &Path, config: StoreConfig) -> anyhow::Result<Ar
     Ok(store)
 }
 
-/// If the folder is a backup, tells its log that it may lack its end. The copy of a cluster's log gets its end from the cluster.
+/// If the folder is a backup, records the restore in its log. A replica needs none, because it catches up from its cluster.
 fn note_restore(folder: &Path, store: &Arc<Store>, clock: &Clock) -> anyhow::Result<()> {
     let Some(mark) = dibs_backup::restored(folder)? else { return Ok(()) };
     if store.topic(CLAIMS_TOPIC).is_some() && !folder.join(COPIED_TOPICS_FILE).exists() {
-        // A backup from a machine whose clock is ahead is only as new as its last record.
+        // If the backup's time is in the future, its clock was wrong. Use the time of its last record instead.
         let since = Some(Timestamp(mark.time)).filter(|time| *time <= clock.now());
         dibs_takeover::record_restore(store, since, clock.now())?;
         tracing::warn!(
@@ -155,7 +156,7 @@ fn note_restore(folder: &Path, store: &Arc<Store>, clock: &Clock) -> anyhow::Res
     Ok(dibs_backup::forget_restore(folder)?)
 }
 
-/// Tells the log of a stopped server that it may lack its end, unless the folder is a backup that knows this.
+/// Marks the data folder of a stopped server as restored, so possibly incomplete. Does nothing if it is already marked.
 pub fn declare_restored(folder: &Path) -> anyhow::Result<()> {
     check_clock(folder)?;
     if folder.join(COPIED_TOPICS_FILE).exists() {
@@ -190,7 +191,7 @@ pub fn is_in_use(folder: &Path) -> bool {
 
 /// Opens the data folder of an existing `dibs serve` installation. Fails if there is none, and creates nothing.
 ///
-/// Takes a backup over. Commands that only read use [`open_to_read`].
+/// Turns a backup into a live data folder. Commands that only read use [`open_to_read`].
 pub fn open_existing(folder: &Path) -> anyhow::Result<Arc<Store>> {
     dibs_backup::prepare_folder(folder)?;
     if !folder.join(TOPICS_FILE).is_file() {
@@ -226,7 +227,7 @@ fn missing(folder: &Path, name: &str) -> anyhow::Error {
     anyhow!("{} is not a Dibs data folder: {name} is missing", folder.display())
 }
 
-/// Returns what erases in a data folder and in its ledger.
+/// Returns the eraser for a data folder and its ledger.
 pub fn eraser(folder: &Path, url: DatabaseUrl, password: Option<String>) -> Eraser {
     Eraser {
         folder: folder.to_owned(),
@@ -322,7 +323,7 @@ pub(crate) fn warn_of_shared_files(folder: &Path, files: &[PathBuf]) {
     let all = files.iter().chain(&private);
     // The command for the folder also changes the files in it.
     for file in all.filter(|file| is_shared(file) && !(folder_is_shared && file.starts_with(folder))) {
-        // The server writes the folder, so they have the same owner. It could not read a private file of somebody else.
+        // The server is assumed to own the folder. After `chmod 600`, it could not read a file with another owner.
         let chown = match (owner(folder), owner(file)) {
             (Some(own), Some(other)) if own != other => format!("chown {own} {} && ", file.display()),
             _ => String::new(),

@@ -1,4 +1,4 @@
-//! Gives a backup the end of its log from a shared ledger, before anything else appends to it (docs/decisions/0040).
+//! Appends a backup's missing records from a shared ledger, before anything else writes to its log (docs/decisions/0040).
 
 use std::{fmt, path::Path, sync::Arc};
 
@@ -48,7 +48,7 @@ pub struct Standby<'a> {
     pub heartbeat: &'a Heartbeat,
     /// Whether the original has published events to a topic in its own folder.
     pub has_event_topic: bool,
-    /// Whether the operator accepts a backup that the ledger's records do not reach.
+    /// Whether the operator accepts a gap between the end of the backup and the ledger's records.
     pub accepts_gap: bool,
     /// Whether an empty ledger is rejected, because the original has used another database.
     pub refuses_empty_ledger: bool,
@@ -60,7 +60,7 @@ impl Standby<'_> {
     /// Continues the log, and records the restore. A rejection leaves the log and the ledger as they are. Blocks.
     pub async fn take_over(&self) -> anyhow::Result<()> {
         let (copy, _) = data::view_copy(self.folder)?;
-        // The original has ended before its first record.
+        // The topic is missing if the original server stopped before its first record.
         if copy.topic(CLAIMS_TOPIC).is_some() {
             let secret = data::load_secret(&copy, self.secret.clone())?;
             if self.check(&copy, &secret).await? {
@@ -134,7 +134,7 @@ impl Standby<'_> {
         let mut partitions = Vec::new();
         for place in places(&store) {
             let log = store.partition(CLAIMS_TOPIC, place.number).expect("the topic has this partition");
-            // An earlier release has written no note. Its snapshot was not ahead of the ledger.
+            // Earlier releases wrote no note. Fall back to the snapshot, which is never ahead of the ledger.
             let of_snapshot = || state_up_to(&store, &log, Offset::MAX, self.clock.now()).next_offset();
             let published =
                 PublishedNote::new(store.clone(), place.number).read()?.unwrap_or_else(of_snapshot);

@@ -18,7 +18,7 @@ use crate::{
     standby::{LedgerAway, Standby},
 };
 
-/// How long a backup waits for its ledger to open, before it reports that.
+/// How long a restored server waits for its ledger to open, before it reports the ledger as unavailable.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay before the ledger is asked again.
 pub(crate) const RETRY: Duration = Duration::from_secs(1);
@@ -28,11 +28,11 @@ const RETRY_AFTER_FAILURE: Duration = Duration::from_secs(60);
 /// How a server uses a ledger that a standby can use too.
 pub(crate) struct SharedLedger {
     pub(crate) heartbeat: Arc<Heartbeat>,
-    /// Whether the ledger may lose the records that the log lacks.
+    /// Whether this server may delete the ledger's records that its log lacks.
     pub(crate) may_discard: bool,
 }
 
-/// Takes the folder over if it may lack the end of its log. Returns `None` if the ledger is not shared.
+/// Recovers the data folder if it may lack the end of its log. Returns `None` if the ledger is not shared.
 pub(crate) async fn prepare_folder(config: &ServerConfig) -> anyhow::Result<Option<SharedLedger>> {
     let is_restored = dibs_backup::may_lack_end(&config.data) && config.cluster.is_none();
     let Some(heartbeat) = heartbeat_of(config)? else {
@@ -40,7 +40,7 @@ pub(crate) async fn prepare_folder(config: &ServerConfig) -> anyhow::Result<Opti
         return Ok(None);
     };
     let is_compared = is_restored && take_over_copy(config, &heartbeat).await?;
-    // A drill has used another ledger. Its flag may be one of production.
+    // A folder from a drill has used another ledger. A leftover `--missing-wins` must not discard the production ledger's records.
     let is_given_up =
         config.missing_wins.is_some() && (is_restored || memory::has_same_ledger(config) == Some(true));
     Ok(Some(SharedLedger { heartbeat, may_discard: is_compared || is_given_up }))
@@ -102,7 +102,7 @@ async fn take_over_copy(config: &ServerConfig, heartbeat: &Heartbeat) -> anyhow:
     }
 }
 
-/// Whether the ledger may answer a later attempt.
+/// Whether the error is transient, so that a retry may succeed.
 fn is_passing(error: &anyhow::Error) -> bool {
     error.chain().any(|cause| {
         cause.is::<tokio::time::error::Elapsed>()
@@ -127,7 +127,7 @@ pub(crate) async fn save_receipts(flow: &Flow, reason: &(dyn Display + Sync)) ->
     }
 }
 
-/// Takes back what the rows of the ledger tell of the lost end of the log, and then settles with `--missing-wins`.
+/// Recovers lost changes from the rows of the ledger, and then settles the campaigns with `--missing-wins`.
 pub(crate) struct TakeOver {
     pub(crate) flow: Arc<Flow>,
     pub(crate) ledger: Arc<AnyLedger>,
@@ -137,9 +137,10 @@ pub(crate) struct TakeOver {
 }
 
 impl TakeOver {
-    /// Finishes the failover now if the ledger is known to have the lost end. Otherwise a task does, as soon as the ledger answers.
+    /// Finishes the failover now if the ledger is known to have lost changes. Otherwise a task does, as soon as the ledger responds.
     ///
-    /// Until then, a coupon that was redeemed in the lost end could be redeemed again.
+    /// Until then, a coupon can be spent twice. Example: the backup is from 12:00, and rank 7 was redeemed at 12:01.
+    /// This server accepts a second redemption of rank 7 until it has recovered the first one.
     pub(crate) async fn start(
         self,
         has_lost_end: bool,
@@ -169,7 +170,8 @@ impl TakeOver {
             let delay = match error {
                 // The issuer reports a ledger that is not available.
                 TakeOverError::Ledger(_) => RETRY,
-                // The campaigns would sell the coupons of the ledger again.
+                // Stop the server, or it would oversell. Example: the log has 60 of 100 wins, and the ledger has 70.
+                // If those 10 cannot be recovered, the server could sell 40 units although only 30 remain.
                 TakeOverError::Conflict(_) => return self.flow.fail_with_conflict(error.to_string()),
                 error => {
                     tracing::error!("the wins in the ledger cannot be taken back: {error}");

@@ -4,7 +4,7 @@ use dibs_flow::{CommandError, Partition};
 use dibs_model::{Command, Verdict};
 use futures_util::future::try_join_all;
 
-/// Who sends the commands that no person has asked for. The log records it like the name of an API key.
+/// Sender of the commands that a failover appends by itself. The log records it like the name of an API key.
 pub(crate) const ACTOR: &str = "take-over";
 
 /// Commands that share a write to the log.

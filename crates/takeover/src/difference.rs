@@ -1,4 +1,4 @@
-//! What a ledger has beyond a restored log.
+//! Finds the rows in which a ledger differs from a restored log.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,14 +26,17 @@ pub(crate) struct LostRows {
 pub(crate) struct Difference {
     /// The rows of the ledger, by campaign.
     pub(crate) lost: BTreeMap<Arc<str>, LostRows>,
-    /// Writes the rows that the backup has instead.
+    /// Changes that reset those rows to their state in the backup.
     pub(crate) repairs: Vec<(Offset, Change)>,
     /// Number of coupons that are the same in both.
     pub(crate) common: u64,
 }
 
 impl Difference {
-    /// Reads every row of the partition, because any coupon may have been redeemed in the lost end.
+    /// Reads every row of the partition. A redemption that is overlooked would let its coupon be spent twice.
+    ///
+    /// Example: the backup has 60 wins, and the lost records redeemed rank 7.
+    /// Reading only the ranks after 60 would leave rank 7 usable.
     pub(crate) async fn read<L: Ledger>(
         ledger: &L,
         partition: u32,
@@ -42,7 +45,7 @@ impl Difference {
     ) -> Result<Difference, LedgerError> {
         let campaigns = read_campaigns(ledger, partition).await?;
         let waiting = ledger.waiting(partition).await?.into_iter();
-        // The issuer writes these rows again. One that is older than the backup tells nothing about the lost end.
+        // The database rejected updates of these rows, and the issuer retries them. So a row can differ only because it is stale.
         let refused: BTreeSet<_> = waiting.map(|one| (one.campaign, one.rank)).collect();
         let is_refused = |row: &Coupon| refused.contains(&(row.campaign.clone(), row.rank));
         let mut difference = Difference::default();
@@ -55,7 +58,7 @@ impl Difference {
             let Some(last) = page.last() else { break };
             from = last.offset + 1;
             for row in page {
-                // The end and the data follow from the campaign, which is compared below.
+                // The expiry and the data follow from the campaign, which is compared below.
                 let is_row = |own: Coupon| {
                     is_refused(&row) && own.timestamp == row.timestamp && !is_newer(&row, &own, copy)
                         || Coupon { valid_until: row.valid_until, data: row.data.clone(), ..own } == row
@@ -134,7 +137,7 @@ fn is_newer(row: &Coupon, own: &Coupon, copy: &State) -> bool {
         || row.redeemed_at != own.redeemed_at && row.redeemed_at.is_some_and(|at| at >= copy.now())
 }
 
-/// Whether the coupons of two campaigns have the same ends and data.
+/// Whether the coupons of two campaigns have the same expiry and data.
 pub(crate) fn has_same_terms(a: &dibs_ledger::Campaign, b: &dibs_ledger::Campaign) -> bool {
     (a.valid_until, a.valid_days, &a.data) == (b.valid_until, b.valid_days, &b.data)
 }

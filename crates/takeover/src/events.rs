@@ -1,4 +1,4 @@
-//! Returns the events to the outbox that the lost server has published to a topic in its own data folder.
+//! Refills the outbox with the events that the failed server published to a local topic, which was lost with its data folder.
 
 use std::{collections::HashSet, ops::ControlFlow, sync::Arc};
 
@@ -33,7 +33,7 @@ pub async fn restore_events<L: Ledger>(
     let mut reader = RecordReader::of_all_records(log, state.next_offset());
     let (mut decided, mut rows) = (Vec::new(), Vec::new());
     while from < end && reader.next_offset() < end && !reader.is_at_end() {
-        // Each with its record, and with the claim of a coupon that waits.
+        // Each event has the offset of its record. If it issues a coupon whose row was rejected, it also has the offset of the claim.
         let mut events: Vec<(Offset, OutboxRow, Option<Offset>)> = Vec::new();
         reader.fill(CHUNK_BYTES)?;
         reader.pass(|entry| {

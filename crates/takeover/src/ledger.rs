@@ -1,7 +1,10 @@
-//! Takes back what a ledger knows of the lost end of the log.
+//! Recovers lost wins, redemptions and cancellations from the rows of a ledger.
 //!
-//! First the log gets the wins, redemptions and cancellations. Only then one transaction takes the ledger back to the offset of the
-//! restore. The issuer continues there, and writes the recovered coupons again.
+//! They are appended to the log first. Only then does one transaction rewind the ledger to the offset of the restore.
+//! The issuer continues there, and writes the recovered coupons again.
+//!
+//! The order prevents overselling. Example: the backup has 60 wins, and the ledger has 70.
+//! If the rewind came first, a crash would lose 10 wins, and their units could be sold again.
 
 mod campaign;
 
@@ -22,8 +25,8 @@ use crate::{TakeOverError, difference::Difference};
 /// Coupons of erased users that a message names.
 const NAMED_ERASURES: usize = 100;
 
-/// Gives the log what only the ledger knows, and makes the ledger follow the log again. Returns the number of coupons that
-/// differed. Does nothing if the ledger was written from this log.
+/// Recovers the changes that only the ledger has, and rewinds the ledger to match the log.
+/// Returns the number of coupons that differed. Does nothing if the ledger was written from this log.
 pub fn take_back_ledger<'a, L: Ledger>(
     flow: &'a Flow,
     ledger: &'a L,
@@ -91,7 +94,7 @@ impl LostEnd<'_> {
     async fn take_back<L: Ledger>(&self, ledger: &L, origin: &Origin) -> Result<usize, TakeOverError> {
         let (number, mut reached) = (self.partition.number, origin.next_offset);
         let (difference, lease) = loop {
-            // Checked first, because a foreign ledger must keep its own issuer.
+            // Check before `acquire`, which would fence the issuer of a ledger that belongs to another log.
             let difference = self.read_checked(ledger, origin).await?;
             let lease = ledger.acquire(number).await?;
             if std::mem::replace(&mut reached, lease.next_offset) == lease.next_offset {
@@ -114,7 +117,7 @@ impl LostEnd<'_> {
         self.check(&difference, origin.is_named()).map(|()| difference)
     }
 
-    /// Rejects rows that are no continuation of the backup.
+    /// Rejects rows that contradict the restored log.
     fn check(&self, difference: &Difference, is_named: bool) -> Result<(), TakeOverError> {
         let (mut proofs, mut erased) = (difference.common, Vec::new());
         for (id, rows) in &difference.lost {
@@ -175,7 +178,7 @@ impl LostEnd<'_> {
         Ok(())
     }
 
-    /// Makes the ledger what it was at the end of the backup. Returns the number of deleted coupons.
+    /// Rewinds the ledger to the end of the backup. Returns the number of deleted coupons.
     async fn rewind<L: Ledger>(
         &self,
         ledger: &L,

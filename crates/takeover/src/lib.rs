@@ -36,10 +36,10 @@ pub enum TakeOverError {
     /// The ledger is not available. Try again.
     #[error("the ledger is not available: {0}")]
     Ledger(#[from] LedgerError),
-    /// The log has not taken a command. Try again.
+    /// The log did not accept a command. Try again.
     #[error(transparent)]
     Command(#[from] CommandError),
-    /// The log has not taken the codes of the ledger.
+    /// The log did not accept the codes of the ledger.
     #[error("the codes of the ledger cannot be imported: {0}")]
     Import(#[from] ImportError),
     /// The log cannot be read.
@@ -48,7 +48,7 @@ pub enum TakeOverError {
     /// No restore explains why the ledger differs from the log.
     #[error(transparent)]
     Mismatch(#[from] Mismatch),
-    /// The ledger has something that the log cannot take. A person must decide.
+    /// The ledger contradicts the log. An operator must resolve the conflict.
     #[error(
         "{0}. The ledger stays as it is, so check --ledger. If this server has started without it, restore the backup again into an \
          empty folder, and start there. See docs/disaster-recovery.md"

@@ -1,4 +1,4 @@
-//! Takes back the wins that customers prove with their receipts.
+//! Recovers the lost wins that customers prove with their receipts.
 
 use dibs_coupon::receipt::{ReceiptError, ReceiptSigner, SignedWin, verify};
 use dibs_decide::{Campaign, Listing};
@@ -12,7 +12,7 @@ pub enum ReceiptOutcome {
     Recovered,
     /// The log had its win already.
     Known,
-    /// It is no receipt of this installation.
+    /// It is not a valid receipt of this installation.
     Invalid(ReceiptError),
     /// The log does not have its campaign.
     UnknownCampaign,
@@ -53,7 +53,7 @@ pub fn take_back_receipts<'a>(
     })
 }
 
-/// What would become of a win that could be taken back now, after the earlier receipts of a dry run.
+/// Predicts the outcome of a recoverable win in a dry run, as if the earlier receipts had been applied.
 fn after_earlier(
     flow: &Flow,
     win: &SignedWin,

@@ -23,9 +23,9 @@ const COMMIT_BYTES: usize = 8 << 20;
 pub enum Fit {
     /// With these records, the backup has everything that the ledger was written from.
     Continued,
-    /// The ledger keeps no records, or none with a right time. Only its rows can tell about the lost end.
+    /// The ledger keeps no records, or its last one is far in the future. Recovery can use only its rows.
     NoRecords,
-    /// Records are missing between the two. The text says which.
+    /// Records are missing between the two. The string says which.
     Gap(String),
     /// Each has records that the other one lacks.
     Diverged,
@@ -76,7 +76,7 @@ impl<L: Ledger> LedgerTail<'_, L> {
         })
     }
 
-    /// The first erasure, up to the last one of the ledger and at least up to `count`, that neither the backup nor the ledger has.
+    /// Finds the first erasure that is in neither the backup nor the ledger. At least `count` erasures must exist.
     async fn first_unknown_erasure(&self, count: u64) -> Result<Option<u64>, TakeOverError> {
         let (track, mut known) = (erasures_track(), self.tail.erasures);
         loop {
@@ -152,7 +152,7 @@ impl<L: Ledger> LedgerTail<'_, L> {
         Ok(Walked { fit: Fit::Continued, ..walked })
     }
 
-    /// Signs the wins that a backup has after it has [diverged](Fit::Diverged). The other log can take them back. Blocks.
+    /// Signs the wins that a backup has after it has [diverged](Fit::Diverged). The other log can recover them. Blocks.
     pub async fn sign_own_wins(
         &self,
         store: &Arc<Store>,
@@ -171,7 +171,7 @@ impl<L: Ledger> LedgerTail<'_, L> {
         Ok(receipts)
     }
 
-    /// The end of the last piece that a log has, if it lacks the next one.
+    /// Finds where the log diverges from the ledger: the end of their last common piece. `None` if the log has all pieces.
     async fn find_fork(&self, log: &PartitionLog) -> Result<Option<Offset>, TakeOverError> {
         let (track, mut common) = (track_of(log), 0);
         loop {

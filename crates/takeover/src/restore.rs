@@ -1,4 +1,4 @@
-//! The beginning and the end of a failover: campaigns wait, and continue.
+//! The first and last steps of a failover: hold back the sales of campaigns, and resume them.
 
 use std::{fmt::Display, sync::Arc};
 
@@ -14,7 +14,7 @@ use crate::{TakeOverError, commands::ACTOR};
 
 /// Ranks that are set aside for restocks and cancellations in the lost end, however young the backup is.
 const SPARE_RANKS: u64 = 100_000;
-/// One more rank is set aside for each millisecond of the backup's age, modulo this. So two restores of one copy give other ranks.
+/// One more rank is set aside for each millisecond of the backup's age, modulo this. So two restores of it use different ranks.
 const RANKS_FOR_AGE: u64 = 100_000_000;
 
 /// A campaign that may lack wins.
@@ -22,7 +22,7 @@ const RANKS_FOR_AGE: u64 = 100_000_000;
 pub struct Unsettled {
     /// The campaign.
     pub id: CampaignId,
-    /// Whether it gives out nothing until somebody says how many wins are missing.
+    /// Whether it gives out no unit until an operator declares how many wins are missing.
     pub waits: bool,
     /// Most wins that can be missing, unless the lost end had a restock or a cancellation.
     pub may_be_missing: u64,
@@ -32,9 +32,11 @@ pub struct Unsettled {
     pub missing_codes: u64,
 }
 
-/// Records in a log that it was restored from a backup that was complete up to `since`, or up to its last record if that is later.
+/// Records in a log that it was restored from a backup. Blocks.
+/// The backup was complete up to `since`, or up to its last record if that is later.
 ///
-/// Call it before anything else appends, because even an expired reservation gives out a rank. Blocks.
+/// Call it before anything else appends, or a rank and its code can be issued twice.
+/// Example: the backup ends at rank 60, and rank 61 is lost. Even an `expire` could give rank 61 to a waitlisted user.
 pub fn record_restore(
     store: &Arc<Store>,
     since: Option<Timestamp>,
@@ -44,7 +46,9 @@ pub fn record_restore(
         let log = store.partition(CLAIMS_TOPIC, place.number).expect("the topic has this partition");
         let state = latest_state(store, place, now)?;
         let (since, now) = (since.map_or(state.now(), |since| since.max(state.now())), now.max(state.now()));
-        // One that is sold out waits too. The lost end may have freed a unit and given it away, or used a coupon that would return.
+        // A sold-out campaign waits too, because a cancellation or a return could oversell it.
+        // Example: 100 of 100 units are sold. In the lost records, rank 7 was cancelled and rank 101 won its unit.
+        // If rank 7 is cancelled again here, that unit must not go on sale.
         let set_aside = |campaign: &Campaign| {
             let to = last_lost_rank(campaign, campaign.last_used_rank(), since, now);
             (campaign.id().to_string(), Command::SetAside(LostRanks { to, wait: true }))
@@ -65,7 +69,10 @@ pub fn record_restore(
     Ok(())
 }
 
-/// Returns the commands for codes that were imported ahead of their campaign. The lost end may have created it, and given them out.
+/// Returns the commands that set aside the codes of campaigns that do not exist yet, so that no code is issued twice.
+///
+/// Example: the backup has 100 imported codes. The lost records created their campaign, and issued 30 of them.
+/// The backup cannot tell how many, so all 100 are set aside.
 fn set_early_codes_aside(
     store: &Store,
     place: Place,
@@ -87,7 +94,10 @@ fn may_have_lost_wins(campaign: &Listing, since: Timestamp) -> bool {
     !summary.is_closed && (since < summary.closes_at || has_open_claims())
 }
 
-/// Highest rank that the lost end of the log can have used, if it has used `known`.
+/// Highest rank that the lost records can have used. New wins start above it, so that they never get the code of a lost win.
+///
+/// Example: the last `known` rank is 60, the stock is 100, and the backup is 5,000 ms old.
+/// With a long code pattern, the result is 60 + 100 + 100,000 spare ranks + 5,000 = 105,160.
 pub(crate) fn last_lost_rank(campaign: &Campaign, known: Rank, since: Timestamp, now: Timestamp) -> Rank {
     // A short code pattern needs ranks for new wins too.
     let max_ranks = (campaign.unused_ranks() / 2).max(campaign.stock());
@@ -133,9 +143,11 @@ fn is_winnable_by(spec: &CampaignSpec, time: Timestamp) -> bool {
     spec.has_begun(time) && spec.draw_end(1).is_none_or(|first_draw| first_draw <= time)
 }
 
-/// Lets every campaign that waits continue. Each keeps this many units for missing wins, unless its first win was due after the restore.
+/// Settles every waiting campaign. Each withholds `units` for missing wins, unless no claim could win before the restore.
 ///
-/// With `codes_may_return`, a campaign that lacks imported codes still waits. A new win would get the code of a lost win.
+/// With `codes_may_return`, a campaign that lacks imported codes keeps waiting, or two winners could get the same code.
+/// Example: the backup has codes 1 to 60, and the ledger has a lost win with code 61.
+/// A new win would get number 61 now, and so share that code once it is recovered from the ledger.
 pub async fn settle_all(flow: &Flow, units: u64, codes_may_return: bool) -> Result<(), CommandError> {
     flow.replayed().await;
     let can_continue =

@@ -1,4 +1,4 @@
-//! `brake`: what an operator can correct while a campaign runs. It is a command of its own, so campaigns of all rules have it.
+//! Emergency controls for a running campaign. `brake` is a separate command, so it works under every rules version.
 
 use dibs_model::{Brake, Keys, Timestamp, Verdict};
 
@@ -39,7 +39,7 @@ impl Campaign {
             Brake::StopRedemptions => (self.stop_redemptions(true), ChangeKind::StopRedemptions, whole),
             Brake::ResumeRedemptions => (self.stop_redemptions(false), ChangeKind::ResumeRedemptions, whole),
             Brake::Recall { reason } => {
-                // A record has one event of the campaign.
+                // A record emits only one `Event::Campaign`, so the event of the close is dropped.
                 self.set_phase(context, ChangeKind::Close, "", &mut |_| {});
                 (self.begin_recall(reason, context.offset), ChangeKind::Recall, whole)
             }

@@ -64,7 +64,7 @@ impl Campaign {
     pub(super) fn check(&self, context: Context<'_>, command: &Command<'_>) -> Option<Verdict> {
         match self.is_retry(command) {
             Some(false) if self.spec().has(Rule::KeyNamesOneRequest) => return Some(Verdict::KeyReused),
-            // Its first try may have caused the new revision.
+            // A retry skips the revision check, because its first attempt may have changed the revision.
             Some(true) => {}
             _ if context.revision.is_some_and(|expected| expected != self.revision()) => {
                 return Some(Verdict::Stale);
@@ -74,7 +74,7 @@ impl Campaign {
         self.spec().has(Rule::Safeguards).then(|| self.safeguard(command, context.now))?
     }
 
-    /// A refused command leaves its key free.
+    /// Stores the digest of an accepted command. The idempotency key of a rejected command can be used again.
     pub(super) fn remember_digest(&mut self, command: &Command<'_>, verdict: Verdict) {
         if let Some(request) = Request::of(command)
             && (verdict.is_accepted() || matches!(verdict, Verdict::Withdrawing { .. }))

@@ -1,4 +1,4 @@
-//! Values with their own opening and closing (docs/decisions/0051).
+//! Values of a choice, such as single stores, that have their own opening and closing times (docs/decisions/0051).
 
 use alloc::vec::Vec;
 
@@ -34,7 +34,7 @@ impl Campaign {
         self.spec().allotment.times_of(cell).valid_until <= now
     }
 
-    /// When the next value opens, closes or expires. None is due while claims wait for a draw, because its list must stay.
+    /// When the next value opens, closes or expires. Never while claims wait for a draw, because its entries must not change.
     pub(super) fn next_boundary(&self) -> Timestamp {
         let spec = self.spec();
         if !spec.allotment.has_times() || spec.draft || self.is_closed() || self.is_held_by_draw() {

@@ -70,7 +70,10 @@ impl Campaign {
         self.codes.numbers.give_number(rank, number);
     }
 
-    /// Removes the next codes of the list, as many as these wins would get.
+    /// Removes the next `wins` unused codes, so that no new winner gets the code of a lost win.
+    ///
+    /// Example: the backup has given out codes 1 to 60, and up to 40 wins may be lost.
+    /// Codes 61 to 100 are removed, and the next winner gets code 101.
     pub(super) fn set_codes_aside(&mut self, wins: u32) {
         let numbers = &mut self.codes.numbers;
         if let Some(to) = numbers.unused(0, self.codes.reported as u32).take(wins as usize).last() {

@@ -64,7 +64,9 @@ impl Campaign {
                     Verdict::AlreadyRedeemed { rank, at: earlier.at }
                 }
             }
-            // Late retry of a redemption that was undone. Only rules 2 store its key.
+            // A late retry must not spend the coupon again. From rules 2 on, the key of an undone redemption is stored.
+            // Example: a till redeems rank 7 with key `k1`, and undoes that.
+            // A delayed retry with `k1` is rejected, and rank 7 stays unused.
             Some(Status::Won) if self.requests.coupons.get(Action::Redeem(by), rank, key).is_some() => {
                 Verdict::NotRedeemed
             }
@@ -115,14 +117,16 @@ impl Campaign {
         most > 0 && self.redeemed() + self.units_of(rank) > most
     }
 
-    /// The expiry of a coupon that has returned unused. The campaign may have a later end by now.
+    /// The expiry of a coupon that has returned unused. The campaign may have a later expiry by now.
     fn returned_at(&self, rank: Rank) -> Option<Timestamp> {
         let win = self.winners.get(rank).filter(|win| win.issued)?;
         Some(self.valid_until(&win).unwrap_or(win.timestamp))
     }
 
     pub(super) fn mark_redeemed(&mut self, rank: Rank, redemption: Redemption, emit: &mut impl FnMut(Event)) {
-        // A failover can recover the redemption of a coupon that is withdrawn.
+        // A failover can recover the redemption of a coupon that is being withdrawn. Abort that, or a spent unit is sold again.
+        // Example: rank 7 was redeemed in the lost records, and its `cancel` now waits for the shop's table.
+        // After the recovery, a `release` of rank 7 frees nothing.
         self.keep(rank);
         self.winners.set(rank, Status::Redeemed, None);
         self.coupons.redemptions.insert(rank, redemption.clone());

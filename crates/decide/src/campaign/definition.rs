@@ -92,7 +92,9 @@ impl Campaign {
             && change.fixed_setting(self.spec()).or_else(|| self.broken_promise(&spec, now)).is_some();
         // The records of an intake topic are read from the opening time on.
         let moves_intake = spec.intake.is_some() && spec.opens_at != self.spec().opens_at;
-        // Grants and recovered wins can exist before the opening. With 5 granted coupons, the stock cannot become 4.
+        // Grants and recovered wins can exist before the opening, so a lower stock could oversell.
+        // Example: the stock is 10, and staff have granted 5 coupons.
+        // A change to 5 is accepted, and a change to 4 is rejected.
         let oversells =
             change.has(Setting::Stock) && (spec.stock < self.live() || self.is_stock_fixed_by_grants());
         let redivides = !has_begun && spec.allotment != self.spec().allotment && self.win_count() > 0;
@@ -104,7 +106,7 @@ impl Campaign {
         }
     }
 
-    /// Whether the intake settings can change now. The topic is then read again, so no claim may have taken a place yet.
+    /// Whether the intake settings can change now. The topic is then read again, so no claim may have won or be waiting.
     pub(super) fn can_correct_intake(&self) -> bool {
         // Ranks that a restore has set aside may belong to lost wins.
         self.spec().can_change(Setting::IntakeTopic) && self.last_used_rank() == 0 && self.waiting() == 0

@@ -34,7 +34,7 @@ pub(super) struct Draws {
     numbers_of_wins: BTreeMap<Rank, u64>,
     /// Number of entries that have asked for each cell. The public list has the quotas of these cells.
     cells: BTreeMap<u32, u64>,
-    /// Earlier wins that have given their units back since the list is fixed. The draw does not have these units.
+    /// Earlier wins that returned their units after the entry list was fixed. The draw does not give out these units.
     returned: Vec<Rank>,
     /// When the entries of a round began, if it had to wait for the draw of an earlier one.
     late_starts: BTreeMap<u32, Timestamp>,
@@ -53,7 +53,7 @@ pub struct Drawn {
     pub earlier_wins: u32,
     /// The units that the draw had, for the public list.
     quotas: BTreeMap<Keys, u64>,
-    /// Whether nobody could win any more, because the coupons or the reservations had ended.
+    /// Whether the draw came too late for any entry to win, because its coupon or reservation would already have expired.
     pub is_too_late: bool,
 }
 
@@ -86,7 +86,7 @@ impl Campaign {
         self.round().max(self.spec().allotment.rounds().is_some().into())
     }
 
-    /// First time after which an attempt cannot take part in the current draw. `None` if nothing is drawn.
+    /// Entry deadline of the current draw. `None` if the campaign has no draw.
     pub fn draw_end(&self) -> Option<Timestamp> {
         self.draw_end_of(self.draw_number())
     }
@@ -116,7 +116,7 @@ impl Campaign {
         self.draws.earlier.values().any(|(result, _)| *result.seed == *seed)
     }
 
-    /// Keeps what a check of the current draw needs, and starts that of a new round.
+    /// Starts the draw of a new round. Keeps the result and the entries of the previous draw, so that it can still be verified.
     pub(super) fn begin_draw(&mut self, round: u32) {
         let number = self.draw_number();
         if self.spec().draw_seconds == 0 || round == number {
@@ -190,7 +190,7 @@ impl Campaign {
         if self.draws.returned.is_empty() { self.quotas() } else { self.draws.result.quotas.clone() }
     }
 
-    /// Keeps the units of a win out of a fixed list. Call it before they return.
+    /// Excludes the units of a win from a draw whose entry list is fixed. Call it before the units return.
     pub(super) fn keep_out_of_draw(&mut self, rank: Rank, now: Timestamp) {
         if self.spec().has(Rule::WholeDraws) && self.is_list_fixed(now) {
             self.draws.result.quotas = self.fixed_quotas();
@@ -198,7 +198,7 @@ impl Campaign {
         }
     }
 
-    /// What the stock has left, and each counter that an entry touches. Empty if all claims ask for the same.
+    /// Remaining units of the stock, and of each counter that an entry needs. Empty without axes and quantities.
     fn quotas(&self) -> BTreeMap<Keys, u64> {
         let (allotment, round) = (&self.spec().allotment, self.draw_number());
         if self.spec().draw_seconds == 0 || allotment.axes().is_empty() && allotment.max_quantity() == 1 {
@@ -226,7 +226,7 @@ impl Campaign {
         self.draws.cells = take(&mut self.draws.cells).into_iter().map(moved).collect();
     }
 
-    /// The end of the attempts, while the draw waits for its seed. Otherwise [`Timestamp::NEVER`].
+    /// The entry deadline, while the draw waits for its seed. Otherwise [`Timestamp::NEVER`].
     pub(crate) fn undrawn_from(&self) -> Timestamp {
         let can_happen = self.awaits_draw() && !self.is_drawing() && !self.is_closed() && !self.spec().draft;
         self.draw_end().filter(|_| can_happen).unwrap_or(Timestamp::NEVER)
@@ -319,7 +319,8 @@ impl Campaign {
         }
     }
 
-    /// A round that has waited for this draw takes entries for as long as any other, or none. Otherwise the fastest would have it.
+    /// Gives a round that this draw has delayed its full entry period, or closes the round if that no longer fits.
+    /// A shorter period would favour the fastest users.
     fn start_held_round(&mut self, now: Timestamp) {
         let (spec, round) = (self.spec(), self.spec().round_at(now));
         let end = spec.round_end(round).min(spec.closes_at);
@@ -366,12 +367,12 @@ impl Campaign {
         self.draws.result.winners = wins.filter(has_entry).count().min(self.draws.entries.len()) as u64;
     }
 
-    /// Whether users have taken part, and only the seed or the order is missing.
+    /// Whether the entry list is final: the entry deadline has passed, there are entries, and the draw has not finished.
     pub(super) fn is_list_fixed(&self, now: Timestamp) -> bool {
         self.is_drawing() || now >= self.undrawn_from() && !self.draws.entries.is_empty()
     }
 
-    /// Whether the user must stay until the draw. Otherwise somebody who knows the seed could remove others.
+    /// Whether the user cannot cancel until the draw. Otherwise a caller who knows the seed could remove entries to pick the winners.
     pub(super) fn is_fixed_entry(&self, user: &str, now: Timestamp) -> bool {
         let is_fixed = self.awaits_draw() && self.draw_end().is_some_and(|end| now >= end);
         is_fixed && self.position_of(user).is_some()

@@ -11,17 +11,17 @@ pub enum Futility {
     Ended,
     /// Its coupons are recalled.
     Recalled,
-    /// The attempts for a draw have ended, and its result must not change.
+    /// The entry deadline of a draw has passed, and its result must not change.
     DrawPending,
-    /// The keys name nothing that it could change. Contains the reason.
+    /// The keys match no part or counter. Contains the reason.
     Keys(String),
-    /// A wider pause holds the part.
+    /// The part stays paused, because a part that contains it is paused.
     StillPaused,
     /// A round of a draw can only be stopped before it begins.
     DrawHasBegun,
     /// The campaign has too many stopped parts.
     TooManyParts,
-    /// Before the opening, the definition says how much there is.
+    /// The campaign has not opened. Change its definition instead of reducing its stock.
     NotBegun,
     /// At most this many units can be taken out.
     OnlyLeft(u64),

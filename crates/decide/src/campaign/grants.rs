@@ -25,7 +25,7 @@ use crate::{
 pub struct Granted {
     /// Why staff have issued it.
     pub reason: GrantReason,
-    /// The coupon whose units it has got.
+    /// The coupon that it replaces, and whose units it takes over.
     pub replaces: Option<Rank>,
     /// Whether the stock has grown for it.
     pub has_added_unit: bool,
@@ -78,7 +78,7 @@ impl Campaign {
         })
     }
 
-    /// The verdict of a grant that has begun to replace this coupon, by now.
+    /// The current verdict of a grant that has begun to replace the coupon `old`.
     pub fn replacement_verdict(&self, old: Rank, user: &str) -> Verdict {
         let is_own = |rank: &Rank| self.winners.get(*rank).is_some_and(|win| win.user == user);
         match (self.replaced_by(old).filter(is_own), self.withdrawal_verdict(old)) {
@@ -216,8 +216,12 @@ impl Campaign {
         rank
     }
 
-    /// Moves the units of a coupon straight to its replacement, so that no claim can take them in between. Returns false if no
-    /// replacement waits for this coupon, or if it has become impossible while the shop's table was asked.
+    /// Moves the units of a coupon to its replacement in one step. Otherwise a claim could win them in between, and oversell.
+    ///
+    /// Example: 100 of 100 units are sold, and staff replace rank 7.
+    /// One record cancels rank 7 and issues rank 101, so the waitlist never sees a free unit.
+    ///
+    /// Returns false if no replacement is pending, or if it became impossible during the wait for the shop's table.
     pub(super) fn finish_replacement(
         &mut self,
         context: Context<'_>,
@@ -249,7 +253,10 @@ impl Campaign {
         true
     }
 
-    /// Forgets the replacement of a coupon that the shop has used.
+    /// Drops the pending replacement of a coupon that the shop has used. Otherwise one unit could be spent twice.
+    ///
+    /// Example: staff replace rank 7, but the shop's table shows it as used.
+    /// Rank 7 keeps its unit, and no new coupon is issued.
     pub(super) fn drop_replacement(&mut self, old: Rank) {
         self.grants.pending.remove(&old);
     }

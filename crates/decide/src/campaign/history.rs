@@ -1,4 +1,4 @@
-//! What operators and tills have done, and with which API key. No verdict depends on it, but for the revision.
+//! What operators and tills have done, and with which API key. No verdict depends on it, except on the revision.
 
 use alloc::{
     boxed::Box,
@@ -82,7 +82,7 @@ pub enum ChangeKind {
     },
     /// The log was restored, and the campaign began to wait.
     SetAside,
-    /// Lost wins were taken back.
+    /// Lost wins were recovered.
     Recover {
         /// Their number since the last other change.
         wins: u64,
@@ -199,8 +199,8 @@ impl Campaign {
         self.history.changes.iter()
     }
 
-    /// Names the current definition, stock and imported codes: the time of their last change, or more. So it is never 0, and a restored log
-    /// does not repeat it, as it would an offset.
+    /// Version of the definition, the stock and the imported codes. It is at least the time of their last change, and never 0.
+    /// An offset would not work, because a restored log reuses offsets.
     pub fn revision(&self) -> u64 {
         self.history.revision
     }
@@ -241,7 +241,7 @@ impl Campaign {
         });
     }
 
-    /// Adds a recovered win to the history. A series of them is one change, so that the others stay.
+    /// Adds a recovered win to the history. Consecutive ones share an entry, so that they do not evict other changes.
     pub(super) fn count_recovery(&mut self, context: Context<'_>) {
         let series = self.history.changes.pop_back_if(|last| matches!(last.kind, ChangeKind::Recover { .. }));
         let earlier =

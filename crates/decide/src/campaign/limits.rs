@@ -2,6 +2,9 @@
 //!
 //! A limit that names `user` has no state: it adds up the wins of the user. Every other limit counts only its latest round or period,
 //! and only the counters that are in use. Until a draw, the limits per fact count the waiting claims too, so that one person has one entry.
+//!
+//! Example: 40 of 100 units are free, but store A has sold 10 of its 10.
+//! A claim for store A cannot win, because it would oversell that store.
 
 use alloc::vec::Vec;
 
@@ -21,7 +24,7 @@ use crate::{
     winners::Win,
 };
 
-/// It follows from the wins and the waitlist, so a snapshot does not have it.
+/// Used units of the stock and of each limit. They are recomputed from the wins and the waitlist, so snapshots omit them.
 pub(super) struct Counters {
     /// One for each limit.
     tallies: Vec<Tally>,
@@ -114,7 +117,7 @@ impl Campaign {
         capacity.saturating_sub(if slot == tally.slot { tally.total } else { 0 })
     }
 
-    /// The first round from this one on in which the limits that are full in it begin again. `None` if the stock or a limit stays full.
+    /// The first round, from `round` on, by which all full limits have reset. `None` if the stock or a limit stays exhausted.
     pub(super) fn first_round_with_units(&self, round: u32) -> Option<u32> {
         let mut full = self.shared_limits().filter(|limit| self.left_of(*limit, round) == 0);
         let next = full.try_fold(round, |next, (_, limit)| Some(next.max(limit.next_round(round)?)));
@@ -159,7 +162,7 @@ impl Campaign {
         u64::from(limit.max(slot, cell)).saturating_add_signed(self.restocked_for(counter))
     }
 
-    /// What a counter without a person has left.
+    /// Remaining units of a counter that all users share.
     pub(super) fn left_in(&self, counter @ (index, slot, cell): CounterId) -> u64 {
         self.max_of(counter)
             .saturating_sub(self.counters.tallies[usize::from(index)].used(slot, (cell, NOBODY)).into())
@@ -172,7 +175,7 @@ impl Campaign {
         known.map(|touched| touched.left()).min().unwrap_or(0)
     }
 
-    /// Of the stock and the limits without a person that have no capacity for a claim, the one that counts by the most axes.
+    /// The exhausted counter with the most axes, among the stock and the shared limits. `None` if the claim fits all of them.
     pub(super) fn narrowest_barrier(&self, round: u32, cell: u32, quantity: u32) -> Option<Barrier> {
         let full = self.shared_counters(round, cell, quantity).filter(Touched::is_full);
         let narrowest = full.max_by_key(|touched| touched.limit.map(|limit| limit.axes().count()))?;
@@ -180,7 +183,10 @@ impl Campaign {
         Some(narrowest.limit.map(|limit| (index, limit.cell(cell))))
     }
 
-    /// Whether a recovered win would exceed a limit without a person. Counters of earlier rounds are gone, and have capacity.
+    /// Whether a recovered win would oversell a shared limit. Counters of earlier rounds are not kept, and count as unused.
+    ///
+    /// Example: store A has sold 10 of its 10 units, and a receipt proves a lost win there.
+    /// That win exceeds the limit, even if 40 units of the stock are free.
     pub(super) fn exceeds_limit(&self, terms: &Terms, now: Timestamp) -> bool {
         self.round_and_cell(terms, self.spec().round_at(now)).is_some_and(|(round, cell)| {
             self.shared_counters(round, cell, terms.quantity)
@@ -332,7 +338,7 @@ impl Campaign {
             }
             own.units += self.quantity(&win) as usize;
             let Some(share) = self.share(&win) else { continue };
-            // A grant has no device or card, and a new device has no number yet. They are not the same person.
+            // A grant and a claim from a new device both have `NOBODY` as their person. They must not count as the same person.
             let is_same_person = |fact: &usize| {
                 self.persons_of(&win)[*fact] == persons[*fact]
                     && (persons[*fact] != NOBODY || self.granted(win.rank).is_none())
@@ -348,17 +354,17 @@ impl Campaign {
         own
     }
 
-    /// Adds what a win takes in its present state.
+    /// Adds a win to the counters, according to its current status.
     pub(super) fn count(&mut self, rank: Rank) {
         self.adjust(rank, false, u64::wrapping_add, u32::saturating_add);
     }
 
-    /// Takes back [`Campaign::count`], before the state of the win changes.
+    /// Reverts [`Campaign::count`]. Call it before the status of the win changes.
     pub(super) fn uncount(&mut self, rank: Rank) {
         self.adjust(rank, false, u64::wrapping_sub, u32::saturating_sub);
     }
 
-    /// Takes the units of a win that has given them back from the stock and the limits without a person, until [`Campaign::vacate`].
+    /// Counts the units of a released win as used in the stock and the shared limits, until [`Campaign::vacate`].
     pub(super) fn occupy(&mut self, rank: Rank) {
         self.adjust(rank, true, u64::wrapping_add, u32::saturating_add);
     }
@@ -423,7 +429,7 @@ impl Campaign {
         !limit.names_user() && !limit.persons().is_empty() && !self.winners.wins_of(user).any(counts)
     }
 
-    /// The time of the last win before an attempt that took from the same counter. `limit` is the full one, or else it is the stock.
+    /// When a counter became full: the time of its last win before `pressed_at`. A `limit` of `None` means the stock.
     pub fn filled_at(&self, limit: Option<u8>, choice: &Keys, pressed_at: Timestamp) -> Option<Timestamp> {
         let allotment = &self.spec().allotment;
         let limit = limit.and_then(|index| allotment.limits().get(usize::from(index)));

@@ -23,7 +23,7 @@ pub enum Mutability {
 }
 
 impl Campaign {
-    /// How a setting can change at this time. It foresees [`Campaign::refusal`], without the cost of a new definition.
+    /// How a setting can change at this time. It predicts [`Campaign::refusal`], without the cost of a new definition.
     pub fn mutability(&self, setting: Setting, now: Timestamp) -> Mutability {
         use Setting::{ChoiceTimes, Choices, Limits, MaxQuantity, OpensAt, Require, Rounds};
         let (spec, info) = (self.spec(), setting.info());

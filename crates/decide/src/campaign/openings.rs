@@ -46,7 +46,8 @@ impl Campaign {
         if fixed == 0 { remembered(&self.outlook.opens_later, from, find) } else { find() }
     }
 
-    /// Lets a refusal name only a round that has capacity for its claim. If this round never had any, the claim is too early.
+    /// Sets `next_round` of a refusal to a round that has capacity for the claim.
+    /// If such a round exists and the current one has a limit of 0, a sold-out verdict becomes `NotOpen`.
     pub(super) fn with_next_opening(&self, refusal: Verdict, demand: &Demand<'_>, round: u32) -> Verdict {
         let (Verdict::Full(shortage) | Verdict::LimitReached(shortage)) = refusal else { return refusal };
         if shortage.next_round == 0 || !self.spec().has(Rule::ChoiceTimes) {

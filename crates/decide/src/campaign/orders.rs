@@ -1,7 +1,12 @@
-//! The shop's orders: the one that has confirmed a reservation, and the one that has redeemed a coupon.
+//! The shop's orders: the one that confirmed a reservation, and the one that redeemed a coupon.
 //!
-//! Each till numbers its own orders. So a redemption repeats another one only if order, `by` and API key are the same. An undo may
-//! come with another API key, unless that key has shown an order of its own with this number.
+//! Each point of sale (till) numbers its own orders. Mistaking another till's order for a retry would spend a coupon twice.
+//! So a redemption is a retry only if the order, `by` and the API key all match.
+//!
+//! Example: till A redeems rank 7 for its order 1001, and till B then presents rank 7 for its own order 1001.
+//! Till B gets `AlreadyRedeemed`, while a retry from till A gets `Redeemed`.
+//!
+//! An undo may use another API key, unless that key has presented its own order with the same number.
 
 use alloc::{boxed::Box, collections::BTreeMap};
 
@@ -23,7 +28,7 @@ use crate::{
 pub struct Till<'a> {
     /// The name that it gives itself. An undo may leave it empty.
     pub by: &'a str,
-    /// The name of its API key. Without one, a command has its meaning of format 4.
+    /// The name of its API key. Without it, the command is interpreted as in format 4.
     pub sender: Option<&'a str>,
 }
 
@@ -73,7 +78,10 @@ impl Campaign {
         all.filter(move |(_, own)| ***own == *order && !order.is_empty()).map(|(rank, _)| *rank)
     }
 
-    /// Whether another payment has confirmed a reservation. A request without order and key cannot tell.
+    /// Whether another payment has confirmed a reservation, so that one unit would be paid twice.
+    ///
+    /// Example: order 1001 has confirmed rank 7. This is true for order 1002, and false for a retry of order 1001.
+    /// It is also false for a request that has neither an order nor an idempotency key.
     pub fn is_confirmed_by_other(&self, rank: Rank, key: &str, order: &str) -> bool {
         self.orders.confirming.get(&rank).is_some_and(|(first_key, first_order)| match (key, order) {
             ("", "") => false,
@@ -89,7 +97,10 @@ impl Campaign {
         self.order(rank) != Some(order) || self.is_rival(rank, till, order) && is_told_apart
     }
 
-    /// Whether the coupon is redeemed by somebody else or for another order. An empty string matches all.
+    /// Whether another till or order has redeemed the coupon. An empty `by` or `order` matches any.
+    ///
+    /// An undo must then fail, or the coupon could be spent twice. Example: order 1001 redeems rank 7, and order 1002 is rejected.
+    /// The rollback of order 1002 must not make rank 7 usable again.
     pub(super) fn is_used_by_other(&self, rank: Rank, till: Till<'_>, order: &str) -> bool {
         self.redemption(rank).is_some_and(|used| {
             let may_be_rival =
@@ -167,7 +178,7 @@ impl Campaign {
         self.orders.senders.extend(till.sender.map(|sender| (rank, sender.into())));
     }
 
-    /// Whether the redemption has come with the API key of this till, as far as both name one.
+    /// Whether the redemption used this till's API key. True if either key is unknown.
     pub(super) fn is_sender(&self, rank: Rank, till: Till<'_>) -> bool {
         till.sender.zip(self.orders.senders.get(&rank)).is_none_or(|(own, first)| *own == **first)
     }
@@ -202,7 +213,7 @@ impl Campaign {
         self.redemption(rank).is_some_and(|used| self.till_name(rank, &used.by) == self.till_name(rank, by))
     }
 
-    /// All names that an erasure of the owner would replace count as one, so that it changes no verdict.
+    /// Maps all names that identify the coupon's owner to one name, as an erasure does. So an erasure changes no verdict.
     fn till_name<'n>(&self, rank: Rank, by: &'n str) -> &'n str {
         if self.winners.get(rank).is_some_and(|win| names_owner(by, win.user)) { REDEEMER } else { by }
     }

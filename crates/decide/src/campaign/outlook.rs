@@ -1,7 +1,7 @@
-//! What could be won, and how many units. The status, the choices and the refusals all ask here.
+//! Computes how many units can still be won, for the status, the choices and the refusals.
 //!
-//! A number is 0 exactly if no claim could win a unit. It is exact if the limits nest, as those per store and per store and item do.
-//! Where they cross, fewer units may be possible.
+//! The result is 0 if and only if no claim could win. It is exact for nested limits, such as per store, and per store and item.
+//! For overlapping limits, such as per store and per item, it is an upper bound.
 
 use alloc::vec::Vec;
 
@@ -11,10 +11,10 @@ use once_cell::sync::OnceCell;
 use super::{Campaign, parts::Stop};
 use crate::encoding::{Encoded, Reader};
 
-/// Most cells that one question looks at. With more, only the limits of the fixed choices count.
+/// Most cells that one query visits. With more, only the limits of the fixed choices count.
 const CELLS: u64 = 250_000;
 
-/// The first answers since the last command, each with its round or the time until which it holds. Everybody asks the same while a rush is refused.
+/// Caches the first result of each query until the next command, by round or time. Refusals in a rush repeat the same queries.
 #[derive(Default)]
 pub(super) struct Outlook {
     left: OnceCell<((u32, Timestamp), Left)>,
@@ -33,9 +33,9 @@ impl Encoded for Outlook {
 /// Units that can still be won.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Left {
-    /// Also those of paused parts.
+    /// Including the units of paused parts.
     pub all: u64,
-    /// Without them.
+    /// Excluding the units of paused parts.
     pub unpaused: u64,
 }
 
@@ -57,7 +57,7 @@ impl Campaign {
         remembered(&self.outlook.left, (round, until), || self.left_with(now, round, 0, 0))
     }
 
-    /// Like [`Campaign::left_with`], for customers at this time. After the end, nothing is left for them.
+    /// Like [`Campaign::left_with`], as shown to customers. It is 0 once the campaign has closed.
     pub fn offered(&self, now: Timestamp, round: u32, cell: u32, fixed: u32) -> Left {
         match fixed {
             _ if self.is_over(now) => Left::default(),
@@ -131,7 +131,7 @@ impl Campaign {
         }
     }
 
-    /// The round for which customers press or wait at this time. Between rounds, it passes over those without units.
+    /// The round that customers claim or wait for at this time. Between rounds, it skips rounds without units.
     pub fn round_to_show(&self, now: Timestamp) -> u32 {
         let round = self.spec().round_to_claim(now);
         let is_coming = round > self.spec().round_at(now);

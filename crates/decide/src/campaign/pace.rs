@@ -105,7 +105,7 @@ impl Campaign {
         Verdict::Done
     }
 
-    /// Expires the first queued win if its coupon or reservation would already be over. Returns whether it did.
+    /// Expires the first queued win if its coupon or reservation would already have expired. Returns whether it did.
     pub(super) fn expire_first_queued(&mut self, now: Timestamp, emit: &mut impl FnMut(Event)) -> bool {
         let is_over = |win: &Win<'_>| {
             self.ended_at(win.rank, now).is_some()

@@ -12,7 +12,7 @@ use crate::{
     queue::WaitingClaim,
 };
 
-/// What holds a part. An end is stronger than a pause.
+/// How a part is stopped. `Closed` takes precedence over `Paused`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stop {
     /// Its claims are refused, and its waitlist waits.
@@ -76,7 +76,7 @@ impl Campaign {
         (axis, self.spec().allotment.axes()[usize::from(axis)].part_in(cell))
     }
 
-    /// The strongest stop of a part, by itself or by a wider one. Of equal ones, it is that of all rounds.
+    /// The strongest stop on a part, or on a part that contains it. In a tie, the stop for all rounds wins.
     pub(super) fn stop_of_part(&self, part: Part) -> Option<(Stop, Part)> {
         let wider = [part, Part { value: None, ..part }, Part { round: 0, ..part }];
         wider
@@ -106,7 +106,7 @@ impl Campaign {
         values.chain([None]).filter_map(|value| Some(self.stop_of_part(Part { round, value })?.0)).max()
     }
 
-    /// The refusal of a claim by its part, or else `shortage`. It names no next round that has ended for the claim.
+    /// The refusal for a claim whose part is stopped, or else `shortage`. Its `next_round` skips rounds that are closed for the claim.
     pub(super) fn with_stop(&self, shortage: Option<Verdict>, round: u32, cell: u32) -> Option<Verdict> {
         let skip_closed = |shortage: Shortage, from: u32| {
             let mut next = shortage.next_round.max(from);
@@ -195,7 +195,7 @@ impl Campaign {
         self.parts.stops.insert(Part { round, value: None }, Stop::Closed);
     }
 
-    /// Finds the parts again in a new allotment. Those that it lacks are gone.
+    /// Renumbers the stopped parts for a new allotment, and drops those that no longer exist.
     pub(super) fn move_parts(&mut self, before: &Allotment) {
         let stops = core::mem::take(&mut self.parts.stops).into_iter();
         let moved =

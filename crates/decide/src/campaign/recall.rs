@@ -39,7 +39,7 @@ impl Campaign {
         Some(&*self.recall.reason).filter(|reason| !reason.is_empty())
     }
 
-    /// Whether the recall has cancelled this win, or will. One that the shop's table has as used stays.
+    /// Whether the recall has cancelled this win, or will. A coupon that is used in the shop's table is not cancelled.
     pub fn is_recalled(&self, win: &Win<'_>) -> bool {
         let is_coming = || win.ordinal > self.recall.swept || self.recall.again.contains(&win.rank);
         self.recall_reason().is_some()
@@ -49,7 +49,7 @@ impl Campaign {
                 || win.is_unused() && is_coming())
     }
 
-    /// Number of people from whom a recall would take only a place on the waitlist.
+    /// Number of waitlisted users who have no unused win. A recall costs them only their place.
     pub fn waiting_without_unused_win(&self) -> u64 {
         self.waiting_users().filter(|user| !self.wins_of(user).any(|win| win.is_unused())).count() as u64
     }
@@ -70,7 +70,7 @@ impl Campaign {
         if self.is_recalling() || self.can_continue_draw() { Timestamp(0) } else { Timestamp::NEVER }
     }
 
-    /// Whether the recall has wins left to cancel. It does not wait for a `settle`, because a closed campaign gives no unit to anybody else.
+    /// Whether the recall has wins left to cancel. It need not wait for a `settle`, because a closed campaign resells no unit.
     fn is_recalling(&self) -> bool {
         self.recall_reason().is_some() && self.unswept() > 0
     }

@@ -14,7 +14,7 @@ pub(super) struct Reservations {
     deadlines: BTreeMap<Rank, Timestamp>,
     /// Deadlines of the others: offers to the waitlist, and reservations that have got more time.
     extended: BTreeMap<Rank, Timestamp>,
-    /// Their deadlines without any `extend`, in the order of the present ones.
+    /// The deadline before any `extend`, for each reservation in `extended`. Sorted by the current deadline.
     first_deadlines: BTreeMap<(Timestamp, Rank), Timestamp>,
     units: u64,
 }
@@ -51,7 +51,10 @@ impl Campaign {
         self.deadlines().next()
     }
 
-    /// Reservations and their deadlines, earliest first. None ends before a `settle`, because its `confirm` may be lost.
+    /// Reservations and their deadlines, earliest first. Empty between a restore and its `settle`, to prevent overselling.
+    ///
+    /// Example: the backup has rank 7 as reserved until 12:10, and its `confirm` at 12:05 is lost.
+    /// If it expired at 12:10, a unit that is already paid would be sold again.
     pub fn deadlines(&self) -> impl Iterator<Item = (Rank, Timestamp)> {
         let mut plain = self.reservations.deadlines.iter().map(|(rank, at)| (*rank, *at)).peekable();
         let mut extended = self.reservations.first_deadlines.keys().map(|(at, rank)| (*rank, *at)).peekable();
@@ -112,7 +115,7 @@ impl Campaign {
                 Verdict::Confirmed { rank }
             }
             Status::Won | Status::Redeemed => {
-                // Without reservations, the first payment that names its order has the win.
+                // Without reservations, the first `confirm` with an order is recorded as the payment of the win.
                 if self.spec().hold_seconds == 0 && !order.is_empty() && self.confirming_order(rank).is_none()
                 {
                     self.set_confirmation(rank, key, order);
@@ -196,7 +199,7 @@ impl Campaign {
         Verdict::Expired { rank }
     }
 
-    /// Ends all reservations that are overdue, so that a new round has their units.
+    /// Expires all overdue reservations, so that a new round has their units.
     pub(super) fn expire_overdue(&mut self, now: Timestamp, emit: &mut impl FnMut(Event)) {
         while let Some((rank, _)) = self.first_deadline().filter(|(_, deadline)| *deadline < now) {
             self.give_back(rank, Status::Expired, now, emit);

@@ -1,4 +1,7 @@
-//! Claims that repeat an earlier one. In a plain campaign, so does a claim beyond `per_user_limit`. The user's wins are the only state.
+//! Detects retried claims, so that one request never wins twice. In a plain campaign, a claim beyond `per_user_limit` is a retry too.
+//!
+//! Example: Kim's claim with the idempotency key `k1` wins rank 7, and the response is lost.
+//! The retry with `k1` gets rank 7 again, and takes no second unit.
 
 use dibs_model::{Rule, Timestamp, UnusedCoupons, Verdict, allotment::Demand, limits::SPENT_WINS};
 
@@ -29,7 +32,7 @@ impl Campaign {
         let (mut latest_counted, mut latest_spent) = (None, None);
         for win in self.winners.wins_of(user) {
             let counts = self.counts_for_owner(&win);
-            // Without a key, a claim after a spent win is a new attempt. No claim has won a granted coupon.
+            // Without a key, a claim is new if the earlier win no longer counts towards the limit, or was a grant.
             if win.key == key && (!key.is_empty() || counts && self.granted(win.rank).is_none()) {
                 return Some(win);
             }
@@ -90,8 +93,8 @@ impl Campaign {
             .find(|win| is_same(win) && self.counts_for_owner(win))
     }
 
-    /// The wins of a user, latest first, while their rounds are recent. Recovered and granted wins have no order of rounds,
-    /// so with any of them it returns all.
+    /// The wins of a user, latest first, up to the first whose round fails `is_recent`.
+    /// Returns all of them if the campaign has recovered or granted wins, because those are not ordered by round.
     pub(super) fn recent_wins_of(
         &self,
         user: &str,

@@ -9,7 +9,7 @@ use crate::{encoding::encode_fields, event::Event, record::Context, winners::Sta
 
 #[derive(Default)]
 pub(super) struct Returns {
-    /// [Ordinal](crate::Win::ordinal) of the last win whose coupon has expired. Later wins end later, unless they are dated.
+    /// [Ordinal](crate::Win::ordinal) of the last win whose coupon has expired. Later wins expire later, unless they are dated.
     checked: u32,
     /// Earlier wins whose redemption was undone afterwards.
     undone: Vec<Rank>,
@@ -18,7 +18,10 @@ pub(super) struct Returns {
 encode_fields!(Returns { checked, undone });
 
 impl Campaign {
-    /// When the next coupon expires. None returns before a `settle`, because its `redeem` may be lost.
+    /// When the next unused coupon returns to the stock. Never between a restore and its `settle`, to prevent overselling.
+    ///
+    /// Example: rank 7 expires at 18:00, and its `redeem` at 17:55 is lost.
+    /// If it returned at 18:00, a unit that is already spent would be sold again.
     pub(super) fn next_return(&self) -> Timestamp {
         if self.spec().unused_coupons == UnusedCoupons::Keep || self.awaits_settlement() {
             Timestamp::NEVER
@@ -51,7 +54,7 @@ impl Campaign {
         (!self.dated.contains(rank)).then_some(rank)
     }
 
-    /// Notes that a coupon is unused again.
+    /// Schedules the return of a coupon again, after its redemption was undone.
     pub(super) fn return_if_ended(&mut self, rank: Rank) {
         if self.dated.contains(rank) {
             self.schedule_dated(rank);
@@ -60,7 +63,7 @@ impl Campaign {
         }
     }
 
-    /// Coupons that have not returned get the new end.
+    /// Resets the cursor after a change of the validity, so that all coupons are checked against their new expiry.
     pub(super) fn restart_returns(&mut self) {
         self.returns = Returns::default();
     }

@@ -1,4 +1,4 @@
-//! Rounds. The time of a record selects its round. The first claim or `open` after a turn catches up with it, so no timer can fail.
+//! Rounds. The timestamp of a record selects its round. The first claim or `open` in a new round starts it, so no timer is needed.
 
 use dibs_model::Timestamp;
 
@@ -42,7 +42,7 @@ impl Campaign {
         self.awaits_draw() && self.waiting() > 0 || self.is_drawing()
     }
 
-    /// Whether a win of the current round would have ended with that round.
+    /// Whether a win of the current round would have expired with that round.
     pub(super) fn have_wins_of_round_ended(&self, now: Timestamp) -> bool {
         let spec = self.spec();
         (spec.valid_for_round || spec.hold_for_round) && now >= spec.round_end(self.round())
@@ -60,7 +60,7 @@ impl Campaign {
         if is_open { self.spec().round_end(self.round()).min(self.closes_at()) } else { Timestamp::NEVER }
     }
 
-    /// Does what time has made due. A round that has passed without a record has no events.
+    /// Applies the round changes, expiries and returns that are due. A round that has passed without a record has no events.
     pub(super) fn catch_up(&mut self, context: Context<'_>, emit: &mut impl FnMut(Event)) {
         self.pass_boundaries(context.now);
         if self.round_closing() <= context.now {
@@ -86,7 +86,7 @@ impl Campaign {
         self.serve_waitlist(context, emit);
     }
 
-    /// Leaves out positions in the current round, because lost wins can have them.
+    /// Skips positions in the current round, so that no new win gets the position of a lost one.
     pub(super) fn skip_in_round(&mut self, now: Timestamp, positions: u32) {
         let (round, (last_round, last_rank)) = (self.spec().round_at(now), self.rounds.last_win);
         if round > 0 {

@@ -139,7 +139,7 @@ impl Campaign {
         }
     }
 
-    /// The closing time that holds. A draft has none.
+    /// The effective closing time. A draft never closes.
     pub(crate) fn closes_at(&self) -> Timestamp {
         if self.spec().draft { Timestamp::NEVER } else { self.spec().ends_at() }
     }

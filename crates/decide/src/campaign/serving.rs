@@ -1,7 +1,7 @@
-//! Gives free units to the waitlist. A returned unit must not cost a look at each of thousands of stores.
+//! Gives free units to the waitlist, without scanning the lines of thousands of stores for each returned unit.
 //!
-//! So each line of the waitlist is *parked* at one counter that has no capacity for it, and only a return to that counter wakes it.
-//! This changes no result, and a snapshot does not have it.
+//! Each line of the waitlist is *parked* at one counter that has no capacity for it. Only a return to that counter wakes it.
+//! Parking is an optimisation. It changes no verdict, and snapshots omit it.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet, BinaryHeap},
@@ -157,7 +157,8 @@ impl Campaign {
         barrier.map_or_else(|| self.free(), |(index, cell)| self.left_in((index, slot(index), cell)))
     }
 
-    /// A line that an operator has stopped is parked nowhere, because only another emergency control can let it go on. So is an expired one.
+    /// Serves the first claim of a line, or parks the line at an exhausted counter.
+    /// A stopped or expired line that has capacity is not parked, because returned units cannot unblock it.
     fn serve_or_park(
         &mut self,
         context: Context<'_>,
@@ -166,7 +167,7 @@ impl Campaign {
     ) {
         match self.narrowest_barrier(self.round(), shape.cell, shape.quantity) {
             Some(barrier) => self.parking.park(shape, barrier, ticket),
-            // The result of a draw must follow from its list and its seed, however late that comes.
+            // A draw ignores the expiry. Its result must depend only on the entry list and the seed, even if the seed is late.
             None if !context.is_draw && self.has_cell_expired(shape.cell, context.now) => {}
             None if self.stop_of(self.round(), shape.cell).is_none() => {
                 self.serve_first(context, shape, emit)

@@ -1,4 +1,4 @@
-//! The stock, `restock`, and its opposite.
+//! The stock, restocks and reductions.
 
 use alloc::{
     boxed::Box,
@@ -42,7 +42,10 @@ impl Campaign {
         self.stock
     }
 
-    /// Number of units that can still be won. Under rules 2 it is 0 when the code pattern has no more codes.
+    /// Number of units that can still be won. From rules 2 on, it is 0 when the code pattern has no more codes.
+    ///
+    /// It excludes the units withheld for lost wins, which would otherwise be sold twice.
+    /// Example: with a stock of 100, 60 live units and 10 withheld ones, 30 are free.
     pub fn free(&self) -> u64 {
         self.stock.saturating_sub(self.live()).saturating_sub(self.withheld()).min(self.unused_ranks())
     }
@@ -62,6 +65,9 @@ impl Campaign {
     }
 
     /// Stock after the earlier restock with this idempotency key. `None` if there was none.
+    ///
+    /// A retry must not add units that do not exist. Example: a restock of 50 with the key `k1` raises the stock from 100 to 150.
+    /// Its retry returns 150, instead of raising the stock to 200.
     pub fn restocked(&self, key: &str) -> Option<u64> {
         let earlier = self.restocks.latest.iter().find(|(k, _)| !key.is_empty() && **k == *key);
         earlier.map(|(_, stock)| *stock)
@@ -72,7 +78,7 @@ impl Campaign {
         self.spec().allotment.counters_of(per, self.spec().round_to_claim(now))
     }
 
-    /// The keys of a limit that would keep all units of a restock of these counters from being won.
+    /// Finds a limit that makes a restock of the `raised` counters useless, because no added unit could be won. Returns its keys.
     pub fn limit_against_restock(&self, raised: &[CounterId], now: Timestamp) -> Option<&[String]> {
         let (spec, free) = (self.spec(), self.free());
         let is_too_small = |(index, limit): &(u8, &Limit)| {
@@ -140,7 +146,7 @@ impl Campaign {
         self.restocks.planned.clear();
     }
 
-    /// Gives the restocks to the counters of a new allotment. Those whose keys it lacks stay in the stock only.
+    /// Applies the planned restocks to a new allotment. A restock whose keys no longer exist raises only the stock.
     pub(super) fn move_restocks(&mut self) {
         self.restocks.of_counters.clear();
         for ((round, per), units) in self.restocks.planned.clone() {
@@ -162,7 +168,7 @@ impl Campaign {
         }
     }
 
-    /// The keys of a counter from which reductions have taken more than its maximum in a new allotment, and the units that they took.
+    /// Finds a counter whose reductions exceed its maximum in a new allotment. Returns its keys and the reduced units.
     pub fn overdrawn_by(&self, new: &Allotment) -> Option<(Keys, u64)> {
         let before = &self.spec().allotment;
         self.adjusted_counters().find_map(|((index, slot, cell), units)| {
@@ -177,7 +183,10 @@ impl Campaign {
         })
     }
 
-    /// Returns the counters that a reduction lowers.
+    /// Returns the counters that a reduction lowers. It can remove only free units, or the campaign would be oversold.
+    ///
+    /// Example: 70 of 100 units are sold.
+    /// A reduction by 30 is accepted, and one by 31 fails with `OnlyLeft(30)`.
     pub(super) fn check_reduction(
         &self,
         units: u64,
@@ -188,7 +197,7 @@ impl Campaign {
             return Err(Futility::NotBegun);
         }
         let counters = self.counters_to_restock(per, now).map_err(Futility::Keys)?;
-        // No campaign has a stock of 0.
+        // The stock must stay at least 1.
         let left = counters
             .iter()
             .map(|counter| self.left_in(*counter))
@@ -208,7 +217,10 @@ impl Campaign {
         self.stock += u64::from(demand.quantity);
     }
 
-    /// Whether granted coupons may use units that were added to a limit. A change of the stock would forget those units.
+    /// Whether grants forbid a change of the stock. The change discards the units added to limits, which could oversell a limit.
+    ///
+    /// Example: store A has a limit of 10, and an 11th grant has raised it to 11.
+    /// After the change, store A would have 11 coupons and a limit of 10.
     pub(super) fn is_stock_fixed_by_grants(&self) -> bool {
         self.grant_count() > 0 && self.adjusted_counters().next().is_some()
     }

@@ -45,11 +45,11 @@ pub(super) struct Share {
 
 encode_fields!(Share { round, round_rank, cell, quantity });
 
-/// Stands in for the share of a foreign win.
+/// Placeholder for a recovered win whose terms do not fit the definition.
 const NO_SHARE: Share = Share { round: 0, round_rank: 0, cell: 0, quantity: 0 };
 
 impl Campaign {
-    /// What a win has got. `None` in a plain campaign.
+    /// The round, choice, quantity and facts of a win. `None` in a plain campaign.
     pub fn terms(&self, win: &Win<'_>) -> Option<Terms> {
         let Some(share) = self.share(win) else { return self.terms.foreign.get(&win.rank).cloned() };
         let (choice, facts) = self.spec().allotment.keys_of(share.cell);

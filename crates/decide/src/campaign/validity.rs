@@ -43,7 +43,7 @@ impl Campaign {
         now >= self.spec().validity.until.min(self.spec().allotment.span().valid_until)
     }
 
-    /// Whether Dibs must append a `close`. Up to rules 4, nothing else keeps coupons that have expired from the waitlist.
+    /// Whether Dibs must append a `close`. Up to rules 4, the waitlist would otherwise win coupons that have already expired.
     pub fn is_due_to_close(&self, now: Timestamp) -> bool {
         self.next_close() <= now
     }
@@ -87,7 +87,7 @@ impl Campaign {
             let Some(rank) = self.pop_dated_reminder(context.now).or_else(|| self.advance_reminders()) else {
                 continue;
             };
-            // Too late after a long pause of the server.
+            // After a long outage, the coupon may have expired before its reminder.
             if self.is_unused_coupon(rank)
                 && self.recall_reason().is_none()
                 && self.ended_at(rank, context.now).is_none()
@@ -109,14 +109,14 @@ impl Campaign {
         self.ends.won_at.insert(rank, at);
     }
 
-    /// Whether the reminder of a coupon's present end was due before a change.
+    /// Whether the reminder for a coupon's current expiry was due before a change.
     fn was_reminded(&self, win: &Win<'_>) -> bool {
         let end = |validity: &Validity| validity.end(self.won_at(win), self.spec().valid_zone.as_ref());
         let mut earlier = self.ends.earlier.iter();
         earlier.any(|(validity, last)| win.ordinal <= *last && end(validity) == end(&self.spec().validity))
     }
 
-    /// A later end needs a reminder of its own.
+    /// Resets the cursor after a change of the validity, because a new expiry needs a new reminder.
     pub(super) fn restart_reminders(&mut self, before: Validity) {
         if self.ends.reminded > 0 && self.spec().has(Rule::OneReminderPerEnd) {
             self.ends.earlier.push((before, self.ends.reminded));

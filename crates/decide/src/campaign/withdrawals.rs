@@ -1,7 +1,10 @@
-//! The end of an unused coupon (docs/decisions/0039).
+//! Cancels or returns unused coupons (docs/decisions/0039).
 //!
-//! If the shop can use coupons in its own table, the log cannot know that a coupon is unused. So a cancellation or a return only begins
-//! a withdrawal. The issuer changes the row, and answers with `release` or `keep`.
+//! If the shop uses coupons in its own table, the log cannot know that a coupon is unused. Freeing its unit at once could oversell.
+//! So a cancellation or a return only begins a *withdrawal*. The issuer tries to cancel the row, and appends `release` or `keep`.
+//!
+//! Example: 100 of 100 units are sold. Kim uses rank 7 at the shop's checkout, and then cancels it in Dibs.
+//! The issuer finds the used row and appends `keep`, so there is no 101st winner.
 
 use alloc::collections::BTreeMap;
 
@@ -26,7 +29,7 @@ pub struct Cancellation {
 
 #[derive(Default)]
 pub(super) struct Withdrawals {
-    /// Also of the coupons in `pending`.
+    /// Includes the coupons in `pending`.
     cancellations: BTreeMap<Rank, Cancellation>,
     /// The record that has begun each withdrawal, and whether it is a return.
     pending: BTreeMap<Rank, (Offset, bool)>,
@@ -37,7 +40,7 @@ encode_fields!(Cancellation { at, by });
 encode_by_index!(Canceller);
 
 impl Campaign {
-    /// The cancellation of a win, also while it is withdrawn.
+    /// The cancellation of a win, even if its withdrawal is still pending.
     pub fn cancellation(&self, rank: Rank) -> Option<Cancellation> {
         self.withdrawals.cancellations.get(&rank).copied()
     }
@@ -52,7 +55,7 @@ impl Campaign {
         self.withdrawals.pending.contains_key(&rank)
     }
 
-    /// The verdict of a `cancel` that has begun the withdrawal of this coupon, by now.
+    /// The current verdict of the `cancel` that began the withdrawal of this coupon.
     pub fn withdrawal_verdict(&self, rank: Rank) -> Verdict {
         match self.winners.get(rank).map(|win| win.status) {
             _ if self.is_withdrawing_rank(rank) => Verdict::Withdrawing { rank },

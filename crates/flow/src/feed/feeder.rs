@@ -254,7 +254,7 @@ impl Feeder {
                 }
                 intake.try_claim(ClaimRecord::new(self.campaign(), claim, "")).ok().map(Submitted::Appended)
             }
-            // In a cluster, a rejection needs the end of the log.
+            // In a cluster, the node must catch up with the log before it refuses a claim.
             Gate::Refuse(verdict) if verdict != Verdict::Paused && partition.cluster.is_none() => {
                 partition.counters.refused(verdict);
                 Some(Submitted::Refused(verdict))

@@ -160,7 +160,7 @@ impl IntakeTopics for LocalTopics {
         let (store, positions) = (self.store.clone(), self.positions.clone());
         Box::pin(blocking(move || {
             if let Err(error) = store.put(INTAKE_FILE, text.as_bytes()) {
-                // Costs some claims that are sent again after a crash, and are found to be decided.
+                // This is safe. After a crash, some claims are submitted again and recognised as retries.
                 tracing::warn!(%error, "the positions in intake topics cannot be saved");
                 lock(&positions).changed = true;
             }

@@ -6,6 +6,9 @@
 //! A campaign starts at the first record since its opening, and starts there again when its intake settings change. Its position
 //! moves past a record when the claim is answered. After a crash, records since the last saved position are submitted again under
 //! the same idempotency keys, so none of them wins twice.
+//!
+//! Example: the saved position is 100, and the process crashes after offset 120 of partition 0 has won.
+//! That record is submitted again with the key `0-120`, and gets its earlier win.
 
 mod campaigns;
 mod feeder;

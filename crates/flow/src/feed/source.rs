@@ -22,7 +22,10 @@ use crate::{
     partition::Form,
 };
 
-/// Header of a dead-lettered record with its idempotency key. A replay keeps it, so the original and the copy are one claim.
+/// Header with the idempotency key of a dead-lettered record. A replay keeps it, so that one record cannot win twice.
+///
+/// Example: offset 120 of partition 0 is dead-lettered, and replayed at offset 500.
+/// If corrected settings make the campaign read both, they share the key `0-120`.
 const KEY_HEADER: &str = "dibs-intake-key";
 /// How many offsets campaigns can be apart, and still dead-letter an invalid record only once.
 const DEDUPLICATION_OFFSETS: Offset = 1_000_000;
@@ -263,7 +266,8 @@ fn idempotency_key(partition: u32, record: &Entry<'_>) -> String {
     }
 }
 
-/// Reads the claim parameters from a JSON object. Producers are backends, so they may send facts. In a plain campaign, their other fields mean nothing.
+/// Reads the claim parameters from a JSON object. Producers are backends, so they may send facts.
+/// A plain campaign ignores the choice and the quantity.
 fn params_of(
     flow: &Flow,
     campaign: &str,

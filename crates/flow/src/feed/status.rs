@@ -20,7 +20,8 @@ pub struct TopicStatus {
     pub lag: u64,
     /// The latest invalid record.
     pub last_error: Option<RecordError>,
-    /// Invalid records at the ends of the partitions that have one after the latest accepted record of the topic.
+    /// Consecutive invalid records at the end of each partition, summed up.
+    /// A partition counts only if its last error is not older than the topic's last accepted record.
     pub invalid_in_a_row: u64,
     /// Why the waiting records are not read.
     pub failure: Option<String>,

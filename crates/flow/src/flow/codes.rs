@@ -24,7 +24,10 @@ impl Flow {
         self.import.import(campaign, lines)
     }
 
-    /// Numbers of the listed codes that a removal concerns. One that a restore has set aside must be named, because a lost win may have it.
+    /// Numbers of the codes to remove. Codes that a restore has set aside are included only if `codes` names them.
+    ///
+    /// A removed code can be imported again, and so be issued twice. Example: codes 61 to 100 are set aside, and a lost win has 61.
+    /// Removing all codes and importing the same file must not put code 61 on sale.
     pub fn codes_to_remove(&self, campaign: &CampaignId, codes: Option<&[&str]>) -> Vec<u32> {
         let mut numbers = self.codes.numbers(campaign, codes);
         if codes.is_none() {
@@ -34,7 +37,7 @@ impl Flow {
         numbers
     }
 
-    /// Returns a test of whether a restore has set the listed code with a number aside. Unlike a removal, that leaves it in its list.
+    /// Returns a predicate for the code numbers that a restore has set aside. Unlike removed codes, they stay in the list.
     pub fn set_aside_codes(&self, id: &CampaignId) -> impl Fn(u32) -> bool + use<> {
         let state = self.partition(id.as_str()).state();
         let created_since = state.campaign(id.as_str()).filter(|campaign| campaign.era() == state.era());

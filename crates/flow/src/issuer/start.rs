@@ -30,7 +30,7 @@ impl<L: Ledger> Issuer<L> {
     /// Takes the partition over from any other issuer of this log, and starts where the ledger stands. `state` saves replaying the
     /// log up to there; one that is ahead of the ledger is not used.
     ///
-    /// With `storage`, the issuer writes snapshots and dead letters.
+    /// With `storage`, the issuer writes snapshots and dead-lettered records.
     pub async fn start(
         place: Place,
         log: Arc<PartitionLog>,
@@ -158,10 +158,10 @@ async fn acquire<L: Ledger>(
         }
     };
     let attempt = async || {
-        // A foreign ledger must keep its own issuer.
+        // Check before `acquire`, which would fence the issuer of a ledger that belongs to another log.
         check().await?;
         let lease = ledger.acquire(partition).await.map_err(IssueError::Ledger)?;
-        // That issuer could write until now.
+        // Check again, because the previous issuer could write until it was fenced.
         Ok((lease, check().await?))
     };
     let mut backoff = Backoff::new();
@@ -176,7 +176,7 @@ async fn acquire<L: Ledger>(
     }
 }
 
-/// Waits until the copy of the log has everything below `next`. The last issuer may have been on a node whose copy is
+/// Waits until the replica of the log has everything below `next`. The last issuer may have been on a node whose replica is
 /// ahead. Returns at once if the cluster does not have it either.
 async fn wait_for_copy(log: &PartitionLog, cluster: &dyn RemoteLog, next: Offset) {
     if next <= log.high_watermark() {

@@ -35,7 +35,7 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
 pub(crate) struct Sharing {
     pub(crate) tail: Tail,
     heartbeat: Arc<Heartbeat>,
-    /// The logs that must have the ledger's records. None if the operator gives up those that they lack.
+    /// The logs that must contain the ledger's records. Empty if the operator has agreed to discard missing records.
     guarded: Vec<Arc<PartitionLog>>,
     /// Settings and codes, each with the offset up to which the ledger has them.
     others: Vec<(Arc<PartitionLog>, AtomicU64)>,
@@ -127,7 +127,7 @@ impl<L: Ledger> Issuer<L> {
         self.keep_others(true).await
     }
 
-    /// Deletes the tail from the time before a cluster. Its erasures and its expiry would leave it as it is.
+    /// Deletes the tail that a single server wrote before the move to a cluster. A cluster would never erase or expire it.
     pub(super) async fn delete_tail(&mut self) -> Result<(), IssueError> {
         let claims = track_of(&self.log);
         if last_piece(&*self.ledger, &claims).await.map_err(IssueError::Ledger)?.is_none() {
@@ -180,7 +180,7 @@ impl<L: Ledger> Issuer<L> {
                 let since = clock.now().0 - i64::from(KEPT_DAYS) * DAY_MS;
                 // The next read reports a damaged log.
                 let first_young = log.offset_for_timestamp(since).unwrap_or_default();
-                // The last batch always stays, so that a standby notices a copy that is too old.
+                // The last batch always stays, so that a standby notices a backup that is too old.
                 first_young.map_or(log.high_watermark().saturating_sub(1), |(offset, _)| offset)
             }
         };

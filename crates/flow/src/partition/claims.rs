@@ -22,7 +22,7 @@ use crate::{
     queue::{Passed, QueuePlace, Submitted},
 };
 
-/// Delay before a claim whose time at the gate is over looks again whether it is at the front of its queue.
+/// Delay before a claim that has timed out at the gate checks again whether it is first in its queue.
 const OVERDUE: Duration = Duration::from_millis(50);
 
 /// What a claim must name.
@@ -58,7 +58,7 @@ pub enum ClaimOutcome {
     Answered(Answer),
 }
 
-/// The first that a caller hears of a claim that could win.
+/// The first reply to the caller of a claim that could win.
 enum Turn {
     Answered(Result<Answer, CommandError>),
     Queued(QueuePlace),

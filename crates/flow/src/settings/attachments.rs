@@ -1,5 +1,5 @@
-//! What staff attach to campaigns and coupons: pages, pictures, marks of links, and the reasons for cancellations. No verdict depends on them, and none
-//! of them may have personal data, because an erasure does not change this topic.
+//! What staff attach to campaigns and coupons: pages, pictures, marks of links, and the reasons for cancellations.
+//! No verdict depends on them. They must not contain personal data, because an erasure does not change this topic.
 
 use std::{
     borrow::Cow,
@@ -84,9 +84,9 @@ impl Attachments {
     }
 }
 
-/// The functions that write block for the disk, and return why the log cannot be written.
+/// Functions that write block on disk I/O. Their error says why the log cannot be written.
 impl Settings {
-    /// The JSON of a record that people have typed. In the rest, only chance can spell the id of a user.
+    /// The part of a record that staff have typed, as JSON. Any other part can contain a user id only by coincidence.
     pub fn typed_text<'v>(key: &[u8], value: &'v [u8]) -> Option<Cow<'v, [u8]>> {
         if key.starts_with(journal::PREFIX.as_bytes()) {
             return journal::typed_text(value).map(Cow::Owned);

@@ -77,7 +77,7 @@ pub struct RequestMark {
     pub key: String,
     /// Stands for the request.
     pub digest: String,
-    /// The answer, which only the same request can read.
+    /// The response, which only the same request can read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answer: Option<String>,
 }
@@ -187,7 +187,7 @@ impl Journal {
     }
 }
 
-/// These functions block for the disk, and return why it cannot be used.
+/// These functions block on disk I/O. Their error says why the log cannot be read or written.
 impl Settings {
     /// Adds an entry, or replaces the one of the same request.
     pub fn write_journal(&self, entry: &Journaled) -> Result<(), String> {
@@ -200,7 +200,7 @@ impl Settings {
         offset.map(|offset| self.read_journaled(offset)).transpose()
     }
 
-    /// The latest entries below a number, each with its own, newest first. They lack their marks, which can be large.
+    /// The latest entries below a number, newest first, each with its number. Their marks are omitted, because they can be large.
     pub fn journal(
         &self,
         campaign: Option<&str>,

@@ -22,7 +22,10 @@ const LAST_DAY: DateTime = DateTime::constant(9999, 12, 31, 0, 0, 0, 0);
 /// The same for a `TIMESTAMP` of MySQL, which ends on the next day.
 const LAST_DAY_OF_MYSQL: DateTime = DateTime::constant(2038, 1, 18, 0, 0, 0, 0);
 
-/// The expiry of a cancelled coupon. It is far in the past, so no clock skew or open transaction sees the coupon as valid.
+/// The expiry of a cancelled coupon. It is far in the past, so the shop cannot accept a coupon whose unit was sold again.
+///
+/// Example: Dibs cancels a coupon at 12:00:05, and the shop's clock or open transaction still has 12:00:00.
+/// With an expiry of 12:00:05, that checkout would succeed.
 const CANCELLED_DAY: DateTime = DateTime::constant(2000, 1, 1, 0, 0, 0, 0);
 /// The same in milliseconds since 1970.
 const CANCELLED_MS: i64 = 946_684_800_000;
@@ -123,7 +126,7 @@ impl Column {
         text.map(|text| self.convert(text)).transpose()
     }
 
-    /// Converts a string to a value of this column. Two user ids never become one value: `007` is no number.
+    /// Converts a string to a value of this column. A numeric column rejects `007`, which would collide with the user id `7`.
     pub(super) fn convert(&self, text: String) -> Result<String, String> {
         let is_user = self.source == Source::User;
         let is_uuid =
@@ -157,7 +160,7 @@ impl Column {
         Ok(self.format_time(self.zone.to_datetime(time)))
     }
 
-    /// Converts a stored time back. `None` if the value is no time.
+    /// Converts a stored time back. `None` if the value is not a time.
     pub(super) fn timestamp(&self, text: &str) -> Option<Timestamp> {
         if self.kind == Kind::Int {
             return text.parse().ok().map(Timestamp);

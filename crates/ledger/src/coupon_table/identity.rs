@@ -1,4 +1,4 @@
-//! Whether a row with the key of a coupon is its own. The key may have been taken before the win, or after the row was deleted.
+//! Checks that a row belongs to a coupon. Another row may have taken the key before the win, or after the coupon's row was deleted.
 //!
 //! In each function, `cells` are the values that the log says, and `stored` those of the row.
 
@@ -49,7 +49,7 @@ impl TableLayout {
         differing.or(self.id.as_ref().filter(|_| has_other_id))
     }
 
-    /// Whether the coupon had its row, and another row has the key now. A column that Dibs never wrote proves no such thing.
+    /// Whether another row has replaced the coupon's row under the same key. A column that Dibs never wrote is no evidence of that.
     pub(super) fn is_replaced(&self, update: &Update, cells: &[Cell], stored: &[Cell]) -> bool {
         let found = update.placement.written().zip(self.column_of_another_win(update, cells, stored));
         found.is_some_and(|(written, column)| {
@@ -57,7 +57,7 @@ impl TableLayout {
         })
     }
 
-    /// Whether Dibs may take a row for that of a coupon which has got one.
+    /// Whether the stored row can be treated as the one that Dibs wrote for this coupon.
     pub(super) fn is_row_of(&self, update: &Update, cells: &[Cell], stored: &[Cell]) -> bool {
         self.column_of_another_win(update, cells, stored).is_none()
             && (!self.lacks_code(cells, stored) || self.proves_win(update, cells, stored))

@@ -109,7 +109,7 @@ impl Found {
         }
     }
 
-    /// Whether it is an integer that starts at 0 or 1, and that Dibs never updates. Every version column without its mapping is.
+    /// Whether it may be an unmapped version column: an integer that starts at 0 or 1, and that Dibs never updates.
     fn can_be_version(&self, columns: &[Column], dialect: Dialect) -> bool {
         let start = match columns.iter().find(|column| column.name == self.name) {
             Some(Column { source: Source::Constant(value), .. }) => Some(value),
@@ -326,7 +326,10 @@ fn literal(default: &str) -> &str {
     default.split_once("::").map_or(default, |(value, _)| value).trim_matches('\'')
 }
 
-/// Asks about the columns that can be a version, until the settings say which one is. The catalogue cannot tell.
+/// Warns of possible version columns until the settings name one, or declare that there is none. The catalogue cannot tell.
+///
+/// An unmapped version allows overselling. Example: a checkout loads a row at version 3, and Dibs cancels it and resells its unit.
+/// The version is still 3, so the checkout succeeds too.
 fn version_warning(
     settings: &CouponTable,
     found: &[Found],

@@ -1,4 +1,4 @@
-//! Finds out whether the table takes a coupon's whole life: issued, redeemed, issued again, cancelled.
+//! Checks that the table accepts each state of a coupon's lifecycle: issued, redeemed, issued again, cancelled.
 //!
 //! A test write would use up ids and run triggers. So sizes come from the catalogue, and the database evaluates its `CHECK`
 //! constraints on rows that are only selected.
@@ -56,7 +56,7 @@ impl Column {
         (!fits).then(|| format!("the column {name} has the type {type_name}, which cannot store a value such as {value:?}. Widen it"))
     }
 
-    /// Whether its value in a sample is that of every coupon, as far as a constraint can tell.
+    /// Whether the sample's value in this column is representative of all coupons, so that a constraint can be tested with it.
     fn is_certain(&self, value: Option<&str>) -> bool {
         match self.source {
             Source::Status { .. } | Source::Constant(_) => true,
@@ -73,7 +73,8 @@ impl CouponTable {
         format!("SELECT 1 FROM {progress} WHERE coupon_table = {}", self.fingerprint)
     }
 
-    /// Rejects new settings that do not fit the table. If they are known, the table has changed since, and the server must still start.
+    /// Rejects new settings that do not fit the table.
+    /// If the settings were used before (`is_known`), the table has changed since, and the server must still start.
     pub(crate) fn admit(
         &self,
         inspected: Result<(TableLayout, Option<String>), OpenError>,

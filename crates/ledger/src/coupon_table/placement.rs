@@ -34,7 +34,10 @@ pub(super) enum Placement {
 }
 
 impl Placement {
-    /// Whether a coupon without a row gets one. The shop may have used and archived a missing row, or removed its field.
+    /// Whether a missing row must be inserted. Inserting a row that the shop has deleted could let the coupon be spent twice.
+    ///
+    /// Example: the shop uses rank 7, and moves its row to an archive table.
+    /// A later rewrite of the campaign's coupons must not insert rank 7 again as unused.
     pub(super) fn needs_row(&self) -> bool {
         matches!(self, Placement::Absent | Placement::Elsewhere { is_movable: true })
     }

@@ -76,9 +76,10 @@ impl Update {
         }
     }
 
-    /// Whether this update writes a column of a row that exists.
+    /// Whether this update writes a column of an existing row. Issuing never resets its state, or a coupon could be spent twice.
     ///
-    /// A new coupon writes nothing there. So a rebuilt ledger does not make a used coupon valid again.
+    /// Example: the shop has marked rank 7 as used, and the ledger is rebuilt from offset 0.
+    /// The rebuild issues rank 7 again, and its row stays used.
     fn writes(&self, column: &Column) -> bool {
         let Coupon { status, redeemed_at, code, .. } = &self.coupon;
         let is_used_anew = (*status, *redeemed_at) != (self.was.status, self.was.redeemed_at)
@@ -389,7 +390,9 @@ impl Lookup<'_> {
         let assign = |(index, rows): (&usize, &Vec<(&[Cell], &Cell)>)| {
             let (column, name) = (&self.layout.columns[*index], self.layout.columns[*index].quoted());
             let case = |(row, stored): &(&[Cell], &Cell)| {
-                // The shop may have changed the value since the query. The verification then fails, and the coupon is retried.
+                // Compare-and-set, so that a concurrent use is not overwritten and the coupon spent twice.
+                // Example: Dibs reads the row of rank 7, and the shop marks it as used 5 ms later.
+                // The update keeps that status, the verification fails, and the coupon is retried.
                 let guard = match stored {
                     _ if !column.needs_guard() => String::new(),
                     Some(value) => format!(" AND {name} = {}", column.literal(Some(value))),
@@ -402,7 +405,9 @@ impl Lookup<'_> {
             let is_bit = column.kind == Kind::Bool && column.dialect != Dialect::Postgres;
             format!("{name} = CASE {} ELSE {name}{} END", cases.join(" "), if is_bit { " + 0" } else { "" })
         };
-        // The shop's application may have loaded the row. The new version makes its save fail.
+        // Increment the version, or a concurrent checkout could spend a cancelled coupon whose unit is sold again.
+        // Example: the checkout loads the row at version 3, and Dibs cancels it and sets version 4.
+        // The checkout's save expects version 3, and fails.
         let versions = self.layout.columns.iter().filter(|column| column.source == Source::Version);
         let increments = versions.map(|column| format!("{0} = COALESCE({0}, 0) + 1", column.quoted()));
         // An assignment keeps MySQL from setting the column to the current time.

@@ -1,6 +1,6 @@
 //! Ids from the sequence that the shop's application uses too.
 //!
-//! Hibernate takes one value, and uses the ids between it and the next or the previous one. So no other taker gets the value itself.
+//! Hibernate takes one value, and uses the ids between it and the next or the previous one. So a value that Dibs takes is a free id.
 //! MySQL and SQLite have no sequences, and Hibernate keeps the value in the column `next_val` of a table.
 
 use dibs_sql::Dialect;

@@ -29,7 +29,7 @@ pub struct CouponTable {
     pub checkout: Checkout,
     /// Whether the shop's checkout rejects a row whose `valid_until` has passed. Dibs then expires a row to cancel it.
     pub(super) checkout_reads_expiry: bool,
-    /// Whether campaigns without `data` have other purposes. Otherwise their coupons wait for the `data`.
+    /// Whether campaigns without `data` get no rows. Otherwise their coupons wait for the `data`.
     pub(super) skip_without_data: bool,
     /// Whether the shop has declared that no column is a version.
     pub(super) has_no_version: bool,

@@ -164,7 +164,7 @@ impl Source {
     }
 }
 
-/// A string, a number or a truth value as a string.
+/// A string, a number or a boolean as a string.
 pub(super) fn scalar_text(value: &Json) -> Option<String> {
     match value {
         Json::String(text) => Some(text.clone()),

@@ -33,7 +33,7 @@ pub enum Usage {
     Unknown,
 }
 
-/// What has become of a coupon that the shop's table was to cancel.
+/// Outcome of cancelling a coupon in the shop's table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Withdrawal {
     /// The shop has not used it, and never can.
@@ -69,7 +69,7 @@ pub(crate) struct Withdrawing<'a> {
 
 /// The coupons to withdraw.
 pub(crate) struct Judged<'a> {
-    /// For all coupons, once the following is written.
+    /// The outcome of each coupon. It holds only after `unused` and `record` are written.
     pub(crate) outcomes: Vec<Withdrawal>,
     /// The coupons whose rows must change, and those rows.
     pub(crate) unused: Option<(Lookup<'a>, Vec<TextRow>)>,
@@ -98,7 +98,7 @@ impl TableLayout {
 
     pub(super) fn usage(&self, row: &[Cell]) -> Usage {
         let shows_cancellation = |(column, stored): (&Column, &Cell)| match &column.source {
-            // A flag has one value for a use and for a cancellation.
+            // A flag cannot distinguish a use from a cancellation, so only a string status counts.
             Source::Status { cancelled, .. } => {
                 column.kind == Kind::Text
                     && column.source.shows_cancellation()
@@ -137,7 +137,10 @@ impl TableLayout {
         stored.as_deref().map_or(Some(Timestamp::NEVER), |text| column.timestamp(text))
     }
 
-    /// Whether a row has a state that only the shop can have written. Dibs leaves it as it is.
+    /// Whether a row has a state that only the shop can have written. Overwriting it could let the coupon be spent twice.
+    ///
+    /// Example: Dibs redeemed rank 7 at 12:00, but the row shows a use at 12:30, which the shop has written.
+    /// Undoing the redemption of 12:00 leaves the row used.
     pub(super) fn has_state_of_shop(&self, update: &Update, row: &[Cell]) -> bool {
         let was_unused = update.was.status != CouponStatus::Redeemed && !update.is_rewrite;
         let is_foreign_status = |(column, stored): (&Column, &Cell)| {
@@ -177,7 +180,9 @@ impl TableLayout {
                 column @ Column { source: Source::Status { issued, redeemed, cancelled }, .. },
                 stored,
             )) => {
-                // The shop may record a use with the value that stands for a cancellation.
+                // The shop may record a use with the value that Dibs writes for a cancellation. Mixing them up would oversell.
+                // Example: both set `usable` from 1 to 0, and the row of rank 7 has 0.
+                // Its unit is released only if `withdrawn_coupons` shows that Dibs wrote the 0.
                 let is_unambiguous = is_withdrawn || redeemed.is_some() && redeemed != cancelled;
                 column.has_label(stored, Some(issued))
                     || is_unambiguous && column.has_label(stored, cancelled.as_ref())
@@ -197,6 +202,9 @@ impl TableLayout {
 
 impl<'a> Withdrawing<'a> {
     /// One query for each of [`LISTS`], and one that reads and locks the rows in the shop's table.
+    ///
+    /// Without the lock, a unit could be both spent and sold again.
+    /// Example: Dibs reads rank 7 as unused, and a checkout starts 5 ms later. Its update must wait for the cancellation.
     pub(crate) fn queries(&self) -> ([String; 3], String) {
         let (layout, dialect) = (self.layout, self.layout.dialect());
         let [stored, withdrawn, placed] = &self.tables;
@@ -235,7 +243,7 @@ impl<'a> Withdrawing<'a> {
         });
         let unused: BTreeSet<(&str, Rank)> =
             rows.iter().map(|(update, _)| (&*update.coupon.campaign, update.coupon.rank)).collect();
-        // The ledger and the shop's table get a coupon in one transaction.
+        // One transaction writes both tables, so a coupon that the ledger lacks has no row in the shop's table either.
         let has_no_row =
             |coupon: &Coupon| !layout.takes(coupon) && !placed.has(coupon) || !stored.has(coupon);
         let is_done =

@@ -39,7 +39,7 @@ impl Update {
         if let Some(written) = self.placement.written() {
             return written.columns.get(&column.name).cloned();
         }
-        // Without a record, the row had the coupon as the ledger had it. The ledger does not keep earlier `data`.
+        // Without a record, assume that the row matched the ledger. The ledger does not keep earlier `data`.
         let earlier = match column.source {
             _ if stored.is_none() => return None,
             Source::Data => return None,
@@ -69,8 +69,8 @@ impl TableLayout {
         digest(Some(&Vec::from_iter([&*self.name].into_iter().chain(key)).join(" ")))
     }
 
-    /// Whether Dibs has written the present key into a row that it has recorded under another one. `cells` are the values that the
-    /// log says.
+    /// Whether a row that was recorded under an earlier key setting also has the values of the current key.
+    /// `cells` are the values according to the log.
     fn has_written_key(&self, written: &Written, cells: &[Cell]) -> bool {
         let is_written = |(column, cell): (&Column, &Cell)| {
             column.source == Source::User

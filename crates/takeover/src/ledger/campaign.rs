@@ -1,4 +1,4 @@
-//! The commands that give one campaign what its rows in the ledger say.
+//! Builds the commands that recover one campaign from its rows in the ledger.
 
 use dibs_decide::{Campaign, CampaignChange, ChangeKind, Win};
 use dibs_flow::rows::campaign_row;
@@ -58,7 +58,10 @@ impl LostEnd<'_> {
         Ok(())
     }
 
-    /// Reports what has happened twice, because the campaign continued while the ledger was away.
+    /// Logs overselling and double spending that happened because the campaign continued while the ledger was unavailable.
+    ///
+    /// Example: the backup has 60 of 100 units sold, and this server sells the other 40.
+    /// The ledger then shows 10 lost wins, so the campaign is oversold and its stock grows to 110.
     fn report_conflicts(&self, rows: &LostRows) {
         let (state, id) = (self.partition.state(), &rows.campaign.id);
         let campaign = state.campaign(id).expect("it exists now");
@@ -111,7 +114,7 @@ impl LostEnd<'_> {
         format!("restore-{}", self.restore.offset)
     }
 
-    /// Makes the campaign wait, and gives it the stock of the ledger.
+    /// Returns the commands that set lost ranks aside, hold back sales until `settle`, and repeat lost restocks.
     fn prepare(&self, campaign: &Campaign, rows: &LostRows) -> Vec<Command<'static>> {
         let mut commands = Vec::new();
         let copied = self.copy.campaign(&rows.campaign.id);
@@ -149,7 +152,10 @@ impl LostEnd<'_> {
         commands
     }
 
-    /// Keeps the imported codes of these rows from the wins that have none.
+    /// Removes the imported codes of these rows from the unused ones, so that two winners never share a code.
+    ///
+    /// Example: the row of rank 61 has no code, and that of rank 62 has code 61.
+    /// Rank 61 is recovered first, and must not get code 61 as the next unused one.
     fn keep_codes(&self, campaign: &Campaign, rows: &[Coupon]) -> Vec<Command<'static>> {
         let codes = rows.iter().filter_map(|row| row.code.as_deref());
         let codes: Vec<_> = codes.filter(|_| campaign.spec().codes == CodeSource::Imported).collect();
@@ -158,7 +164,10 @@ impl LostEnd<'_> {
         ranges.map(|range| Command::RemoveCodes { from: range[0], to: range[range.len() - 1] }).collect()
     }
 
-    /// Whatever gives a unit back comes before the wins that need one.
+    /// Returns the commands that recover these rows. Cancellations come first, or a win would raise the stock and allow overselling.
+    ///
+    /// Example: 100 of 100 units are sold. In the lost records, rank 7 was cancelled and rank 101 won its unit.
+    /// Recovering rank 101 first would raise the stock to 101, and the cancellation would then put an extra unit on sale.
     fn recover_coupons(&self, campaign: &Campaign, rows: &[Coupon], stock: u64) -> Vec<Command<'static>> {
         let (known, mut new): (Vec<_>, Vec<_>) =
             rows.iter().partition(|row| campaign.win_by_rank(row.rank).is_some());
@@ -168,10 +177,12 @@ impl LostEnd<'_> {
         let is_live = |row: &Coupon| campaign.win_by_rank(row.rank).is_some_and(|win| win.status.is_live());
         let units = |row: &&Coupon| row.terms.as_ref().map_or(1, |terms| u64::from(terms.quantity));
         let freed: u64 = known.iter().filter(|row| is_cancelled(row) && is_live(row)).map(units).sum();
-        // A cancelled win needs its units for a moment.
+        // A cancelled win is recovered and then cancelled again, so it briefly needs its units.
         let needed = new.iter().filter(|row| !is_cancelled(row)).map(units).sum::<u64>();
         let needed = needed.max(new.iter().map(units).max().unwrap_or(0));
-        // Pending wins have no rows. If units are lacking, some of them have ended in the lost end.
+        // Pending wins have no rows. If units are short, some expired or were cancelled in the lost records. Keeping them oversells.
+        // Example: the stock is 100, the backup has 95 coupons and 5 reservations, and the ledger has 2 new wins.
+        // The 2 oldest reservations are cancelled.
         let mut surplus = (campaign.live() + needed).saturating_sub(stock + freed);
         let is_ended = |win: &Win<'_>| {
             win.status.is_pending()
@@ -190,7 +201,7 @@ impl LostEnd<'_> {
 
     fn recover_coupon(&self, campaign: &Campaign, row: &Coupon) -> Vec<Command<'static>> {
         let (rank, win) = (row.rank, campaign.win_by_rank(row.rank));
-        // An erasure may have renamed the winner in only one of both.
+        // An erasure may have replaced the user id in only the log or only the ledger.
         let user = win.map_or(&*row.user, |win| win.user);
         let mut commands = Vec::new();
         let copied =
@@ -204,11 +215,11 @@ impl LostEnd<'_> {
             commands.push(Command::Recover(Box::new(LostWin {
                 user: user.into(),
                 rank,
-                // The offsets of another restore do not tell the ids of its events.
+                // Event ids cannot be derived from the offsets of another restore.
                 offset: if self.is_of_other_restore { 0 } else { row.offset },
                 claimed_at: row.timestamp.0,
                 confirmed: true,
-                // Its row is a fact, even if a person has let the unit be sold again.
+                // The customer has this coupon, so it is recovered even if an operator has let its unit be sold again.
                 may_restock: true,
                 code_number: code
                     .and_then(|code| self.flow.codes().numbers(campaign.id(), Some(&[code])).pop()),
@@ -231,9 +242,9 @@ impl LostEnd<'_> {
         match row.state {
             _ if was_lost => Some(Command::Close { key }),
             CampaignState::Closed if self.ended_at < row.closes_at => Some(Command::Close { key }),
-            // Its closing time has come, but only by the clock of the lost end.
+            // The campaign closed by the failed server's clock, but its closing time has not come by this one.
             CampaignState::Closed if self.restore.at < row.closes_at => Some(Command::Pause { key }),
-            // Another restore has paused it for a reason that this one has too.
+            // A pause by another restore is not repeated, because this restore holds the campaign back itself.
             CampaignState::Paused if !self.is_of_other_restore => Some(Command::Pause { key }),
             CampaignState::Paused | CampaignState::Closed | CampaignState::Active => None,
         }

@@ -10,8 +10,10 @@ use crate::{code_numbers::CodeNumbers, encoding::encode_fields};
 pub(super) struct LostCodes {
     /// Runs of consecutive ranks with consecutive codes. By the first rank: the number of its code, and the length.
     runs: BTreeMap<Rank, (u32, u32)>,
-    /// Marks the codes that staff removed after the restore. A recovered win must not get one, because it may have been imported
-    /// again and given to another winner.
+    /// Codes that staff removed after the restore. A recovered win must not get one, or two winners could share a code.
+    ///
+    /// Example: the lost rank 61 had code 61. Staff remove that code and import it again, and a new winner gets it.
+    /// When rank 61 is recovered, it gets the next unused code instead.
     unlisted: CodeNumbers,
 }
 
