@@ -17,7 +17,7 @@ use crate::wire::{Share, WinJson, encode_segment};
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(10);
 /// Longest delay before a retry. Also limits `Retry-After`.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
-/// Most changes that the server shows for a campaign.
+/// Maximum number of changes that the server shows for a campaign.
 const SHOWN_CHANGES: usize = 100;
 
 /// Why a request failed.
@@ -32,7 +32,7 @@ pub enum ApiError {
         why: String,
     },
     /// The server rejects the request.
-    #[error("{what}: the server answers {status} {body}")]
+    #[error("{what}: the server responded with {status} {body}")]
     Refused {
         /// What the request does.
         what: String,
@@ -42,7 +42,7 @@ pub enum ApiError {
         body: String,
     },
     /// The response does not match `docs/api.md`.
-    #[error("{what}: the answer cannot be read ({why}): {body}")]
+    #[error("{what}: the response cannot be read ({why}): {body}")]
     Unreadable {
         /// What the request does.
         what: String,
@@ -290,7 +290,7 @@ impl Api {
         for attempt in 0.. {
             let (why, retry_after) = match self.client.send(request.as_bytes()).await {
                 Ok(reply) if reply.status != 429 && reply.status < 500 => return Ok(reply),
-                Ok(reply) => (format!("the server answers {}", reply.status), reply.retry_after),
+                Ok(reply) => (format!("the server responded with {}", reply.status), reply.retry_after),
                 Err(error) => (error.to_string(), None),
             };
             let delay = retry_delay(attempt, retry_after, fastrand::f64());

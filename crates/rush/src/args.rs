@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 
 use crate::identity::IdentityArgs;
 use crate::scripts::ScriptArgs;
-use crate::wishes::WishArgs;
+use crate::selections::SelectionArgs;
 
 /// When claims are sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -16,20 +16,20 @@ pub enum Mode {
     Closed,
     /// Claims are sent at a fixed rate, however fast the server responds. Measures the latency at that rate.
     Open,
-    /// Each user has the event page open, on a connection of their own, and presses once. Measures waiting times, and whether
-    /// the first to press win.
+    /// Each user opens the event page on a separate connection, and claims once. Measures waiting times, and whether the
+    /// earliest claims win.
     Crowd,
 }
 
 /// Arguments of `dibs rush`. Has no `Debug`, because it contains the admin key.
 #[derive(Clone, Args)]
 pub struct RushArgs {
-    /// Address of the server. For HTTPS with an authority of your own, name its file in SSL_CERT_FILE
+    /// Address of the server. For HTTPS with a private certificate authority (CA), set SSL_CERT_FILE
     #[arg(long, env = "DIBS_URL", value_name = "URL", default_value = "http://127.0.0.1:8080")]
     pub url: String,
 
-    /// Address for the pages and presses, if customers have one of their own, such as that of --public-listen. Several, with commas
-    /// between them, share the connections. If one refuses a connection, the next one gets it [default: --url]
+    /// Address for pages and claims, such as that of --public-listen. Separate several with commas to spread the
+    /// connections. If one is unreachable, the next is used [default: --url]
     #[arg(long, value_name = "URL")]
     pub public_url: Option<String>,
 
@@ -38,7 +38,7 @@ pub struct RushArgs {
     #[arg(long, value_name = "ID")]
     pub campaign: String,
 
-    /// Create the campaign first, with this many coupons and one coupon per user
+    /// Create the campaign first, with this many coupons. Each user can win one
     #[arg(long, value_name = "N")]
     pub create_stock: Option<u64>,
 
@@ -70,14 +70,14 @@ pub struct RushArgs {
 
     /// What the users ask for.
     #[command(flatten)]
-    pub wishes: WishArgs,
+    pub selections: SelectionArgs,
 
     /// Number of open connections [default: 64, for a crowd one per user as far as open files allow]
     #[arg(long, value_name = "N")]
     pub connections: Option<u64>,
 
-    /// When claims are sent. In open mode, latency is measured from the time at which a claim is due. Pauses
-    /// of the server therefore count
+    /// Load model: closed, open or crowd. In open mode, latency is measured from the time at which a claim is due, so it
+    /// includes pauses of the server
     #[arg(long, value_enum, default_value_t = Mode::Closed)]
     pub mode: Mode,
 
@@ -89,11 +89,11 @@ pub struct RushArgs {
     #[arg(long, value_name = "SECONDS", default_value_t = 0.0)]
     pub ramp: f64,
 
-    /// Crowd: time in which everybody presses. 0s sends as fast as possible [default: 1s]
+    /// Crowd mode: period in which all users claim. 0s sends as fast as possible [default: 1s]
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     pub within: Option<Duration>,
 
-    /// Scripts in a crowd.
+    /// Bots in a crowd.
     #[command(flatten)]
     pub scripts: ScriptArgs,
 
@@ -106,7 +106,8 @@ pub struct RushArgs {
     #[arg(long, value_name = "FRACTION", default_value_t = 0.0)]
     pub drop: f64,
 
-    /// Prefix of the user names. A second run with the same prefix uses the same users
+    /// Prefix of the user IDs, which end with a number from 0. Use '' for numeric IDs. A second run with the same prefix
+    /// uses the same users
     #[arg(long, value_name = "TEXT", default_value = "rush-")]
     pub user_prefix: String,
 
@@ -134,7 +135,7 @@ pub struct RushArgs {
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
     pub patience: Duration,
 
-    /// Admin key of the server, to create the campaign, to send facts and to read the coupons
+    /// API key. Needed to create the campaign, to send facts and to read the coupons
     #[arg(long, env = "DIBS_ADMIN_KEY", value_name = "KEY", hide_env_values = true)]
     pub admin_key: Option<String>,
 
@@ -170,11 +171,11 @@ pub struct DemoArgs {
     #[arg(long, value_name = "N")]
     pub connections: Option<u64>,
 
-    /// Send a crowd instead: each user has a connection and an open page, and presses once within one second
+    /// Simulate browsers that all claim within one second. Each has its own connection and an open event page
     #[arg(long, conflicts_with = "press")]
     pub crowd: bool,
 
-    /// Scripts in the crowd.
+    /// Bots in the crowd.
     #[command(flatten)]
     pub scripts: ScriptArgs,
 

@@ -19,7 +19,7 @@ use crate::{
 pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit for connecting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Room for one read, in bytes.
+/// Buffer capacity for one read, in bytes.
 const READ_BYTES: usize = 2 * 1024;
 /// Largest response, in bytes.
 const MAX_RESPONSE: usize = 4 << 20;
@@ -37,11 +37,11 @@ pub(crate) enum WireError {
     Broken(#[from] std::io::Error),
     #[error(transparent)]
     Malformed(#[from] Malformed),
-    #[error("the answer has more than {MAX_RESPONSE} bytes")]
+    #[error("the response has more than {MAX_RESPONSE} bytes")]
     TooLarge,
     #[error("the server closed the connection")]
     Closed,
-    #[error("no answer within {} s", RESPONSE_TIMEOUT.as_secs())]
+    #[error("no response within {} s", RESPONSE_TIMEOUT.as_secs())]
     ResponseTimeout,
 }
 

@@ -1,7 +1,8 @@
-//! A crowd as it really comes. Each person has the event page open, on a connection of their own, and presses once. The presses
-//! follow a schedule that waits for no answer.
+//! Simulates browsers. Each user opens the event page on a separate connection, and claims once. The schedule does not wait
+//! for responses.
 //!
-//! People beyond the number of connections open no page. Each presses on the connection of an earlier one, after its answer.
+//! If there are more users than connections, the extra users open no page. Each reuses the connection of a user who has
+//! finished.
 
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -18,16 +19,16 @@ use crate::worker::{TIMER_RESOLUTION, Worker};
 
 /// How long before the opening the pages are opened. A real page sends its last request within this time.
 const LEAD: Duration = Duration::from_secs(30);
-/// Most pages that load at the same time.
+/// Maximum number of pages that load at the same time.
 const LOADING: u32 = 64;
-/// Time between the last loaded page and the first press, so that loading does not count as waiting.
+/// Time between the last loaded page and the first attempt, so that loading does not count as waiting.
 const CALM: Duration = Duration::from_millis(200);
-/// Most presses that are sent before answers are read again.
+/// Maximum number of attempts that are sent before responses are read again.
 const BURST: usize = 16;
-/// A header line for responses that are not read. A gateway could also compress the answer to a press.
+/// A header line for responses that are not read. A reverse proxy could also compress the response to an attempt.
 const COMPRESSED: &str = "accept-encoding: gzip, deflate, br, zstd\r\n";
 
-/// Lets everybody open the page, and then press. If loading takes until after the opening, the presses begin later.
+/// Opens all pages, and then sends the claims. If loading lasts beyond the opening, the claims start later.
 pub(crate) async fn run(rush: Arc<Rush>, tally: Arc<Mutex<Tally>>) {
     wait_until(&rush, rush.schedule.opening.checked_sub(LEAD).unwrap_or(rush.schedule.start)).await;
     let loading = Arc::new(Semaphore::new(LOADING as usize));
@@ -50,7 +51,7 @@ pub(crate) async fn run(rush: Arc<Rush>, tally: Arc<Mutex<Tally>>) {
             yield_now().await;
         }
     }
-    // Pages stay open after their answer. Closing them now would take the processor from those who still wait.
+    // Keeps the connections open. Closing them now would use CPU time while other users still wait.
     drop(people.join_all().await);
 }
 
@@ -60,7 +61,7 @@ async fn wait_until(rush: &Rush, time: Instant) {
     }
 }
 
-/// Acts for the person with the press number `first`, and for those who use the connection later. Returns the open connection.
+/// Acts for the person with the attempt number `first`, and for those who use the connection later. Returns the open connection.
 async fn use_connection(
     rush: Arc<Rush>,
     tally: Arc<Mutex<Tally>>,
@@ -70,7 +71,7 @@ async fn use_connection(
 ) -> Option<Worker> {
     let mut worker = Worker::new(rush.clone(), tally.clone(), first as u64);
     let (press, _) = rush.crowd_press(first).filter(|_| !rush.is_stopped())?;
-    // The press has the token that the page has shown.
+    // The claim reuses the token with which the page was loaded.
     let description = worker.describe(press);
     open_page(&rush, &tally, &mut worker, press, &description.0).await;
     drop(loading);
@@ -89,7 +90,7 @@ async fn use_connection(
     Some(worker)
 }
 
-/// Sends what a browser sends until the button waits for the opening. It stops at the first request without an answer.
+/// Sends what a browser sends until the button waits for the opening. It stops at the first request without a response.
 async fn open_page(rush: &Rush, tally: &Mutex<Tally>, worker: &mut Worker, press: Press, identity: &str) {
     let (paths, browser) =
         (Paths::new(&rush.plan, press.user), worker.client.target().browser_headers() + COMPRESSED);

@@ -10,7 +10,7 @@ use crate::plan::RushPlan;
 use crate::progress::Progress;
 use crate::report::{Memory, Report};
 use crate::run::{RushError, run};
-use crate::wishes::WishArgs;
+use crate::selections::SelectionArgs;
 
 /// Share of the users who claim before the opening.
 const EARLY: f64 = 0.05;
@@ -56,7 +56,7 @@ pub fn demo<'a>(
             create: None,
             round_seconds: 0,
             rounds: 1,
-            wishes: WishArgs::default(),
+            selections: SelectionArgs::default(),
             opens_in,
             users: args.users,
             press: args.press,

@@ -34,7 +34,7 @@ pub(crate) async fn fetch_winners(rush: &Rush) -> Result<Vec<u32>, ApiError> {
         coupons.iter().filter_map(|coupon| coupon.user.strip_prefix(&plan.user_prefix)?.parse().ok());
     let winners: Vec<u32> = numbers.filter(|user| *user < plan.users).collect();
     for &user in &winners {
-        // No answer has told these users of their wins, so the check must look them up.
+        // No response has told these users of their wins, so the check must look them up.
         let answers = &rush.answers[user as usize];
         answers.store(answers.load(Relaxed) & !answer::WAITLISTED | answer::UNKNOWN, Relaxed);
     }

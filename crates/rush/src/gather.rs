@@ -27,7 +27,7 @@ pub(crate) struct Stocktaking {
     /// The list of coupons, read once more at the end.
     pub(crate) coupons: Vec<ListedCoupon>,
     pub(crate) refusals: Vec<Refusal>,
-    /// Number of presses of each user, in all rounds.
+    /// Number of attempts of each user, in all rounds.
     pub(crate) presses_per_user: u16,
     /// Whether a restock may have raised limits.
     pub(crate) is_restocked: bool,
@@ -57,11 +57,11 @@ pub(crate) struct Evidence {
     pub(crate) listed: u64,
     /// Acknowledged wins. Repeated responses are included.
     pub(crate) wins: Vec<Win>,
-    /// Answers that each user received, as bits of [`answer`].
+    /// Responses that each user received, as bits of [`answer`].
     pub(crate) answers: Vec<u8>,
-    /// Whether each press had its own idempotency key, so that each one may win.
+    /// Whether each attempt had its own idempotency key, so that each one may win.
     pub(crate) has_keys: bool,
-    /// Number of presses of each user.
+    /// Number of attempts of each user.
     pub(crate) presses_per_user: u16,
     /// Prefix of the user names.
     pub(crate) user_prefix: String,

@@ -23,7 +23,7 @@ const TOKEN_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 /// Arguments that say how users identify themselves. They correspond to those of `dibs serve`.
 #[derive(Clone, Debug, Default, Args)]
 pub struct IdentityArgs {
-    /// Name the user in this HTTP header, as your gateway does. For servers with --user-header
+    /// Send the user ID in this HTTP header, as your reverse proxy does. For servers with --user-header
     #[arg(long, value_name = "NAME", conflicts_with_all = ["jwt_signing_key", "jwt_hmac_secret_file"])]
     pub user_header: Option<String>,
 

@@ -203,7 +203,7 @@ impl<'a> Case<'a> {
         if self.wins_expire || !self.evidence.is_plain {
             return;
         }
-        // Without keys, repeated presses of a user are retries of one claim.
+        // Without keys, repeated attempts of a user are retries of one claim.
         let allowed = if self.evidence.has_keys { self.evidence.after.per_user_limit as usize } else { 1 };
         for user_wins in
             self.wins.chunk_by(|a, b| a.user == b.user).filter(|user_wins| user_wins.len() > allowed)
@@ -241,7 +241,7 @@ impl<'a> Case<'a> {
     fn missing_by_user(&self, win: &Win) -> Option<String> {
         match self.evidence.claims.get(&win.user)? {
             ShownClaim::Win(shown) if self.matches(win, shown) => None,
-            // A press without a response may have won after the last acknowledged win.
+            // An attempt without a response may have won after the last acknowledged win.
             ShownClaim::Win(shown) if shown.rank > win.rank && self.may_have_more(win.user) => None,
             ShownClaim::Win(shown) => Some(format!("its claim shows {}", describe_win(shown))),
             ShownClaim::Waitlisted => Some("its claim shows a place on the waitlist".into()),
@@ -274,14 +274,17 @@ impl<'a> Case<'a> {
     fn contradictions(&self, found: &mut Findings) {
         let e = self.evidence;
         if e.has_keys && e.presses_per_user as u32 <= e.after.per_user_limit {
-            // Below the limit, each press has its own win, and its retries return the same one.
+            // Below the limit, each attempt has its own win, and its retries return the same one.
             let presses: BTreeSet<(u32, u16, u32)> = e.wins.iter().map(|w| (w.user, w.nth, w.rank)).collect();
             let presses: Vec<_> = presses.into_iter().collect();
             for pair in presses.windows(2).filter(|p| (p[0].0, p[0].1) == (p[1].0, p[1].1)) {
                 found.add(ProblemKind::Contradiction, 1, || {
                     let (user, nth, rank) = pair[0];
                     let user = user_name(e, user);
-                    format!("press {nth} of {user} was answered with rank {rank} and with rank {}", pair[1].2)
+                    format!(
+                        "attempt {nth} of {user} was answered with rank {rank} and with rank {}",
+                        pair[1].2
+                    )
                 });
             }
         }

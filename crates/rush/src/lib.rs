@@ -7,12 +7,12 @@
 //!
 //! 1. [`RushArgs`]: the arguments as typed.
 //! 2. [`RushPlan`]: the validated arguments.
-//! 3. `order`, `pace`, `identity`, `terms`, `scripts`, `wishes`, `wire`, `state`, `worker`, `pages`, `crowd`, `load`, `tally` and `draw`: the load.
+//! 3. `order`, `pace`, `identity`, `terms`, `scripts`, `selections`, `wire`, `state`, `worker`, `pages`, `crowd`, `load`, `tally` and `draw`: the load.
 //! 4. `monitor` and `gather`: read what the server shows meanwhile and afterwards.
 //! 5. `judge`, `recount` and `admissions`: find every difference.
 //! 6. [`Report`] and [`table`]: the result.
 //!
-//! This crate only uses the public HTTP interface (`docs/api.md`). Apart from the limits in `dibs-model` and the authorities of TLS, it
+//! This crate only uses the public HTTP interface (`docs/api.md`). Apart from the limits in `dibs-model` and the TLS CA certificates, it
 //! shares no code with the server, so that both cannot have the same bug.
 
 mod admissions;
@@ -39,13 +39,13 @@ mod reply;
 mod report;
 mod run;
 mod scripts;
+mod selections;
 mod state;
 mod table;
 mod tally;
 mod target;
 mod terms;
 mod wire;
-mod wishes;
 mod worker;
 
 pub use admissions::PaceReport;
@@ -58,6 +58,6 @@ pub use progress::{Bar, Lines, Phase, Progress, Silent, Snapshot, progress_for};
 pub use report::{CrowdReport, Latency, Memory, PageReport, Report};
 pub use run::{RushError, run};
 pub use scripts::{ScriptArgs, ScriptReport};
+pub use selections::SelectionArgs;
 pub use table::{Mark, Row, bytes, count, millis, print, table};
 pub use target::TargetError;
-pub use wishes::WishArgs;

@@ -16,7 +16,7 @@ pub(crate) type Tallies = Vec<Arc<Mutex<Tally>>>;
 /// Starts the load threads on half of the cores, because the server may run on the same machine.
 pub(crate) fn start(rush: &Arc<Rush>) -> (Tallies, JoinSet<()>) {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    // Only one thread knows who has pressed first.
+    // A crowd uses one thread, so that the order of its claims is known.
     let threads = if rush.plan.is_crowd() { 1 } else { (cores / 2).clamp(1, 8).min(rush.plan.connections) };
     let mut running = JoinSet::new();
     let tallies: Tallies = (0..threads).map(|_| Arc::new(Mutex::new(Tally::new()))).collect();

@@ -1,19 +1,19 @@
-//! The order of all presses, computed before the first claim is sent.
+//! The order of all attempts, computed before the first claim is sent.
 
-/// One attempt of a user to claim a coupon. Retries after an error belong to the same press.
+/// One attempt of a user to claim a coupon. Retries after an error belong to the same attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Press {
     /// User number, from 0.
     pub(crate) user: u32,
-    /// Number of this press among the presses of the user, from 0.
+    /// Number of this attempt among the attempts of the user, from 0.
     pub(crate) nth: u16,
-    /// Whether the press is sent before the campaign opens. The user presses again later.
+    /// Whether the attempt is sent before the campaign opens. The user claims again later.
     pub(crate) early: bool,
 }
 
-/// Returns all presses in order, and how many are early. Early presses come first.
+/// Returns all attempts in order, and how many are early. Early attempts come first.
 ///
-/// `seed` determines the order of the users. Half of the repeated presses directly follow the first press of
+/// `seed` determines the order of the users. Half of the repeated attempts directly follow the first attempt of
 /// the user, like a double click. They are in flight at the same time on another connection. The others come
 /// at any later time.
 pub(crate) fn presses(users: u32, press: u16, early: f64, seed: u64) -> (Vec<Press>, usize) {
@@ -27,7 +27,7 @@ pub(crate) fn presses(users: u32, press: u16, early: f64, seed: u64) -> (Vec<Pre
 
     // Shuffles again, so that early users do not come first after the opening.
     rng.shuffle(&mut order);
-    // Position, user, and number of the press.
+    // Position, user, and number of the attempt.
     let mut positions: Vec<(u32, u32, u16)> = Vec::with_capacity(users as usize * usize::from(press));
     for (at, &user) in (0u32..).zip(&order) {
         positions.push((at, user, 0));

@@ -80,7 +80,7 @@ impl Outcome {
             Outcome::UnknownCampaign => "unknown campaign",
             Outcome::Throttled => "throttled (429)",
             Outcome::Unavailable => "unavailable (5xx)",
-            Outcome::Lost => "no answer",
+            Outcome::Lost => "no response",
             Outcome::Unexpected => "unexpected",
         }
     }

@@ -1,11 +1,11 @@
-//! Computes when each press is due.
+//! Computes when each attempt is due.
 
 use std::time::{Duration, Instant};
 
 use crate::plan::Pace;
 use crate::scripts::REACTION;
 
-/// Start times of all presses. Early presses are spread evenly over the time before the opening. The others
+/// Start times of all attempts. Early attempts are spread evenly over the time before the opening. The others
 /// follow the pace of the plan.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Schedule {
@@ -13,14 +13,14 @@ pub(crate) struct Schedule {
     pub(crate) start: Instant,
     /// When the campaign opens. Equals `start` if it is already open.
     pub(crate) opening: Instant,
-    /// Number of presses before the opening.
+    /// Number of attempts before the opening.
     pub(crate) early: usize,
-    /// Pace of the presses after the opening.
+    /// Pace of the attempts after the opening.
     pub(crate) pace: Pace,
 }
 
 impl Schedule {
-    /// Returns when the press with this index is due.
+    /// Returns when the attempt with this index is due.
     pub(crate) fn due(&self, index: usize) -> Instant {
         if index < self.early {
             let share = (index as f64 + 0.5) / self.early as f64;
@@ -30,7 +30,7 @@ impl Schedule {
     }
 }
 
-/// Returns how long after the opening a press is due. `index` counts from the opening.
+/// Returns how long after the opening an attempt is due. `index` counts from the opening.
 fn after_opening(pace: Pace, index: usize) -> Duration {
     match pace {
         Pace::Closed => Duration::ZERO,
@@ -41,7 +41,7 @@ fn after_opening(pace: Pace, index: usize) -> Duration {
         }
         Pace::Open { rate, ramp } => {
             let n = index as f64;
-            // During the ramp, rate·t²/(2·ramp) presses are due by time t. Afterwards the rate is constant.
+            // During the ramp, rate·t²/(2·ramp) attempts are due by time t. Afterwards the rate is constant.
             let in_ramp = rate * ramp / 2.0;
             let seconds =
                 if n < in_ramp { (2.0 * n * ramp / rate).sqrt() } else { ramp + (n - in_ramp) / rate };

@@ -1,4 +1,4 @@
-//! The open event pages of the users. Beside the presses, a browser loads the page with its files, polls the status of the campaign
+//! The open event pages of the users. Beside the attempts, a browser loads the page with its files, polls the status of the campaign
 //! at the intervals of `dibs.js`, and asks for the result of its own user.
 
 use std::cmp::Reverse;
@@ -24,9 +24,9 @@ pub(crate) const FILES: [&str; 9] = [
     "dibs-words.js",
     "dibs-icon.svg",
 ];
-/// Average time from a refused press to the next look at the status.
+/// Average time from a refused attempt to the next look at the status.
 const AFTER_PRESS: Duration = Duration::from_secs(3);
-/// Interval at which a page without an answer to its press is looked at again. It sends nothing meanwhile.
+/// Interval at which a page without a response to its attempt is looked at again. It sends nothing meanwhile.
 const PRESSING: Duration = Duration::from_secs(1);
 
 /// What the page of one user asks for.
@@ -131,7 +131,7 @@ impl Pages {
                 self.ask_for_user(user, &own).await;
             }
             Step::Look if is_open => match self.rush.answer_of(user) {
-                // The press is on its way, or the rush ends without it.
+                // The attempt is on its way, or the rush ends without it.
                 0 => return self.rush.is_pressing().then_some((PRESSING, Step::Look)),
                 answers if answers & answer::WON != 0 => return None,
                 _ => {
@@ -165,7 +165,7 @@ impl Pages {
 }
 
 /// Returns the time until the next look at the status, as `dibs.js` plans it. `random` is 0.5 to 1.5. At the opening, the button
-/// turns on without a request, and everybody presses.
+/// turns on without a request, and everybody claims.
 fn next_look(opens_in: Duration, random: f64) -> Duration {
     let interval = (opens_in / 2).clamp(Duration::from_secs(20), Duration::from_secs(300));
     let pause = interval.mul_f64(random);

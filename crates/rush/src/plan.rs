@@ -10,22 +10,22 @@ use serde_json::Value;
 use crate::args::{Mode, RushArgs};
 use crate::identity::Identity;
 use crate::scripts::Scripts;
+use crate::selections::SelectionArgs;
 use crate::target::{Target, TargetError};
 use crate::terms::Keys;
-use crate::wishes::WishArgs;
 
-/// Largest number of users. Each user needs 1 byte, and each press 20 bytes during shuffling and 8 bytes
+/// Largest number of users. Each user needs 1 byte, and each attempt 20 bytes during shuffling and 8 bytes
 /// afterwards.
 const MAX_USERS: u64 = 50_000_000;
-/// Largest number of accounts of all scripts.
+/// Largest number of accounts of all bots.
 const MAX_SCRIPT_ACCOUNTS: u64 = 1_000_000;
-/// Largest number of presses of a user.
+/// Largest number of attempts of a user.
 const MAX_PRESSES_PER_USER: u64 = 1_000;
-/// Largest number of presses of all users.
+/// Largest number of attempts of all users.
 const MAX_PRESSES: u64 = 100_000_000;
 /// Largest number of connections. A client address has about this many ports for one server port.
 const MAX_CONNECTIONS: u64 = 28_000;
-/// Length of the entries of a draw if a test clock skips it. Even the slowest crowd presses in this time.
+/// Length of the entries of a draw if a test clock skips it. Even the slowest crowd claims in this time.
 const SKIPPED_DRAW_SECONDS: u32 = 3_600;
 
 /// Why the arguments are invalid. The message says what to change.
@@ -58,8 +58,8 @@ pub enum PlanError {
         /// Largest allowed value.
         most: f64,
     },
-    /// Too many presses. The memory would not suffice.
-    #[error("--users times --press is {0}, at most {MAX_PRESSES} presses are sent in one rush")]
+    /// Too many attempts. The memory would not suffice.
+    #[error("--users times --press is {0}, at most {MAX_PRESSES} attempts are sent in one rush")]
     TooManyPresses(u64),
     /// Open mode without a rate.
     #[error("--mode open needs --rate, the claims per second")]
@@ -70,14 +70,14 @@ pub enum PlanError {
     /// `--within` without a crowd.
     #[error("--within belongs to --mode crowd")]
     WithinWithoutCrowd,
-    /// Scripts or a draw without a crowd.
+    /// Bots or a draw without a crowd.
     #[error("--scripts and --draw need a crowd: dibs rush --mode crowd, or dibs demo --crowd")]
     ScriptsWithoutCrowd,
     /// `--draw` for a campaign that has its own definition.
     #[error("--draw needs --create-stock. With --create, set draw_seconds in the file")]
     DrawWithoutStock,
     /// An argument that a crowd does not have.
-    #[error("--{0} cannot be used with --mode crowd, where everybody presses once after the opening")]
+    #[error("--{0} cannot be used with --mode crowd, where each user claims once after the opening")]
     NotForCrowd(&'static str),
 }
 
@@ -88,7 +88,7 @@ pub(crate) enum Pace {
     Closed,
     /// `rate` claims per second, reached after `ramp` seconds.
     Open { rate: f64, ramp: f64 },
-    /// So many people press at even intervals `within` this time, after the accounts of scripts.
+    /// Users claim at even intervals `within` this time, after the bots.
     Crowd { within: Duration, people: u32, script_accounts: u32 },
 }
 
@@ -117,7 +117,7 @@ fn read_definition(file: &Path, round_seconds: u32) -> Result<Value, String> {
     let name = file.display();
     let bytes = std::fs::read(file).map_err(|error| format!("cannot read {name}: {error}"))?;
     let mut definition: serde_json::Map<String, Value> =
-        serde_json::from_slice(&bytes).map_err(|error| format!("{name} is no JSON object: {error}"))?;
+        serde_json::from_slice(&bytes).map_err(|error| format!("{name} is not a JSON object: {error}"))?;
     definition.remove("choice_times");
     if let Some(Value::Object(rounds)) = definition.get_mut("rounds") {
         let length = |list: Value| list.as_array().map(|list| list.len() as u64);
@@ -136,21 +136,21 @@ fn read_definition(file: &Path, round_seconds: u32) -> Result<Value, String> {
 #[derive(Clone, Debug)]
 pub struct RushPlan {
     pub(crate) target: Target,
-    /// Where pages and presses go.
+    /// Where pages and attempts go.
     pub(crate) customers: Vec<Target>,
     pub(crate) campaign: CampaignId,
     pub(crate) create: Option<Create>,
-    /// People, and the accounts of scripts.
+    /// People, and the accounts of bots.
     pub(crate) users: u32,
     pub(crate) scripts: Option<Scripts>,
     /// Whether the run draws its campaign, if that has a draw. It never draws a campaign that it has not created.
     pub(crate) draws: bool,
     /// Whether the server has a test clock that the run may advance.
     pub(crate) owns_clock: bool,
-    /// Presses of a user in one round.
+    /// Attempts of a user in one round.
     pub(crate) press: u16,
     pub(crate) rounds: u16,
-    pub(crate) wishes: WishArgs,
+    pub(crate) selections: SelectionArgs,
     pub(crate) connections: usize,
     pub(crate) pace: Pace,
     pub(crate) early: f64,
@@ -248,7 +248,7 @@ impl TryFrom<RushArgs> for RushPlan {
             scripts,
             press: press as u16,
             rounds: rounds as u16,
-            wishes: args.wishes,
+            selections: args.selections,
             connections,
             pace,
             early: checked_number("early", args.early, 0.0, 1.0)?,

@@ -30,9 +30,9 @@ pub struct Snapshot {
     pub elapsed: Duration,
     /// Time until the campaign opens. Zero afterwards.
     pub opens_in: Duration,
-    /// Number of presses sent so far.
+    /// Number of attempts sent so far.
     pub pressed: u64,
-    /// Number of presses in total.
+    /// Number of attempts in total.
     pub presses: u64,
     /// Verdicts per second since the last snapshot.
     pub rate: f64,
@@ -51,7 +51,7 @@ pub struct Snapshot {
 impl Snapshot {
     fn line(&self) -> String {
         let numbers = format!(
-            "{} claims/s  {} of {} left, {} in the ledger  p50 {} p99 {}  {} of {} pressed",
+            "{} claims/s  {} of {} left, {} in the ledger  p50 {} p99 {}  {} of {} sent",
             count(self.rate as u64),
             count(self.remaining),
             count(self.stock),

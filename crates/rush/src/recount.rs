@@ -1,6 +1,6 @@
-//! Counts every limit of a campaign again, from the definition, the answers and the list of coupons. A pure function without I/O.
+//! Counts every limit of a campaign again, from the definition, the responses and the list of coupons. A pure function without I/O.
 //!
-//! Without releases, counters only grow. So a refusal is wrong if its counter still has room in the end.
+//! Without releases, counters only grow. So a refusal is wrong if its counter has remaining capacity at the end.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -8,26 +8,31 @@ use crate::api::ListedCoupon;
 use crate::gather::{Evidence, Stocktaking};
 use crate::judge::{Findings, ProblemKind};
 use crate::refusal::Refusal;
+use crate::selections::{Selection, Selections};
 use crate::terms::{Keys, Limit, parse_time};
 use crate::wire::Share;
-use crate::wishes::{Wish, Wishes};
 
 /// Adds the problems with rounds, choices, limits and quantities.
-pub(crate) fn recount(evidence: &Evidence, taken: &Stocktaking, wishes: &Wishes, found: &mut Findings) {
-    let mut recount = Recount { evidence, taken, wishes, wins: BTreeMap::new() };
+pub(crate) fn recount(
+    evidence: &Evidence,
+    taken: &Stocktaking,
+    selections: &Selections,
+    found: &mut Findings,
+) {
+    let mut recount = Recount { evidence, taken, selections, wins: BTreeMap::new() };
     recount.add_listed(found);
     recount.add_acknowledged(found);
     recount.check_ranks(found);
     recount.check_rounds(found);
     recount.check_retries(found);
-    let counters: Vec<Counters> = wishes.terms.limits.iter().map(|limit| recount.count(limit)).collect();
+    let counters: Vec<Counters> = selections.terms.limits.iter().map(|limit| recount.count(limit)).collect();
     recount.check_maximums(&counters, found);
     if recount.check_completeness(found) {
         recount.check_refusals(&counters, found);
     }
 }
 
-/// A win that the list or an answer has shown.
+/// A win that the list or a response has shown.
 struct KnownWin<'a> {
     user: String,
     share: &'a Share,
@@ -42,9 +47,9 @@ struct KnownWin<'a> {
 /// What the wins have taken from one counter.
 #[derive(Clone, Copy, Default)]
 struct Used {
-    /// By the wins that are surely live. The counter has been at least this high.
+    /// Lower bound of the counter's peak. Counts only wins that are known to be live.
     live: u64,
-    /// By all wins, also released ones, and by entries of a draw if the limit is personal. The counter has never been higher.
+    /// Upper bound of the counter's peak. Includes released wins, and draw entries if the limit is per person.
     ever: u64,
 }
 
@@ -59,7 +64,7 @@ struct Counters {
 struct Recount<'a> {
     evidence: &'a Evidence,
     taken: &'a Stocktaking,
-    wishes: &'a Wishes,
+    selections: &'a Selections,
     /// By rank.
     wins: BTreeMap<u32, KnownWin<'a>>,
 }
@@ -83,9 +88,9 @@ impl<'a> Recount<'a> {
             let (number, share) = (self.number_of(coupon), &coupon.share);
             let mut facts = share.facts.clone();
             if let Some(number) = number {
-                facts = self.wishes.facts(number);
-                let is_asked =
-                    (0..self.taken.presses_per_user).any(|nth| self.wishes.wish(number, nth) == share.wish);
+                facts = self.selections.facts(number);
+                let is_asked = (0..self.taken.presses_per_user)
+                    .any(|nth| self.selections.selection(number, nth) == share.selection);
                 let has_own_facts = share.facts.iter().all(|(name, value)| facts.get(name) == Some(value));
                 found.add(ProblemKind::NotAsAsked, u64::from(!is_asked || !has_own_facts), || {
                     format!("{} never asked for rank {}: {share}", coupon.user, coupon.rank)
@@ -98,13 +103,14 @@ impl<'a> Recount<'a> {
         }
     }
 
-    /// Compares the answers with the presses and the list. Adds reservations, which the list lacks.
+    /// Compares the responses with the attempts and the list. Adds reservations, which the list lacks.
     fn add_acknowledged(&mut self, found: &mut Findings) {
         let mut seen = BTreeSet::new();
         for win in self.evidence.wins.iter().filter(|win| seen.insert((win.user, win.nth, win.rank))) {
             let Some(share) = win.share.as_deref() else { continue };
-            let (user, asked, rank) = (self.user(win.user), self.wishes.wish(win.user, win.nth), win.rank);
-            found.add(ProblemKind::NotAsAsked, u64::from(asked != share.wish), || {
+            let (user, asked, rank) =
+                (self.user(win.user), self.selections.selection(win.user, win.nth), win.rank);
+            found.add(ProblemKind::NotAsAsked, u64::from(asked != share.selection), || {
                 format!("{user} asked for {asked}, and was acknowledged rank {rank}: {share}")
             });
             match self.wins.get(&rank) {
@@ -122,13 +128,13 @@ impl<'a> Recount<'a> {
                     format!("{user} was acknowledged rank {rank}, but the list of coupons lacks it")
                 }),
                 None => {
-                    let (number, facts) = (Some(win.user), self.wishes.facts(win.user));
+                    let (number, facts) = (Some(win.user), self.selections.facts(win.user));
                     let is_live = self.taken.reservations_last && self.evidence.before.held == 0;
                     self.wins.insert(rank, KnownWin { user, share, number, facts, is_live });
                 }
             }
         }
-        if self.wishes.are_eligible() == Some(false) {
+        if self.selections.are_eligible() == Some(false) {
             let winners = self.wins.values().filter(|win| win.number.is_some()).count() as u64;
             found.add(ProblemKind::NotEligible, winners, || {
                 format!("{winners} claims won with facts that require refuses")
@@ -153,7 +159,7 @@ impl<'a> Recount<'a> {
 
     /// Uses only the server's own times, so the clock of this machine does not matter.
     fn check_rounds(&self, found: &mut Findings) {
-        let Some(rounds) = &self.wishes.terms.rounds else { return };
+        let Some(rounds) = &self.selections.terms.rounds else { return };
         let mut positions: HashMap<Option<u32>, u32> = HashMap::new();
         for ListedCoupon { rank, claimed_at, share, .. } in &self.taken.coupons {
             let is_open = share
@@ -177,19 +183,19 @@ impl<'a> Recount<'a> {
     /// A retry has the key of an earlier claim. Without keys, it has the same round, choice and quantity.
     fn check_retries(&self, found: &mut Findings) {
         let own = || self.wins.iter().filter(|(_, win)| win.is_live && win.number.is_some());
-        let mut first_ranks: BTreeMap<(&str, Option<u32>, &Wish), u32> = BTreeMap::new();
-        let mut counts: BTreeMap<(Option<u32>, &Wish), usize> = BTreeMap::new();
+        let mut first_ranks: BTreeMap<(&str, Option<u32>, &Selection), u32> = BTreeMap::new();
+        let mut counts: BTreeMap<(Option<u32>, &Selection), usize> = BTreeMap::new();
         for (&rank, win) in own() {
-            let wish = &win.share.wish;
+            let selection = &win.share.selection;
             if let Some(number) = win.number.filter(|_| self.evidence.has_keys) {
-                let presses =
-                    (0..self.taken.presses_per_user).filter(|nth| self.wishes.wish(number, *nth) == *wish);
-                let (presses, wins) = (presses.count(), counts.entry((win.number, wish)).or_default());
+                let presses = (0..self.taken.presses_per_user)
+                    .filter(|nth| self.selections.selection(number, *nth) == *selection);
+                let (presses, wins) = (presses.count(), counts.entry((win.number, selection)).or_default());
                 *wins += 1;
                 found.add(ProblemKind::IssuedTwice, u64::from(*wins > presses.max(1)), || {
-                    format!("{} has {wins} wins of {wish} for {presses} keys", win.user)
+                    format!("{} has {wins} wins of {selection} for {presses} keys", win.user)
                 });
-            } else if let Some(first) = first_ranks.insert((&win.user, win.share.round, wish), rank) {
+            } else if let Some(first) = first_ranks.insert((&win.user, win.share.round, selection), rank) {
                 found.add(ProblemKind::IssuedTwice, 1, || {
                     format!("{} has the ranks {first} and {rank} for one claim: {}", win.user, win.share)
                 });
@@ -206,7 +212,7 @@ impl<'a> Recount<'a> {
         choice: &Keys,
         facts: &Keys,
     ) -> Option<Vec<String>> {
-        let value = |key: &String| match self.wishes.terms.period(key, round) {
+        let value = |key: &String| match self.selections.terms.period(key, round) {
             Some(period) => Some(period.to_string()),
             None if key == "user" => Some(user.to_owned()),
             None => choice.get(key).or_else(|| facts.get(key)).cloned(),
@@ -217,13 +223,14 @@ impl<'a> Recount<'a> {
     fn count(&self, limit: &Limit) -> Counters {
         let mut counters = Counters::default();
         for KnownWin { user, share, facts, is_live, .. } in self.wins.values() {
-            let Some(values) = self.values(limit, user, share.round.unwrap_or(1), &share.wish.choice, facts)
+            let Some(values) =
+                self.values(limit, user, share.round.unwrap_or(1), &share.selection.choice, facts)
             else {
                 counters.is_incomplete = true;
                 continue;
             };
             let (used, amount) =
-                (counters.used.entry(values).or_default(), limit.amount(share.wish.quantity));
+                (counters.used.entry(values).or_default(), limit.amount(share.selection.quantity));
             used.ever += amount;
             used.live += if *is_live { amount } else { 0 };
         }
@@ -237,11 +244,11 @@ impl<'a> Recount<'a> {
     fn count_entries(&self, limit: &Limit, counters: &mut Counters) {
         counters.is_incomplete |= self.evidence.before.waitlisted > 0;
         for entry in self.taken.refusals.iter().filter(|refusal| refusal.is_waiting) {
-            let (user, wish) = (self.user(entry.user), self.wishes.wish(entry.user, entry.nth));
-            let facts = self.wishes.facts(entry.user);
+            let (user, selection) = (self.user(entry.user), self.selections.selection(entry.user, entry.nth));
+            let facts = self.selections.facts(entry.user);
             for round in entry.rounds.0..=entry.rounds.1 {
-                if let Some(values) = self.values(limit, &user, round, &wish.choice, &facts) {
-                    counters.used.entry(values).or_default().ever += limit.amount(wish.quantity);
+                if let Some(values) = self.values(limit, &user, round, &selection.choice, &facts) {
+                    counters.used.entry(values).or_default().ever += limit.amount(selection.quantity);
                 }
             }
         }
@@ -253,7 +260,7 @@ impl<'a> Recount<'a> {
         found.add(ProblemKind::Oversold, units.saturating_sub(stock), || {
             format!("{stock} units, but the wins have {units}")
         });
-        for (limit, counters) in self.wishes.terms.limits.iter().zip(counters) {
+        for (limit, counters) in self.selections.terms.limits.iter().zip(counters) {
             let per = limit.per.join(", ");
             if self.taken.is_restocked && !limit.is_personal {
                 found
@@ -283,7 +290,7 @@ impl<'a> Recount<'a> {
     }
 
     fn live_units(&self) -> u64 {
-        self.wins.values().filter(|win| win.is_live).map(|win| u64::from(win.share.wish.quantity)).sum()
+        self.wins.values().filter(|win| win.is_live).map(|win| u64::from(win.share.selection.quantity)).sum()
     }
 
     /// Returns whether every win that ever took units is known.
@@ -313,40 +320,44 @@ impl<'a> Recount<'a> {
 
     fn check_refusals(&self, counters: &[Counters], found: &mut Findings) {
         let Evidence { before, after, .. } = self.evidence;
-        let ever: u64 = self.wins.values().map(|win| u64::from(win.share.wish.quantity)).sum();
-        // The least room that the stock has ever had.
-        let stock_room =
+        let ever: u64 = self.wins.values().map(|win| u64::from(win.share.selection.quantity)).sum();
+        // Lower bound of the remaining stock at any time.
+        let min_remaining =
             (after.won + after.remaining).min(before.won + before.remaining).saturating_sub(ever);
         // Before a draw, every claim waits.
         for refusal in
             self.taken.refusals.iter().filter(|refusal| after.draw.is_none() || !refusal.is_waiting)
         {
-            let (user, wish) = (self.user(refusal.user), self.wishes.wish(refusal.user, refusal.nth));
-            let facts = self.wishes.facts(refusal.user);
+            let (user, selection) =
+                (self.user(refusal.user), self.selections.selection(refusal.user, refusal.nth));
+            let facts = self.selections.facts(refusal.user);
             let may_be_full = |index: usize, round: u32| {
-                let limit = &self.wishes.terms.limits[index];
-                self.values(limit, &user, round, &wish.choice, &facts).is_none_or(|values| {
+                let limit = &self.selections.terms.limits[index];
+                self.values(limit, &user, round, &selection.choice, &facts).is_none_or(|values| {
                     let used = counters[index].used.get(&values).map_or(0, |used| used.ever);
-                    counters[index].is_incomplete || used + limit.amount(wish.quantity) > limit.max(&values)
+                    counters[index].is_incomplete
+                        || used + limit.amount(selection.quantity) > limit.max(&values)
                 })
             };
             let (first, last) = refusal.rounds;
             let named = || (0..counters.len()).filter(|index| refusal.names(*index));
-            let is_right = (refusal.limits & Refusal::STOCK != 0 && stock_room < wish.quantity.into())
+            let is_right = (refusal.limits & Refusal::STOCK != 0
+                && min_remaining < selection.quantity.into())
                 || named().any(|index| (first..=last).any(|round| may_be_full(index, round)));
             found.add(ProblemKind::UnderIssued, u64::from(!is_right), || {
                 let what = if refusal.is_waiting { "put on the waitlist" } else { "refused" };
-                let limits = named()
-                    .map(|index| format!("the limit per {}", self.wishes.terms.limits[index].per.join(", ")));
+                let limits = named().map(|index| {
+                    format!("the limit per {}", self.selections.terms.limits[index].per.join(", "))
+                });
                 let names: Vec<String> = limits
                     .chain((refusal.limits & Refusal::STOCK != 0).then(|| "the stock".to_owned()))
                     .collect();
                 let why = if names.is_empty() {
                     "the campaign has no such limit".to_owned()
                 } else {
-                    format!("there is room in {}", names.join(" and "))
+                    format!("capacity remains in {}", names.join(" and "))
                 };
-                format!("{user} was {what} in round {last} ({wish}), but {why}")
+                format!("{user} was {what} in round {last} ({selection}), but {why}")
             });
         }
     }

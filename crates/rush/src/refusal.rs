@@ -16,9 +16,9 @@ const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
 pub(crate) struct Refusal {
     pub(crate) user: u32,
     pub(crate) nth: u16,
-    /// The limits that the answer can mean: a bit for each index in [`Terms::limits`], and [`Refusal::STOCK`].
+    /// The limits that the response can mean: a bit for each index in [`Terms::limits`], and [`Refusal::STOCK`].
     pub(crate) limits: u32,
-    /// The first and the last round in which the server can have decided. An answer does not name its round.
+    /// The first and the last round in which the server can have decided. A response does not name its round.
     pub(crate) rounds: (u32, u32),
     /// Whether the claim got a place on the waitlist.
     pub(crate) is_waiting: bool,
@@ -38,7 +38,7 @@ struct LimitJson {
 impl Refusal {
     pub(crate) const STOCK: u32 = 1 << 31;
 
-    /// Reads an answer that has arrived just now. `took` is the time since its request was sent.
+    /// Reads a response that has arrived just now. `took` is the time since its request was sent.
     pub(crate) fn read(
         terms: &Terms,
         press: Press,
@@ -78,7 +78,7 @@ impl Refusal {
         }
     }
 
-    /// Returns whether the answer can mean the limit with this index.
+    /// Returns whether the response can mean the limit with this index.
     pub(crate) fn names(&self, index: usize) -> bool {
         index < 31 && self.limits >> index & 1 == 1
     }

@@ -1,11 +1,11 @@
-//! Reads HTTP/1.1 responses (RFC 9112, section 6.3), as Dibs or a gateway before it sends them.
+//! Reads HTTP/1.1 responses (RFC 9112, section 6.3), as Dibs or a reverse proxy before it sends them.
 
 use std::{mem::MaybeUninit, time::Duration};
 
 use bytes::{Buf, Bytes, BytesMut};
 use httparse::Status;
 
-/// Most headers of a response.
+/// Maximum number of headers of a response.
 const MAX_HEADERS: usize = 100;
 
 /// A response.
@@ -21,7 +21,7 @@ pub(crate) struct Reply {
 
 /// The bytes are no response.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the answer is not HTTP")]
+#[error("the response is not HTTP")]
 pub(crate) struct Malformed;
 
 /// Where a body ends.

@@ -52,7 +52,7 @@ pub struct Memory {
     pub peak: u64,
 }
 
-/// Requests of open event pages. They are not among the presses.
+/// Requests of open event pages. They are not among the attempts.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct PageReport {
     /// Number of pages that were loaded with their files.
@@ -70,13 +70,13 @@ pub struct PageReport {
 /// How well the server kept the order of a crowd.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct CrowdReport {
-    /// Time from the first press to the last one. It is longer than `--within` if this machine cannot send so fast.
+    /// Time from the first attempt to the last one. It is longer than `--within` if this machine cannot send so fast.
     pub pressed_within_ms: u64,
     /// Number of coupons that the crowd has won.
     pub winners: u64,
-    /// Of as many people who pressed first, those who lost to somebody later. Absent for a campaign with limits or a draw.
+    /// With N winners, how many of the first N users lost to a later claim. Absent for a campaign with limits or a draw.
     pub passed: Option<u64>,
-    /// How much earlier the first loser has pressed than the last winner. 0 if nobody was passed.
+    /// Time from the first loser's claim to the last winner's claim. 0 if no user was overtaken.
     pub passed_by_us: Option<u64>,
 }
 
@@ -109,13 +109,13 @@ pub struct Report {
     pub campaign: String,
     /// Seed. The same seed sends the claims in the same order.
     pub seed: u64,
-    /// Number of users, including the accounts of scripts.
+    /// Number of users, including the accounts of bots.
     pub users: u64,
-    /// Number of planned presses, including early ones.
+    /// Number of planned attempts, including early ones.
     pub presses: u64,
-    /// Number of presses that were sent at least once.
+    /// Number of attempts that were sent at least once.
     pub pressed: u64,
-    /// Number of presses before the opening.
+    /// Number of attempts before the opening.
     pub early: u64,
     /// Number of connections.
     pub connections: u64,
@@ -135,7 +135,7 @@ pub struct Report {
     pub retries: u64,
     /// Number of connections closed on purpose with a claim in flight.
     pub drops: u64,
-    /// Number of presses without a verdict after all retries.
+    /// Number of attempts without a verdict after all retries.
     pub given_up: u64,
     /// Latency of verdicts after the opening.
     pub latency: Latency,
@@ -147,7 +147,7 @@ pub struct Report {
     /// The order of a crowd, with `--mode crowd`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub crowd: Option<CrowdReport>,
-    /// What the scripts have won, with `--scripts`.
+    /// What the bots have won, with `--scripts`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scripts: Option<ScriptReport>,
     /// The admissions of a campaign with `pace_per_minute`.
@@ -221,12 +221,12 @@ impl Report {
         self.pages = Some(PageReport { opened, polls, own_results, failed, latency: Latency::of(latencies) });
     }
 
-    /// Fills in the order of a crowd. `is_ordered`: the first to press must win.
+    /// Fills in the order of a crowd. `is_ordered` means that the earliest claims must win.
     pub(crate) fn fill_crowd(&mut self, presses: &[Pressed], is_ordered: bool) {
         let crowd = self.crowd.insert(CrowdReport::of(presses, is_ordered));
         if crowd.passed > Some(0) {
             self.notes.push(
-                "some presses reached the server later than they began. The usual causes are a busy gateway, the server's limit of \
+                "some claims reached the server later than they began. The usual causes are a busy reverse proxy, the server's limit of \
                  connections, and retries (docs/crowd.md)"
                     .to_owned(),
             );

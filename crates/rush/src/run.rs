@@ -21,10 +21,10 @@ use crate::plan::{PlanError, RushPlan};
 use crate::progress::{Phase, Progress};
 use crate::recount::recount;
 use crate::report::Report;
+use crate::selections::Selections;
 use crate::state::Rush;
 use crate::tally::{Tally, lock};
 use crate::terms::Terms;
-use crate::wishes::Wishes;
 
 /// Why a load test could not run. Problems of the server are not errors. They are part of the [`Report`].
 #[derive(Debug, thiserror::Error)]
@@ -62,13 +62,13 @@ pub fn run(plan: RushPlan, progress: &dyn Progress) -> BoxFuture<'_, Result<Repo
     Box::pin(async move {
         let plan = Arc::new(plan);
         let before = prepare(&plan).await?;
-        let wishes = wishes_for(&plan, &before)?;
+        let selections = selections_for(&plan, &before)?;
         let mut taken = Stocktaking::default();
-        if wishes.is_some() && plan.check {
+        if selections.is_some() && plan.check {
             let coupons = Api::new(&plan.target, plan.patience).coupons(&plan.campaign).await?;
             taken.last_rank_before = coupons.last().map_or(0, |coupon| coupon.rank);
         }
-        let rush = Arc::new(create_rush(&plan, &before, wishes)?);
+        let rush = Arc::new(create_rush(&plan, &before, selections)?);
 
         let (tallies, threads) = load::start(&rush);
         let guard = StopOnDrop(rush.clone());
@@ -81,7 +81,7 @@ pub fn run(plan: RushPlan, progress: &dyn Progress) -> BoxFuture<'_, Result<Repo
         };
         let queue_note = monitor.watch_queue().await?;
         let drawn = if is_drawn { Some(fetch_winners(&rush).await?) } else { None };
-        if rush.wishes.is_some() || monitor.current.admitted.is_some() {
+        if rush.selections.is_some() || monitor.current.admitted.is_some() {
             taken.last_rank_after_load = monitor.count_coupons().await;
         }
         monitor.wait_for_ledger().await;
@@ -105,8 +105,8 @@ pub fn run(plan: RushPlan, progress: &dyn Progress) -> BoxFuture<'_, Result<Repo
             report.fill_pages(&tally.pages);
         }
         if plan.is_crowd() {
-            // With limits or a draw, a later press can rightly win.
-            report.fill_crowd(&tally.line, rush.wishes.is_none() && monitor.before.draw.is_none());
+            // With limits or a draw, a later attempt can rightly win.
+            report.fill_crowd(&tally.line, rush.selections.is_none() && monitor.before.draw.is_none());
         }
         fill_winners(&rush, &monitor.before, &tally, drawn, &mut report);
         if plan.check {
@@ -139,13 +139,13 @@ async fn prepare(plan: &RushPlan) -> Result<CampaignJson, RushError> {
 }
 
 /// Returns `None` for a plain campaign.
-fn wishes_for(plan: &RushPlan, campaign: &CampaignJson) -> Result<Option<Wishes>, RushError> {
+fn selections_for(plan: &RushPlan, campaign: &CampaignJson) -> Result<Option<Selections>, RushError> {
     let terms = Terms::new(&campaign.terms, &campaign.opens_at, campaign.per_user_limit)
         .map_err(RushError::Opening)?;
     if plan.rounds > 1 && terms.as_ref().is_none_or(|terms| terms.rounds.is_none()) {
         return Err(RushError::Unfit("--rounds: the campaign has no rounds".to_owned()));
     }
-    if terms.is_none() && !plan.wishes.is_empty() {
+    if terms.is_none() && !plan.selections.is_empty() {
         let why =
             "--choice, --quantity, --fact and --share: the campaign has no choices, quantities or facts";
         return Err(RushError::Unfit(why.to_owned()));
@@ -155,28 +155,33 @@ fn wishes_for(plan: &RushPlan, campaign: &CampaignJson) -> Result<Option<Wishes>
         let why = "--one-per-identity: no limit of the campaign counts persons by a fact";
         return Err(RushError::Unfit(why.to_owned()));
     }
-    // Without keys, the presses of a user in one round are retries.
+    // Without keys, the attempts of a user in one round are retries.
     let repeats = if plan.keys { 1 } else { plan.press };
-    let wishes = terms.map(|terms| Wishes::new(terms, &plan.wishes, plan.seed, &plan.user_prefix, repeats));
-    let mut wishes = wishes.transpose().map_err(RushError::Unfit)?;
-    if let Some(wishes) = &mut wishes {
-        wishes.scripts = scripts;
+    let selections =
+        terms.map(|terms| Selections::new(terms, &plan.selections, plan.seed, &plan.user_prefix, repeats));
+    let mut selections = selections.transpose().map_err(RushError::Unfit)?;
+    if let Some(selections) = &mut selections {
+        selections.scripts = scripts;
     }
-    Ok(wishes)
+    Ok(selections)
 }
 
-fn create_rush(plan: &RushPlan, campaign: &CampaignJson, wishes: Option<Wishes>) -> Result<Rush, RushError> {
+fn create_rush(
+    plan: &RushPlan,
+    campaign: &CampaignJson,
+    selections: Option<Selections>,
+) -> Result<Rush, RushError> {
     let opens_in = campaign.opens_in().map_err(RushError::Opening)?;
-    let has_keys = plan.keys && (wishes.is_some() || campaign.per_user_limit > 1);
+    let has_keys = plan.keys && (selections.is_some() || campaign.per_user_limit > 1);
     let key_count = if has_keys { plan.press * plan.rounds } else { 0 };
-    // Taken first, because creating the presses takes time.
+    // Taken first, because creating the attempts takes time.
     let now = Instant::now();
     let wall_clock = SystemTime::now();
-    let rounds = wishes.as_ref().and_then(|wishes| wishes.terms.rounds.as_ref());
+    let rounds = selections.as_ref().and_then(|selections| selections.terms.rounds.as_ref());
     let start_of = |later: u32| rounds?.start(campaign.round.as_ref()?.number.checked_add(later)?);
     let starts = (1..u32::from(plan.rounds)).map_while(start_of);
     let returns = starts.map(|start| now + start.duration_since(wall_clock).unwrap_or_default()).collect();
-    // If the campaign is already open, no press is early.
+    // If the campaign is already open, no attempt is early.
     let early_share = if opens_in.is_zero() { 0.0 } else { plan.early };
     let (mut presses, early) = presses(plan.users, plan.press, early_share, plan.seed);
     if let Some(scripts) = plan.scripts {
@@ -185,7 +190,7 @@ fn create_rush(plan: &RushPlan, campaign: &CampaignJson, wishes: Option<Wishes>)
     let start = Instant::now();
     let opening = (now + opens_in).max(start);
     let schedule = Schedule { start, opening, early, pace: plan.pace };
-    Ok(Rush::new(plan.clone(), schedule, presses, key_count, wishes, returns))
+    Ok(Rush::new(plan.clone(), schedule, presses, key_count, selections, returns))
 }
 
 /// Stops the load threads when the future that waits for them is dropped.
@@ -222,7 +227,7 @@ fn load_report(rush: &Rush, monitor: &Monitor<'_>, tally: &Tally) -> Report {
     }
     if tally.statuses.contains_key(&401) {
         report.notes.push(
-            "the server does not know the users (status 401): name them as your gateway does, with --user-header, \
+            "the server does not know the users (status 401): name them as your reverse proxy does, with --user-header, \
              --jwt-hmac-secret-file or --jwt-signing-key"
                 .to_owned(),
         );
@@ -232,7 +237,7 @@ fn load_report(rush: &Rush, monitor: &Monitor<'_>, tally: &Tally) -> Report {
     report
 }
 
-/// Adds the winners of a draw, and the share of the scripts. `drawn` has the user of each coupon after a draw of this run.
+/// Adds the winners of a draw, and the share of the bots. `drawn` has the user of each coupon after a draw of this run.
 fn fill_winners(
     rush: &Rush,
     campaign: &CampaignJson,
@@ -249,7 +254,7 @@ fn fill_winners(
         // The list of coupons lacks reservations.
         Some(drawn) if campaign.hold_seconds == 0 => drawn,
         _ => {
-            let note = "the share of the scripts is unknown. With a draw, it needs a campaign that this run creates, without \
+            let note = "the share of the bots is unknown. With a draw, it needs a campaign that this run creates, without \
                         hold_seconds, and with its seed due within --patience";
             return report.notes.push(note.to_owned());
         }
@@ -267,7 +272,7 @@ async fn check(
     report: &mut Report,
 ) {
     let mut evidence = Evidence {
-        is_plain: rush.wishes.is_none(),
+        is_plain: rush.selections.is_none(),
         listed: monitor.listed.unwrap_or(0),
         before: monitor.before.clone(),
         after: monitor.current.clone(),
@@ -292,10 +297,10 @@ async fn check(
     found.add(ProblemKind::Unexpected, tally.unexpected_count, || tally.unexpected.join("; "));
     let has_no_verdicts = (tally.pressed > 0 || plan.is_crowd()) && tally.verdicts.is_empty();
     found.add(ProblemKind::Unverified, u64::from(has_no_verdicts), || {
-        format!("not one verdict for {} presses", tally.pressed)
+        format!("not one verdict for {} attempts", tally.pressed)
     });
     if tally.given_up > 0 {
-        let note = format!("{} presses had no verdict; their outcome was looked up", tally.given_up);
+        let note = format!("{} attempts had no verdict; their outcome was looked up", tally.given_up);
         found.notes.push(note);
     }
     report.fill_findings(found);
@@ -316,7 +321,7 @@ fn check_pace(monitor: &Monitor<'_>, found: &mut Findings) -> Option<PaceReport>
 
 /// Counts the limits again, unless the campaign is plain.
 async fn check_limits(rush: &Rush, evidence: &Evidence, mut taken: Stocktaking, found: &mut Findings) {
-    let Some(wishes) = &rush.wishes else { return };
+    let Some(selections) = &rush.selections else { return };
     if let Err(error) = taken.finish(&rush.plan).await {
         return found.add(ProblemKind::Unverified, 1, || error.to_string());
     }
@@ -327,5 +332,5 @@ async fn check_limits(rush: &Rush, evidence: &Evidence, mut taken: Stocktaking, 
         !evidence.after.hold_for_round && rush.schedule.start.elapsed() < hold
     };
     taken.presses_per_user = rush.plan.press * rush.round_count();
-    recount(evidence, &taken, wishes, found);
+    recount(evidence, &taken, selections, found);
 }

@@ -1,4 +1,4 @@
-//! Timed scripts in a crowd. They press at the moment of the opening, before any person can react.
+//! Bots in a crowd. They claim at the moment of the opening, before a person can react.
 
 use std::time::Duration;
 
@@ -11,23 +11,24 @@ pub(crate) const REACTION: Duration = Duration::from_millis(200);
 /// Length of the entries with `--draw`.
 const DRAW_SECONDS: u32 = 10;
 
-/// Arguments for scripts in a crowd, and for the remedies against them.
+/// Arguments for bots in a crowd, and for the remedies against them.
 #[derive(Clone, Debug, Default, Args)]
 pub struct ScriptArgs {
-    /// Crowd: add so many scripts, and report their share of the wins. They press at the opening, and people from 200 ms later on
+    /// Crowd mode: add this many bots, and report their share of the wins. Bots claim at the opening, and people start 200
+    /// ms later
     #[arg(long, value_name = "N")]
     pub scripts: Option<u64>,
 
-    /// Number of accounts with which each script presses [default: 1]
+    /// Number of accounts of each bot [default: 1]
     #[arg(long, value_name = "N", requires = "scripts")]
     pub accounts: Option<u64>,
 
-    /// All accounts of a script have the same facts that identify a person. A campaign that is created from a stock gets a limit
+    /// All accounts of a bot have the same facts that identify a person. A campaign that is created from a stock gets a limit
     /// of 1 per the fact "identity"
     #[arg(long, requires = "scripts")]
     pub one_per_identity: bool,
 
-    /// Crowd: a campaign that is created from a stock gets a draw. It is drawn after the presses, with an unverified seed
+    /// Crowd mode: create the campaign with a draw (lottery). It is drawn after the claims, with an unverified seed
     #[arg(long)]
     pub draw: bool,
 }
@@ -46,23 +47,23 @@ impl ScriptArgs {
     }
 }
 
-/// The scripts of a crowd. Their accounts have the user numbers after those of the people.
+/// The bots of a crowd. Their accounts have the user numbers after those of the people.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Scripts {
     pub(crate) people: u32,
     pub(crate) count: u32,
-    /// Accounts of each script.
+    /// Accounts of each bot.
     pub(crate) accounts: u32,
     pub(crate) has_one_identity: bool,
 }
 
 impl Scripts {
-    /// Returns the number of the script that has this account. `None` for a person.
+    /// Returns the number of the bot that has this account. `None` for a person.
     pub(crate) fn owner(self, user: u32) -> Option<u32> {
         user.checked_sub(self.people).map(|account| account / self.accounts)
     }
 
-    /// Counts the wins of scripts. `winners` has the user of each win.
+    /// Counts the wins of bots. `winners` has the user of each win.
     pub(crate) fn report(self, winners: &[u32]) -> ScriptReport {
         let share = f64::from(self.count) / f64::from(self.people + self.count);
         ScriptReport {
@@ -75,18 +76,18 @@ impl Scripts {
     }
 }
 
-/// What the scripts of a crowd have won.
+/// What the bots of a crowd have won.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct ScriptReport {
-    /// Number of scripts.
+    /// Number of bots.
     pub count: u64,
-    /// Accounts of each script.
+    /// Accounts of each bot.
     pub accounts: u64,
-    /// Wins of people and scripts.
+    /// Wins of people and bots.
     pub wins: u64,
-    /// Wins of scripts.
+    /// Wins of bots.
     pub won: u64,
-    /// Wins that the scripts would have on average if each had the chance of one person.
+    /// Wins that the bots would have on average if each had the chance of one person.
     pub fair_share: f64,
 }
 

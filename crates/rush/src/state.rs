@@ -7,20 +7,20 @@ use std::time::{Duration, Instant};
 use crate::order::Press;
 use crate::pace::Schedule;
 use crate::plan::RushPlan;
-use crate::wishes::Wishes;
+use crate::selections::Selections;
 
 /// Interval at which a sleeping worker checks whether the load has stopped.
 pub(crate) const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Answers that a user has received, as bits. One byte per user, because there may be millions.
+/// Responses that a user has received, as bits. One byte per user, because there may be millions.
 pub(crate) mod answer {
     /// A win was acknowledged.
     pub(crate) const WON: u8 = 1;
     pub(crate) const SOLD_OUT: u8 = 2;
     pub(crate) const WAITLISTED: u8 = 4;
-    /// A press ended without a verdict. It may have won.
+    /// An attempt ended without a verdict. It may have won.
     pub(crate) const UNKNOWN: u8 = 8;
-    /// A limit of the person, or `require`, has refused a press.
+    /// A limit of the person, or `require`, has refused an attempt.
     pub(crate) const BARRED: u8 = 16;
 }
 
@@ -28,23 +28,23 @@ pub(crate) mod answer {
 pub(crate) struct Rush {
     pub(crate) plan: RushPlan,
     pub(crate) schedule: Schedule,
-    /// When a crowd begins to press. Unknown while its pages load.
+    /// When a crowd begins to claim. Unknown while its pages load.
     crowd_begins: OnceLock<Instant>,
-    /// The presses of the first round.
+    /// The attempts of the first round.
     presses: Vec<Press>,
     /// `None` in a plain campaign.
-    pub(crate) wishes: Option<Wishes>,
+    pub(crate) selections: Option<Selections>,
     /// When each further round opens, and the time of the last response before it, in ms since the start.
     returns: Vec<(Instant, AtomicU64)>,
     /// Number of idempotency keys. 0 if no keys are sent.
     pub(crate) key_count: u16,
-    /// Answers of each user, as bits of [`answer`].
+    /// Responses of each user, as bits of [`answer`].
     pub(crate) answers: Box<[AtomicU8]>,
-    /// Index of the next press.
+    /// Index of the next attempt.
     next: AtomicUsize,
     /// Time of the last response, in ms since the start.
     last_response: AtomicU64,
-    /// Number of workers that still send presses.
+    /// Number of workers that still send attempts.
     pressing: AtomicUsize,
     /// Whether the load has stopped.
     stopped: AtomicBool,
@@ -56,11 +56,11 @@ impl Rush {
         schedule: Schedule,
         presses: Vec<Press>,
         key_count: u16,
-        wishes: Option<Wishes>,
+        selections: Option<Selections>,
         returns: Vec<Instant>,
     ) -> Rush {
         Rush {
-            wishes,
+            selections,
             crowd_begins: OnceLock::new(),
             returns: returns.into_iter().map(|opening| (opening, AtomicU64::new(0))).collect(),
             answers: (0..plan.users).map(|_| AtomicU8::new(0)).collect(),
@@ -75,12 +75,12 @@ impl Rush {
         }
     }
 
-    /// When the presses after the opening begin.
+    /// When the attempts after the opening begin.
     pub(crate) fn opening(&self) -> Instant {
         self.crowd_begins.get().copied().unwrap_or(self.schedule.opening)
     }
 
-    /// Whether the presses after the opening have begun.
+    /// Whether the attempts after the opening have begun.
     pub(crate) fn has_opened(&self) -> bool {
         Instant::now() >= self.opening() && (!self.plan.is_crowd() || self.crowd_begins.get().is_some())
     }
@@ -89,7 +89,7 @@ impl Rush {
         self.crowd_begins.get_or_init(|| at);
     }
 
-    /// The press of a crowd with this number, and when it is due.
+    /// The attempt of a crowd with this number, and when it is due.
     pub(crate) fn crowd_press(&self, index: usize) -> Option<(Press, Instant)> {
         Some((*self.presses.get(index)?, Schedule { opening: self.opening(), ..self.schedule }.due(index)))
     }
@@ -103,12 +103,12 @@ impl Rush {
         self.stopped.load(Relaxed)
     }
 
-    /// Returns whether presses are still sent.
+    /// Returns whether attempts are still sent.
     pub(crate) fn is_pressing(&self) -> bool {
         self.pressing.load(Relaxed) > 0
     }
 
-    /// Returns the answers of a user, as bits of [`answer`].
+    /// Returns the responses of a user, as bits of [`answer`].
     pub(crate) fn answer_of(&self, user: u32) -> u8 {
         self.answers[user as usize].load(Relaxed)
     }
@@ -118,7 +118,7 @@ impl Rush {
         self.plan.duration.is_some_and(|d| now >= self.opening() + d)
     }
 
-    /// Takes the next press. Returns it with the time at which it is due.
+    /// Takes the next attempt. Returns it with the time at which it is due.
     pub(crate) fn next_press(&self) -> Option<(Press, Instant)> {
         let index = self.next.fetch_add(1, Relaxed);
         let Some(later) = index.checked_sub(self.presses.len()) else {
@@ -135,12 +135,12 @@ impl Rush {
         Some((press, Schedule { opening, early: 0, ..self.schedule }.due(place)))
     }
 
-    /// Number of rounds in which the users press.
+    /// Number of rounds in which the users claim.
     pub(crate) fn round_count(&self) -> u16 {
         self.returns.len() as u16 + 1
     }
 
-    /// Number of planned presses in all rounds.
+    /// Number of planned attempts in all rounds.
     pub(crate) fn press_count(&self) -> u64 {
         (self.presses.len() + (self.presses.len() - self.schedule.early) * self.returns.len()) as u64
     }
@@ -155,7 +155,7 @@ impl Rush {
         self.returns.iter().filter(has_response).map(pause).sum()
     }
 
-    /// Notes that a worker sends no more presses.
+    /// Notes that a worker sends no more attempts.
     pub(crate) fn end_pressing(&self) {
         self.pressing.fetch_sub(1, Relaxed);
     }

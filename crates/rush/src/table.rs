@@ -83,7 +83,7 @@ pub fn print(report: &Report, extra: &[Row]) -> io::Result<()> {
 
 fn heading(report: &Report) -> String {
     format!(
-        "\n  {}: {} coupons, {} users, {} presses over {} connections (seed {})\n\n",
+        "\n  {}: {} coupons, {} users, {} attempts over {} connections (seed {})\n\n",
         report.campaign,
         count(report.stock),
         count(report.users),
@@ -112,17 +112,17 @@ fn rows(report: &Report) -> Vec<Row> {
         rows.push(Row::judged(label, count(pace.most_in_10_s), pace.problem.is_none()));
     }
     if let Some(crowd) = &report.crowd {
-        rows.push(Row::new("everybody pressed within", format!("{} ms", count(crowd.pressed_within_ms))));
+        rows.push(Row::new("all claims sent within", format!("{} ms", count(crowd.pressed_within_ms))));
         if let (Some(passed), Some(lead), 1..) = (crowd.passed, crowd.passed_by_us, crowd.winners) {
             rows.push(Row::new(
-                format!("of the first {}, lost to a later press", count(crowd.winners)),
+                format!("of the first {}, lost to a later claim", count(crowd.winners)),
                 count(passed),
             ));
-            rows.extend((passed > 0).then(|| Row::new("that press was later by at most", millis(lead))));
+            rows.extend((passed > 0).then(|| Row::new("that claim was later by at most", millis(lead))));
         }
     }
     if let Some(scripts) = &report.scripts {
-        let label = format!("{} scripts won, of {}", count(scripts.count), count(scripts.wins));
+        let label = format!("{} bots won, of {}", count(scripts.count), count(scripts.wins));
         rows.push(Row::new(label, count(scripts.won)));
         rows.push(Row::new("their fair share", format!("{:.1}", scripts.fair_share)));
     }
@@ -133,7 +133,7 @@ fn rows(report: &Report) -> Vec<Row> {
             ("pages: own results asked", pages.own_results),
         ];
         rows.extend(counts.map(|(label, n)| Row::new(label, count(n))));
-        rows.push(Row::judged("pages: requests without an answer", count(pages.failed), pages.failed == 0));
+        rows.push(Row::judged("pages: requests without a response", count(pages.failed), pages.failed == 0));
         rows.push(Row::new("pages: latency p99", millis(pages.latency.p99_us)));
     }
     rows.extend(outcome_rows(report));
@@ -170,15 +170,15 @@ fn rows(report: &Report) -> Vec<Row> {
     rows
 }
 
-/// Counts the answers. The row `won` counts each coupon once.
+/// Counts the responses. The row `won` counts each coupon once.
 fn outcome_rows(report: &Report) -> Vec<Row> {
     let mut counts = Vec::new();
     for outcome in Outcome::ALL {
-        let group = if outcome.is_refusal() { "refused" } else { "presses" };
+        let group = if outcome.is_refusal() { "refused" } else { "attempts" };
         let label = format!("{group}: {}", outcome.label());
         let repeated = if outcome == Outcome::Won { report.repeated_won } else { 0 };
         counts.push((label, report.outcome(outcome).saturating_sub(repeated)));
-        counts.push(("presses: 201 again, same coupon".to_owned(), repeated));
+        counts.push(("attempts: 201 again, same coupon".to_owned(), repeated));
     }
     counts.into_iter().filter(|(_, n)| *n > 0).map(|(label, n)| Row::new(label, count(n))).collect()
 }
@@ -235,7 +235,7 @@ mod tests {
         let mut report = Report::default();
         report.fill_load(&total, Duration::ZERO, Duration::ZERO);
         assert_eq!((report.outcomes["won"], report.repeated_won), (5, 2));
-        let expected = [Row::new("presses: won", "3"), Row::new("presses: 201 again, same coupon", "2")];
+        let expected = [Row::new("attempts: won", "3"), Row::new("attempts: 201 again, same coupon", "2")];
         assert_eq!(outcome_rows(&report), expected);
     }
 

@@ -15,7 +15,7 @@ const MAX_LATENCY_US: u64 = 120_000_000;
 /// Number of unexpected responses to keep as text.
 const MAX_UNEXPECTED: usize = 10;
 
-/// An acknowledged win. If a user presses again, the server returns the same win, which adds another entry.
+/// An acknowledged win. If a user claims again, the server returns the same win, which adds another entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Win {
     pub(crate) user: u32,
@@ -28,7 +28,7 @@ pub(crate) struct Win {
     pub(crate) share: Option<Box<Share>>,
 }
 
-/// A press of a crowd that has competed for a coupon.
+/// An attempt of a crowd that has competed for a coupon.
 #[derive(Clone, Copy)]
 pub(crate) struct Pressed {
     pub(crate) at: Instant,
@@ -87,15 +87,15 @@ pub(crate) struct Tally {
     pub(crate) wins: Vec<Win>,
     /// Claims that met a full counter. Empty in a plain campaign.
     pub(crate) refusals: Vec<Refusal>,
-    /// The rank in each answer `won`. Presses of one user at the same moment share this answer.
+    /// The rank in each response `won`. Attempts of one user at the same moment share this response.
     pub(crate) won_ranks: Vec<u32>,
-    /// Number of presses that were sent at least once.
+    /// Number of attempts that were sent at least once.
     pub(crate) pressed: u64,
     /// Number of retries.
     pub(crate) retries: u64,
     /// Number of connections closed on purpose.
     pub(crate) drops: u64,
-    /// Number of presses without a verdict after all retries.
+    /// Number of attempts without a verdict after all retries.
     pub(crate) given_up: u64,
     /// The first responses that do not match `docs/api.md`.
     pub(crate) unexpected: Vec<String>,
@@ -107,7 +107,7 @@ pub(crate) struct Tally {
     pub(crate) last_verdict: Option<Instant>,
     /// Requests of open event pages.
     pub(crate) pages: PageTally,
-    /// The presses of a crowd, in the order of their answers.
+    /// The attempts of a crowd, in the order of their responses.
     pub(crate) line: Vec<Pressed>,
 }
 
@@ -165,7 +165,7 @@ impl Tally {
         self.by_outcome[outcome as usize].len()
     }
 
-    /// Number of answers `won` for a coupon that another one has named too.
+    /// Number of responses `won` for a coupon that another one has named too.
     pub(crate) fn count_repeated_wins(&self) -> u64 {
         let mut ranks = self.won_ranks.clone();
         ranks.sort_unstable();

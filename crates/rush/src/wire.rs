@@ -1,4 +1,4 @@
-//! The encoding of claims and their answers.
+//! The encoding of claims and their responses.
 
 use std::borrow::Cow;
 use std::fmt::{self, Write as _};
@@ -8,9 +8,9 @@ use serde::Deserialize;
 
 use crate::outcome::Outcome;
 use crate::reply::Reply;
+use crate::selections::Selection;
 use crate::target::{JSON, Target};
 use crate::terms::Keys;
-use crate::wishes::Wish;
 
 /// Percent-encodes a path segment. Keeps only the unreserved characters of RFC 3986.
 pub(crate) fn encode_segment(text: &str) -> String {
@@ -60,12 +60,12 @@ impl ClaimRequests {
         self.common += lines.len();
     }
 
-    /// Makes the keys depend on the seed, as the wishes do. The server refuses a known key with another wish.
+    /// Makes the keys depend on the seed, as the selections do. The server rejects a known key with another selection.
     pub(crate) fn seed_keys(&mut self, seed: u64) {
         self.key_prefix = format!("press-{seed}-");
     }
 
-    /// Creates the request for a press. `nth` is the number of the press among those of the user. `identity` is a header line,
+    /// Creates the request for an attempt. `nth` is the number of the attempt among those of the user. `identity` is a header line,
     /// or empty. `fields` follow the user in the body.
     pub(crate) fn build(&mut self, user: u32, nth: u16, identity: &str, fields: &str) -> &[u8] {
         let ClaimRequests { request, common, body_start, key_count, key_prefix } = self;
@@ -100,7 +100,7 @@ pub(crate) struct Share {
     pub(crate) round: Option<u32>,
     pub(crate) round_rank: Option<u32>,
     #[serde(flatten)]
-    pub(crate) wish: Wish,
+    pub(crate) selection: Selection,
     /// Only facts with listed values.
     #[serde(default)]
     pub(crate) facts: Keys,
@@ -109,7 +109,7 @@ pub(crate) struct Share {
 impl fmt::Display for Share {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.round.iter().try_for_each(|round| write!(f, "round {round}, "))?;
-        write!(f, "{}", self.wish)?;
+        write!(f, "{}", self.selection)?;
         self.facts.iter().try_for_each(|(name, value)| write!(f, ", {name} {value}"))
     }
 }

@@ -1,4 +1,4 @@
-//! Sends presses over one connection, repeats them, and records their answers.
+//! Sends attempts over one connection, repeats them, and records their responses.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -17,7 +17,7 @@ use crate::state::{Rush, STOP_CHECK_INTERVAL, answer};
 use crate::tally::{Pressed, Tally, Win, lock};
 use crate::wire::{ClaimRequests, WinJson, outcome_of};
 
-/// A worker with this many waiting retries takes no new press.
+/// A worker with this many waiting retries takes no new attempt.
 const MAX_WAITING_RETRIES: usize = 64;
 /// Resolution of the timer. In open mode, claims may be sent this much early, so that the timer does not
 /// delay them.
@@ -25,7 +25,7 @@ pub(crate) const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 /// Longest time in µs between sending a claim and closing its connection on purpose.
 const DROP_WITHIN_US: u64 = 2_000;
 
-/// A press to send or to retry. The order is that of `due`.
+/// An attempt to send or to retry. The order is that of `due`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Job {
     due: Instant,
@@ -38,7 +38,7 @@ struct Job {
 /// The header lines that identify a user, and the fields of the body beside `user`.
 pub(crate) type Description = (String, String);
 
-/// Sends presses over one connection.
+/// Sends attempts over one connection.
 pub(crate) struct Worker {
     rush: Arc<Rush>,
     tally: Arc<Mutex<Tally>>,
@@ -48,7 +48,7 @@ pub(crate) struct Worker {
     requests: ClaimRequests,
     rng: fastrand::Rng,
     retries: BinaryHeap<Reverse<Job>>,
-    /// The next new press, taken but not yet due.
+    /// The next new attempt, taken but not yet due.
     upcoming: Option<Job>,
 }
 
@@ -56,7 +56,7 @@ impl Worker {
     pub(crate) fn new(rush: Arc<Rush>, tally: Arc<Mutex<Tally>>, number: u64) -> Worker {
         let (plan, target) = (&rush.plan, rush.plan.customers_at(number as usize));
         let mut requests = ClaimRequests::new(target, &plan.campaign, &plan.user_prefix, rush.key_count);
-        if rush.wishes.is_some() {
+        if rush.selections.is_some() {
             requests.seed_keys(plan.seed);
         }
         if plan.is_crowd() {
@@ -77,7 +77,7 @@ impl Worker {
     }
 
     pub(crate) async fn run(mut self) {
-        // Connects before the opening. If this fails, the first press connects again.
+        // Connects before the opening. If this fails, the first attempt connects again.
         let _ = self.client.connect().await;
         while let Some(job) = self.next_job() {
             self.wait_until(job.due).await;
@@ -89,7 +89,7 @@ impl Worker {
         self.rush.end_pressing();
     }
 
-    /// Sends one press until it has a verdict. Its waiting time counts from `due`, if that has passed.
+    /// Sends one attempt until it has a verdict. Its waiting time counts from `due`, if that has passed.
     pub(crate) async fn press(&mut self, press: Press, due: Instant, description: &Description) {
         self.send(Job { due, press, attempt: 0, first_sent: due }, description).await;
         while let Some(Reverse(job)) = self.retries.pop() {
@@ -101,7 +101,7 @@ impl Worker {
         }
     }
 
-    /// Returns the next job: the earliest retry or a new press.
+    /// Returns the next job: the earliest retry or a new attempt.
     fn next_job(&mut self) -> Option<Job> {
         if self.rush.is_stopped() {
             return self.give_up_retries();
@@ -140,13 +140,13 @@ impl Worker {
 
     pub(crate) fn describe(&self, Press { user, nth, .. }: Press) -> Description {
         let plan = &self.rush.plan;
-        let Some(wishes) = &self.rush.wishes else { return (plan.identify(user), String::new()) };
-        let facts = wishes.facts(user);
+        let Some(selections) = &self.rush.selections else { return (plan.identify(user), String::new()) };
+        let facts = selections.facts(user);
         if facts.is_empty() || matches!(plan.identity, Some(Identity::Jwt(_))) {
-            return (plan.identify_with(user, &facts), wishes.fields(user, nth, None));
+            return (plan.identify_with(user, &facts), selections.fields(user, nth, None));
         }
         // Only a backend may send facts in the body.
-        (plan.identify(user) + &plan.target.authorization(), wishes.fields(user, nth, Some(&facts)))
+        (plan.identify(user) + &plan.target.authorization(), selections.fields(user, nth, Some(&facts)))
     }
 
     /// Sends a claim and processes the response.
@@ -200,10 +200,10 @@ impl Worker {
     fn record_reply(&self, job: &Job, reply: &Reply, sent: Instant) -> Outcome {
         let user = job.press.user;
         let outcome = outcome_of(reply);
-        let wishes = self.rush.wishes.as_ref();
+        let selections = self.rush.selections.as_ref();
         let is_short = matches!(outcome, Outcome::SoldOut | Outcome::LimitReached | Outcome::Waitlisted);
-        if let Some(wishes) = wishes.filter(|_| is_short && self.rush.plan.check) {
-            let refusal = Refusal::read(&wishes.terms, job.press, outcome, &reply.body, sent.elapsed());
+        if let Some(selections) = selections.filter(|_| is_short && self.rush.plan.check) {
+            let refusal = Refusal::read(&selections.terms, job.press, outcome, &reply.body, sent.elapsed());
             lock(&self.tally).refusals.push(refusal);
         }
         match outcome {
@@ -224,8 +224,10 @@ impl Worker {
             },
             Outcome::SoldOut => self.rush.record_answer(user, answer::SOLD_OUT),
             Outcome::Waitlisted => self.rush.record_answer(user, answer::WAITLISTED),
-            Outcome::LimitReached if wishes.is_some() => self.rush.record_answer(user, answer::BARRED),
-            Outcome::NotEligible if wishes.is_some_and(|wishes| wishes.are_eligible() != Some(true)) => {
+            Outcome::LimitReached if selections.is_some() => self.rush.record_answer(user, answer::BARRED),
+            Outcome::NotEligible
+                if selections.is_some_and(|selections| selections.are_eligible() != Some(true)) =>
+            {
                 self.rush.record_answer(user, answer::BARRED);
             }
             Outcome::Unexpected | Outcome::UnknownCampaign | Outcome::LimitReached | Outcome::NotEligible => {
@@ -246,7 +248,7 @@ impl Worker {
             let user = self.rush.plan.user(job.press.user);
             return Err(format!("the win of another user was shown to {user}"));
         }
-        let share = self.rush.wishes.as_ref().map(|_| serde_json::from_slice(&reply.body)).transpose();
+        let share = self.rush.selections.as_ref().map(|_| serde_json::from_slice(&reply.body)).transpose();
         Ok(Win {
             share: share.map_err(|e| format!("invalid win ({e})"))?,
             user: job.press.user,
@@ -259,7 +261,7 @@ impl Worker {
 
     fn retry(&mut self, mut job: Job, outcome: Outcome, retry_after: Option<Duration>) {
         if job.press.early {
-            // An early press is expected to fail. It is not retried, because the user presses again after the
+            // An early attempt is expected to fail. It is not retried, because the user claims again after the
             // opening.
             if outcome != Outcome::NotOpen {
                 self.rush.record_answer(job.press.user, answer::UNKNOWN);

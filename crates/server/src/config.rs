@@ -160,7 +160,7 @@ pub(crate) struct ServerConfig {
     pub(crate) flow: FlowConfig,
     pub(crate) confirmed_time: Option<ConfirmedTime>,
     pub(crate) missing_wins: Option<u64>,
-    /// Whether the server takes its ledger from one that is alive.
+    /// Whether the server may take the ledger over from a server that has not failed.
     pub(crate) displaces: bool,
     /// The log that the nodes share. `None` if the log is in the data folder.
     pub(crate) cluster: Option<ClusterConfig>,
@@ -168,7 +168,7 @@ pub(crate) struct ServerConfig {
     pub(crate) gate: Option<SharedGate>,
     /// `None` if the secret is in the data folder.
     pub(crate) secret: Option<Secret>,
-    /// How many presses are kept. `None` if presses are not recorded.
+    /// Retention of recorded claim attempts. `None` if they are not recorded.
     pub(crate) presses: Option<TopicLimits>,
     /// `None` if user ids are kept.
     pub(crate) retention: Option<Retention>,

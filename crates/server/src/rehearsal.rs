@@ -1,5 +1,5 @@
-//! Rehearses an opening with `dibs demo --crowd`: a second server with the same limits and on the same disk gets a crowd.
-//! It has its own log and its own ledger, and deletes them in the end.
+//! Rehearses an opening with `dibs demo --crowd`, on a temporary server with the same limits and the same disk. That server
+//! has its own log and ledger, which are deleted afterwards.
 
 use std::{
     path::{Path, PathBuf},
@@ -16,9 +16,9 @@ use crate::config::{ServerConfig, ServerSettings};
 /// Returns the function that rehearses an opening on this machine.
 pub(crate) fn rehearse(settings: &ServerSettings, config: &ServerConfig) -> Rehearse {
     let (limits, data) = (limits(settings), config.data.clone());
-    let room = config.listen.iter().map(|(_, endpoint)| endpoint.capacity.open).max().unwrap_or_default();
-    // The load also reads the campaign, and checks the result.
-    let connections = (room - (room / 8).min(64)).max(1);
+    let capacity = config.listen.iter().map(|(_, endpoint)| endpoint.capacity.open).max().unwrap_or_default();
+    // Reserves some connections for polling the campaign and checking the result.
+    let connections = (capacity - (capacity / 8).min(64)).max(1);
     Box::new(move |plan| {
         let (limits, data) = (limits.clone(), data.clone());
         Box::pin(async move {
@@ -43,7 +43,7 @@ fn limits(settings: &ServerSettings) -> Vec<String> {
     arguments.flatten().collect()
 }
 
-/// The file of the running program. An upgrade may have replaced it, but Linux still knows the one that runs.
+/// Path of the running executable. If an upgrade has replaced the file, `/proc/self/exe` still refers to the old one.
 pub fn own_program() -> PathBuf {
     std::env::current_exe().ok().filter(|file| file.exists()).unwrap_or_else(|| "/proc/self/exe".into())
 }

@@ -26,7 +26,7 @@ pub(crate) struct ApiClient {
     )]
     pub(crate) url: String,
 
-    /// API key for the server
+    /// API key
     #[arg(long, env = "DIBS_ADMIN_KEY", value_name = "KEY", hide_env_values = true, global = true)]
     pub(crate) admin_key: Option<String>,
 
@@ -40,7 +40,7 @@ pub(crate) struct ApiClient {
 
 /// Largest response, in bytes. The list of a draw with ten million entries has 650 MB.
 const MAX_BODY: u64 = 1 << 30;
-/// Time limit of a request. It leaves room for the largest response.
+/// Request timeout, long enough to download the largest response.
 const TIMEOUT: Option<Duration> = Some(Duration::from_secs(600));
 const CLOCK_TIMEOUT: Option<Duration> = Some(Duration::from_secs(5));
 const JSON: (&str, &str) = ("content-type", "application/json");
@@ -53,7 +53,7 @@ pub(crate) struct ApiResponse {
     pub(crate) revision: Option<String>,
 }
 
-/// An answer as its type, and as it was sent. `--json` prints the latter, which can have members of a newer server.
+/// A response, parsed and raw. `--json` prints the raw form, which keeps the fields of a newer server.
 pub(crate) struct Answer<T> {
     pub(crate) typed: T,
     pub(crate) json: Value,
@@ -151,11 +151,11 @@ impl ApiResponse {
         if self.status < 300 { Ok(self.body) } else { Err(self.into_error()) }
     }
 
-    /// Like [`ApiResponse::into_body`], for an answer whose members are needed.
+    /// Like [`ApiResponse::into_body`], and also parses the body.
     pub(crate) fn read<T: DeserializeOwned>(self) -> anyhow::Result<Answer<T>> {
         let json = self.into_body()?;
         let typed = T::deserialize(&json)
-            .context("this program cannot read the answer. Use the version of the server")?;
+            .context("this program cannot read the response. Use the version of the server")?;
         Ok(Answer { typed, json })
     }
 

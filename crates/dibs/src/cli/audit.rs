@@ -48,7 +48,7 @@ pub(crate) struct AuditCommand {
     #[arg(long, value_name = "FILE", requires = "data")]
     receipts: Option<PathBuf>,
 
-    /// Computes the draw of a campaign again, and compares it with the coupons that a running server has issued
+    /// Recompute a campaign's draw. Compares it with the coupons that a running server has issued
     #[arg(long, value_name = "CAMPAIGN", conflicts_with = "data")]
     draw: Option<String>,
 
@@ -122,7 +122,7 @@ pub(crate) fn summary(report: &operations::Audit) -> String {
     }
 }
 
-/// Audits a data folder that no server uses. A copy stays unchanged.
+/// Audits a data folder that no server uses. A backup is not modified.
 fn audit_folder(command: &AuditCommand, folder: &Path) -> anyhow::Result<Audit> {
     raise_open_file_limit();
     let (store, view) = data::open_to_read(folder)?;

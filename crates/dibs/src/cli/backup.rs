@@ -1,4 +1,4 @@
-//! `dibs backup`: copies a data folder while the server runs. [`read`] has the commands that read copies.
+//! `dibs backup`: backs up a data folder while the server runs. [`read`] restores and verifies backups.
 
 mod read;
 
@@ -29,7 +29,7 @@ use super::{
 
 /// Pause between two rounds with `--follow`.
 const PAUSE: Duration = Duration::from_millis(250);
-/// Shortest time between two notes of what a copy has.
+/// Minimum interval between two updates of the backup's checkpoint.
 const NOTE_INTERVAL: Duration = Duration::from_secs(5);
 /// Size of the buffers for a stream.
 const BUFFER_BYTES: usize = 1 << 20;
@@ -45,20 +45,20 @@ pub(crate) struct BackupCommand {
     #[arg(long, value_name = "FILE")]
     ledger: Option<PathBuf>,
 
-    /// File or folder to write to, or - for standard output. In a folder, the next copy adds only what is new
+    /// File or folder to write to, or - for standard output. Later backups to the same folder are incremental
     #[arg(long, value_name = "PATH", required_unless_present = "verify")]
     to: Option<PathBuf>,
 
-    /// File that remembers what earlier copies have. With it, this copy has only what is new: since the last copy, or on
-    /// standard output since the last whole one. The first copy creates the file
+    /// Checkpoint file for incremental backups. The backup contains the changes since the last backup, or on standard output
+    /// since the last full backup. The first backup creates the file
     #[arg(long, value_name = "FILE")]
     since: Option<PathBuf>,
 
-    /// Continue until Ctrl-C, and add what is new four times a second
+    /// Replicate continuously until Ctrl-C. Adds new records four times a second
     #[arg(long)]
     follow: bool,
 
-    /// Make no copy. Restore a folder, files or - into a temporary folder, and audit the result
+    /// Test a backup instead of making one. Restores a folder, files or - into a temporary folder, and audits the result
     #[arg(long, value_name = "PATH", num_args = 1.., conflicts_with_all = ["to", "since", "follow", "ledger"])]
     verify: Vec<PathBuf>,
 
@@ -88,7 +88,7 @@ pub(crate) fn back_up(command: &BackupCommand) -> anyhow::Result<()> {
         let Some(BackupError::Mismatch(mismatch)) = error.downcast_ref() else { return error };
         let note = command.since.as_ref().map(|note| format!(", and delete {}", note.display()));
         anyhow!(
-            "{mismatch}. Nothing was overwritten. If {} is the right folder, keep the earlier copies, copy to a new place{}",
+            "{mismatch}. Nothing was overwritten. If {} is the right folder, keep the earlier backups, back up to a new place{}",
             command.data.display(),
             note.unwrap_or_default()
         )
@@ -110,18 +110,18 @@ struct Backup<'a> {
 
 impl Backup<'_> {
     fn copy_to_folder(&self, to: &Path) -> anyhow::Result<()> {
-        ensure!(self.command.since.is_none(), "a folder remembers what it has: omit --since");
+        ensure!(self.command.since.is_none(), "backups to a folder are always incremental: omit --since");
         let mut target = Target::open(to)?;
         self.run(self.source(target.known()?), &mut |step| target.apply(step), &mut |_| Ok(()))?;
         eprintln!("{}", read::start_advice(to, self.command.config.path.as_deref())?);
         Ok(())
     }
 
-    /// Nothing tells whether an upload has arrived. So every increment continues the whole copy, and no other increment.
+    /// An upload from the pipe can fail unnoticed. So each incremental backup depends only on the full backup.
     fn copy_to_stdout(&self) -> anyhow::Result<()> {
         ensure!(
             !io::stdout().is_terminal(),
-            "a copy is not text. Write it to a file or into another program: dibs backup --to - | aws s3 cp - s3://…"
+            "a backup is not text. Write it to a file or into another program: dibs backup --to - | aws s3 cp - s3://…"
         );
         let mut base = self.load_note()?;
         let mut writer = Writer::new(BufWriter::with_capacity(BUFFER_BYTES, io::stdout().lock()));
@@ -134,22 +134,22 @@ impl Backup<'_> {
         })
     }
 
-    /// The file gets its name when its first round is durable. Only then does the note name it.
+    /// Renames the file after its first round is durable, and only then updates the checkpoint.
     fn copy_to_file(&self, to: &Path) -> anyhow::Result<()> {
         // The new file would take the place of a device or a pipe.
         ensure!(
             to.is_file() || !to.exists(),
-            "{} is no regular file. To write into it, use `--to -` and `>`",
+            "{} is not a regular file. To write into it, use `--to -` and `>`",
             to.display()
         );
         ensure!(
             !to.metadata().is_ok_and(|file| file.len() > 0) || read::open_file(to)?.is_some(),
-            "{} is no copy that this program can read, so it was not overwritten. Choose another name",
+            "{} is not a backup that this program can read, so it was not overwritten. Choose another name",
             to.display()
         );
         ensure!(
             self.command.since.as_deref().is_none_or(|note| place_of(note) != place_of(to)),
-            "--since and --to name one file, so the note would replace the copy. Give each its own"
+            "--since and --to name one file, so the checkpoint would replace the backup. Give each its own"
         );
         let mut partial = to.as_os_str().to_owned();
         partial.push(".partial");
@@ -175,14 +175,14 @@ impl Backup<'_> {
         written
     }
 
-    /// Returns a source that loses nothing of the copy which is in a file already.
+    /// Returns a source that covers everything in the backup file that will be overwritten.
     fn source_replacing(&self, file: &Path) -> anyhow::Result<Source> {
         let mut known = self.load_note()?;
         let Some(old) = read::open_file(file)?.and_then(dibs_backup::Reader::last_round) else {
             return Ok(self.source(known));
         };
         if !known.is_empty() && (old.after.is_empty() || known.needs(&old.chain)) {
-            eprintln!("An increment would need {0}. So a whole copy replaces {0}", file.display());
+            eprintln!("An incremental backup would need {0}. So a full backup replaces {0}", file.display());
             known.forget_files();
         }
         let mut source = self.source(known);
@@ -211,7 +211,7 @@ impl Backup<'_> {
         Ok(self.command.since.as_deref().map_or(Ok(()), |note| known.save(note))?)
     }
 
-    /// Copies once, or again and again until a signal. Calls `confirm` after the first and the last round, and now and then.
+    /// Backs up once, or repeatedly until a signal. Calls `confirm` after the first and the last round, and periodically.
     fn run(
         &self,
         mut source: Source,
@@ -236,7 +236,7 @@ impl Backup<'_> {
                 confirmed = Some(Instant::now());
                 if let (Err(error), false) = (dibs_backup::note_good_copy(data, &mark, *follow), has_warned) {
                     eprintln!(
-                        "The copy is good, but the server cannot report it: cannot write in {}: {error}",
+                        "The backup succeeded, but the server cannot report it: cannot write in {}: {error}",
                         data.display()
                     );
                     has_warned = true;
@@ -251,7 +251,7 @@ impl Backup<'_> {
     }
 }
 
-/// The same for all ways to name a file, which need not exist.
+/// Returns the canonical path of a file, which need not exist.
 fn place_of(file: &Path) -> PathBuf {
     let resolve =
         || Some(std::path::absolute(file).ok()?.parent()?.canonicalize().ok()?.join(file.file_name()?));
@@ -264,7 +264,7 @@ fn create_locked(path: &Path) -> anyhow::Result<File> {
     let file = File::options().write(true).create(true).truncate(false).mode(0o600).open(path);
     let file = file.with_context(failed)?;
     let is_locked = matches!(file.try_lock(), Err(fs::TryLockError::WouldBlock));
-    // The other backup may have given the file its name in between.
+    // The other backup may have renamed the file in the meantime.
     let inode = file.metadata().with_context(failed)?.ino();
     if is_locked || !fs::metadata(path).is_ok_and(|found| found.ino() == inode) {
         bail!("another backup is writing {}. Wait for it, or choose another name", path.display());

@@ -1,10 +1,10 @@
 //! `dibs campaign`: the campaigns of the HTTP API as commands.
 
 mod apply;
-mod brakes;
 mod codes;
 mod daily;
 pub(super) mod draw_audit;
+mod emergency;
 mod grant;
 mod links;
 mod plan;
@@ -37,9 +37,9 @@ use super::{
 pub(crate) enum CampaignCommand {
     /// Create a campaign. It is safe to repeat the same command
     Create(CreateCampaign),
-    /// Create or change campaigns until they equal files, such as those in your repository
+    /// Create or update campaigns from JSON or TOML files
     Apply(apply::ApplyFiles),
-    /// Show a draft to customers. It opens at its opening time
+    /// Make a draft visible to customers. It opens at its opening time
     Publish {
         /// ID of the campaign
         id: String,
@@ -58,16 +58,16 @@ pub(crate) enum CampaignCommand {
         /// Only campaigns with this label
         #[arg(long)]
         label: Option<String>,
-        /// Also those that have been closed or sold out for 30 days
+        /// Include campaigns that have been closed or sold out for 30 days
         #[arg(long)]
         all: bool,
     },
-    /// Show a campaign
+    /// Show the state, stock, times and settings of a campaign
     Show {
         /// ID of the campaign
         id: String,
     },
-    /// Change the plan of a campaign. After it has opened, the conditions under which people have pressed stay
+    /// Change the settings of a campaign. Some settings are fixed once it has opened
     Change(ChangeCampaign),
     /// Add coupons to the stock of a campaign
     Restock {
@@ -78,14 +78,15 @@ pub(crate) enum CampaignCommand {
         /// Also raise the limits of this choice or round, such as store=gangnam. Repeat the option for more keys
         #[arg(long, value_name = "KEY=VALUE", value_parser = parse_pair)]
         per: Vec<(String, String)>,
-        /// Any text that identifies this restock. A retry with the same key adds nothing
+        /// Idempotency key. A retry with the same key adds nothing
         #[arg(long)]
         key: Option<String>,
         #[command(flatten)]
         confirm: Confirm,
     },
     Grant(grant::GrantArgs),
-    /// Draw the order of those who pressed within --draw-seconds. Without options, show the draw and its public value
+    /// Run or show a campaign's draw (lottery). It orders the claims made within --draw-seconds. Without options, shows the
+    /// draw and its public value
     Draw {
         /// ID of the campaign
         id: String,
@@ -107,13 +108,14 @@ pub(crate) enum CampaignCommand {
     Resume {
         /// ID of the campaign
         id: String,
-        /// After a restore: how many units stay unsold, for wins that the copy lacks. Count each win with its quantity. See `dibs take-over show`
+        /// After a restore, the number of units to withhold for lost wins. Count each win with its quantity. See `dibs
+        /// take-over show`
         #[arg(long, value_name = "N")]
         missing_wins: Option<u64>,
         #[command(flatten)]
         confirm: Confirm,
     },
-    /// End a campaign. It cannot be opened again
+    /// Close a campaign permanently
     Close {
         /// ID of the campaign
         id: String,
@@ -121,10 +123,10 @@ pub(crate) enum CampaignCommand {
         confirm: Confirm,
     },
     #[command(flatten)]
-    Brake(brakes::BrakeCommand),
+    Emergency(emergency::EmergencyCommand),
     #[command(flatten)]
     Link(links::LinkCommand),
-    /// List the changes to a campaign, with the time and the API key of each
+    /// Show who changed a campaign, and when
     Changes {
         /// ID of the campaign
         id: String,
@@ -133,27 +135,27 @@ pub(crate) enum CampaignCommand {
     ImportCodes {
         /// ID of the campaign
         id: String,
-        /// File with one code per line or a table, as text, CSV or xlsx, or - for standard input
+        /// Text, CSV or xlsx file with codes, or - for standard input
         file: PathBuf,
         #[command(flatten)]
         options: codes::CodeFileArgs,
-        /// Also take codes that another campaign has given out, or can still give out
+        /// Accept codes that another campaign has issued or can still issue
         #[arg(long)]
         allow_reuse: bool,
     },
-    /// Show how many imported codes are used, and list those that no winner has
+    /// Count imported codes, and list the unassigned ones
     Codes {
         /// ID of the campaign
         id: String,
     },
-    /// Remove imported codes that no winner has, for example after the import of a wrong file
+    /// Remove unassigned codes. Use it after importing a wrong file
     RemoveCodes {
         /// ID of the campaign
         id: String,
-        /// File with the codes to remove, read as by import-codes, or - for standard input
+        /// File with the codes to remove, or - for standard input. Same formats as import-codes
         #[arg(required_unless_present = "all")]
         file: Option<PathBuf>,
-        /// Remove all codes that no winner has
+        /// Remove all unassigned codes
         #[arg(long, conflicts_with = "file")]
         all: bool,
         #[command(flatten)]
@@ -253,7 +255,7 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
             ask(confirm, id, "Close", "It cannot be opened again.")?;
             post_action(id, "close")?
         }
-        CampaignCommand::Brake(command) => return brakes::run(command, api),
+        CampaignCommand::Emergency(command) => return emergency::run(command, api),
         CampaignCommand::Link(command) => return links::run(command, api),
         CampaignCommand::Changes { id } => {
             let path = format!("/v1/campaigns/{}/changes", encode_segment(id));
@@ -279,7 +281,7 @@ fn title_of(campaign: &Campaign) -> &str {
     campaign.settings.get(Setting::Title).as_str().unwrap_or_default()
 }
 
-/// Names a campaign in a question, so that a wrong id or server shows.
+/// Describes a campaign in a confirmation prompt, so that the user notices a wrong ID or server.
 fn describe(campaign: &Campaign) -> String {
     let Campaign { id, state, won, stock, .. } = campaign;
     format!("{id} (\"{}\", {}, {won} of {stock} won)", title_of(campaign), state.name())
@@ -293,7 +295,7 @@ fn confirm_opening(campaign: &Campaign, confirm: Confirm) -> anyhow::Result<bool
 
 fn create(api: &ApiClient, command: &CreateCampaign) -> anyhow::Result<()> {
     api.follow_test_clock();
-    let mut settings = command.settings.given.clone();
+    let mut settings = command.settings.values.clone();
     if settings.get(Setting::OpensAt) == "now" {
         // This is the default. So the command can be repeated.
         settings.remove(Setting::OpensAt);
@@ -322,13 +324,15 @@ fn publish(api: &ApiClient, id: &str, confirm: Confirm) -> anyhow::Result<()> {
 fn change(api: &ApiClient, command: &ChangeCampaign) -> anyhow::Result<()> {
     let ChangeCampaign { id, settings, dry_run, confirm } = command;
     api.follow_test_clock();
-    let mut settings = settings.given.clone();
+    let mut settings = settings.values.clone();
     if settings.get(Setting::OpensAt) == "now" {
         settings.set(Setting::OpensAt, now().to_string().into());
     }
     let path = format!("/v1/campaigns/{}/change", encode_segment(id));
     if *dry_run {
-        let answer = api.post(&format!("{path}?dry_run=true"), None, &settings)?.read::<brakes::Tried>()?;
+        let answer = api
+            .post(&format!("{path}?dry_run=true"), None, &settings)?
+            .read::<emergency::DryRunResponse>()?;
         let (trial, plan) = (&answer.typed.trial, &answer.json["plan"]);
         let people = trial.people.map_or(String::new(), |people| format!("People affected: {people}.\n"));
         let text = apply::format_changes(&trial.changes) + &people + &plan::format(plan);
@@ -341,8 +345,9 @@ fn change(api: &ApiClient, command: &ChangeCampaign) -> anyhow::Result<()> {
     let campaign = (opens || ends).then(|| fetch(api, id)).transpose()?;
     if let Some(campaign) = campaign.filter(|campaign| campaign.settings.get(Setting::Draft) != true) {
         if ends {
-            confirm
-                .ask(|| Ok(format!("--closes-at is in the past. End {} for good?", describe(&campaign))))?;
+            confirm.ask(|| {
+                Ok(format!("--closes-at is in the past. Close {} permanently?", describe(&campaign)))
+            })?;
         } else {
             confirm_opening(&campaign, *confirm)?;
         }
@@ -352,10 +357,10 @@ fn change(api: &ApiClient, command: &ChangeCampaign) -> anyhow::Result<()> {
 
 /// Creates or changes a campaign, and prints it.
 fn send_settings(api: &ApiClient, path: &str, body: &impl Serialize) -> anyhow::Result<()> {
-    // Only a trial has the plan. The request itself reports a refusal.
-    let trial = api.post(&format!("{path}?dry_run=true"), None, body)?.into_body().unwrap_or_default();
+    // Only a dry run returns the plan. If it fails, the real request reports the error.
+    let dry_run = api.post(&format!("{path}?dry_run=true"), None, body)?.into_body().unwrap_or_default();
     let campaign = api.post(path, None, body)?.read::<Campaign>()?;
-    plan::warn(&campaign.id, &trial["plan"]);
+    plan::warn(&campaign.id, &dry_run["plan"]);
     if !campaign.settings.get(Setting::IntakeTopic).is_null() {
         plan::warn_of_intake(api, &campaign.id);
     }

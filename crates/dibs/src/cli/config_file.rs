@@ -14,7 +14,7 @@ const ID: &str = "server_config";
 /// The flag `--config` of every command that shares settings with the server.
 #[derive(clap::Args, Clone, Default)]
 pub(crate) struct ConfigFile {
-    /// Configuration file of the server, for the settings that no flag or variable gives
+    /// Configuration file of the server. Flags and variables override it
     #[arg(id = ID, long = "config", env = "DIBS_CONFIG", value_name = "FILE", global = true)]
     pub(super) path: Option<PathBuf>,
 }

@@ -1,4 +1,4 @@
-//! Asks a person before something that cannot be undone.
+//! Asks for confirmation before an irreversible action.
 
 use std::{
     fs::File,
@@ -11,10 +11,10 @@ use super::outcome::Refused;
 /// The option of commands that ask.
 #[derive(clap::Args, Clone, Copy)]
 pub(crate) struct Confirm {
-    /// Do not ask. A command asks only if its input is a terminal
+    /// Skip the confirmation prompt. It appears only if the input is a terminal
     #[arg(short, long)]
     yes: bool,
-    /// Whether standard input has data, and says nothing about a person.
+    /// Whether standard input carries data, and so cannot show whether the session is interactive.
     #[arg(skip)]
     reads_input: bool,
 }
@@ -25,8 +25,8 @@ impl Confirm {
         Confirm { reads_input: files.any(|file| file.as_os_str() == "-"), ..self }
     }
 
-    /// Asks on a terminal, and fails unless the answer is yes. Returns whether it has asked. Scripts do not pay for the question,
-    /// which may need a request.
+    /// Prompts on a terminal, and fails unless the user confirms. Returns whether it prompted. The question is built lazily,
+    /// because it may need a request.
     pub(crate) fn ask(self, question: impl FnOnce() -> anyhow::Result<String>) -> anyhow::Result<bool> {
         let has_person =
             if self.reads_input { io::stderr().is_terminal() } else { io::stdin().is_terminal() };

@@ -19,7 +19,7 @@ pub(crate) struct ClaimCommand {
     campaign: String,
     /// ID of the user
     user: String,
-    /// Any text that identifies this claim. The same key is a retry, and another key is a new claim
+    /// Idempotency key. The same key is a retry, and another key is a new claim
     #[arg(long)]
     key: Option<String>,
     /// What the user chooses, such as store=gangnam. Repeat the option for more choices
@@ -28,7 +28,7 @@ pub(crate) struct ClaimCommand {
     /// Number of units, all or none [default: 1]
     #[arg(long, value_name = "N")]
     quantity: Option<u32>,
-    /// What is true of the user, such as grade=gold. Repeat the option for more facts
+    /// An attribute of the user, such as grade=gold. Repeat the option for more facts
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_pair)]
     fact: Vec<(String, String)>,
     #[command(flatten)]
@@ -55,16 +55,16 @@ pub(crate) enum CouponCommand {
     Redeem {
         /// Code of the coupon
         code: String,
-        /// Name of the till, shop or person that accepts the coupon
+        /// Point of sale (POS), shop or person that accepts the coupon
         #[arg(long)]
         by: String,
-        /// Any text that identifies this use. A retry with the same key succeeds again
+        /// Idempotency key. A retry with the same key succeeds again
         #[arg(long)]
         key: Option<String>,
         /// The order that uses the coupon. A retry with the same order succeeds again
         #[arg(long, conflicts_with = "key")]
         order: Option<String>,
-        /// The store that accepts the coupon. A coupon that its customer chose for another store is refused
+        /// The store that accepts the coupon. A coupon for another store is rejected
         #[arg(long)]
         store: Option<String>,
     },
@@ -76,7 +76,7 @@ pub(crate) enum CouponCommand {
         #[arg(long)]
         order: Option<String>,
     },
-    /// Make an unused coupon invalid for good. Its unit goes to the waitlist, or can be won again
+    /// Cancel an unused coupon permanently. Its unit goes to the waitlist, or can be won again
     Cancel {
         /// Code of the coupon
         code: String,
@@ -102,7 +102,7 @@ pub(crate) fn run_coupon(command: &CouponCommand, api: &ApiClient) -> anyhow::Re
             confirm.ask(|| {
                 let coupon = api.get(&format!("/v1/coupons/{}", encode_segment(code)))?.read::<Win>()?;
                 let WinDetails { user, campaign, .. } = &coupon.details;
-                Ok(format!("Cancel the coupon of {user} in {campaign} for good?"))
+                Ok(format!("Cancel the coupon of {user} in {campaign} permanently?"))
             })?;
             api.post(&format!("/v1/coupons/{}/cancel", encode_segment(code)), None, &CancelCoupon::default())?
         }

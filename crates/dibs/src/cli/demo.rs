@@ -26,7 +26,7 @@ use super::{
 
 /// Time until the campaign opens.
 const OPENS_IN: Duration = Duration::from_secs(2);
-/// The same for people, who need time to open the console.
+/// Time until the campaign opens in a terminal, where the user needs time to open the console.
 const OPENS_IN_FOR_PEOPLE: Duration = Duration::from_secs(10);
 const TEST_CLOCK: &str = "--test-clock";
 
@@ -36,8 +36,8 @@ pub(crate) struct DemoCommand {
     #[command(flatten)]
     rush: DemoArgs,
 
-    /// Run two nodes with their log in this database, and kill one during the rush: postgres://USER@HOST/DATABASE or
-    /// mysql://USER@HOST/DATABASE. The demo creates tables of its own, and deletes them
+    /// Show a failover between two nodes with their log in this database. Use postgres://USER@HOST/DATABASE or
+    /// mysql://USER@HOST/DATABASE. The demo kills one node under load. It creates its own tables, and deletes them
     #[arg(long, value_name = "URL", conflicts_with_all = ["draw", "keep"])]
     log: Option<String>,
 
@@ -45,13 +45,13 @@ pub(crate) struct DemoCommand {
     #[arg(long)]
     json: bool,
 
-    /// Arguments for the server, as for `dibs serve`: dibs demo -- --partitions 4
+    /// Arguments for `dibs serve`, such as -- --partitions 4
     #[arg(last = true, value_name = "ARGUMENT")]
     serve: Vec<String>,
 }
 
 impl DemoCommand {
-    /// Whether a person looks on. Then the server stays until Ctrl-C.
+    /// Whether the demo is interactive. Then the server runs until Ctrl-C.
     fn has_audience(&self) -> bool {
         !self.json && std::io::stdout().is_terminal()
     }
@@ -189,7 +189,7 @@ async fn run_demo(
     if !command.json {
         eprintln!(
             "Watch it live: {0}/console/live\n\n\
-             dibs serve is running on {0} with its data in {1}\n{2} users press {3} for {4} coupons\n",
+             dibs serve is running on {0} with its data in {1}\n{2} users claim {3} for {4} coupons\n",
             server.url,
             folder.display(),
             dibs_rush::count(command.rush.users),
@@ -201,7 +201,7 @@ async fn run_demo(
             dibs_rush::count(command.rush.stock)
         );
         if let Some(scripts) = command.rush.scripts.scripts {
-            eprintln!("{} scripts press before them\n", dibs_rush::count(scripts));
+            eprintln!("{} bots claim before them\n", dibs_rush::count(scripts));
         }
         if let Some(victim) = &victim {
             eprintln!("Half of them use a second node on {}, which is killed during the rush\n", victim.url);

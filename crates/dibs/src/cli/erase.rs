@@ -66,7 +66,8 @@ struct RequestArgs {
     #[arg(long, value_name = "DAYS", group = "whom")]
     after_days: Option<u16>,
 
-    /// Member of your JSON that names a user in sagas and dead letters, beside user, userId and user_id. Can be repeated
+    /// JSON field with a user ID in sagas and dead-lettered records, in addition to user, userId and user_id. Can be
+    /// repeated
     #[arg(long, value_name = "NAME")]
     member: Vec<String>,
 
@@ -91,7 +92,9 @@ pub(crate) fn run(command: &EraseCommand) -> anyhow::Result<Outcome> {
     let request = Request::from(command.request.clone());
     if !request.dry_run {
         let folder = command.data.display();
-        command.confirm.ask(|| Ok(format!("Erase user ids in {folder} for good? --dry-run shows which.")))?;
+        command
+            .confirm
+            .ask(|| Ok(format!("Erase user ids in {folder} permanently? --dry-run shows which.")))?;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let erased = runtime.block_on(async {
@@ -102,7 +105,7 @@ pub(crate) fn run(command: &EraseCommand) -> anyhow::Result<Outcome> {
             return socket::ask(server, &request).await;
         }
         dibs_server::check_clock(&command.data)?;
-        // Opening a copy would take it over.
+        // Opening a backup for writing would start a recovery from it.
         let scratch =
             (request.dry_run && is_copy(&command.data)).then(|| copy_of(&command.data)).transpose()?;
         let folder = scratch.as_ref().map_or(&*command.data, Scratch::path);
@@ -137,7 +140,7 @@ fn copy_of(folder: &Path) -> anyhow::Result<Scratch> {
 }
 
 impl EraseCommand {
-    /// Refuses what cannot work.
+    /// Rejects what cannot work.
     fn check(&self) -> anyhow::Result<()> {
         self.request
             .user
@@ -145,8 +148,9 @@ impl EraseCommand {
             .try_for_each(|user| UserId::check(user).map_err(|error| anyhow!("--user: {error}")))?;
         let folder = self.data.display();
         let log = self.data.join(TOPICS_FILE).metadata();
-        let owner =
-            log.with_context(|| format!("{folder} is no data folder that you can read: set --data"))?.uid();
+        let owner = log
+            .with_context(|| format!("{folder} is not a data folder that you can read: set --data"))?
+            .uid();
         if owner != rustix::process::geteuid().as_raw() {
             bail!(
                 "the new files would belong to you, and the server could not read them. Run this as the owner of {folder}: sudo -u '#{owner}' dibs erase …"

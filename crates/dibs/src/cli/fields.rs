@@ -60,7 +60,7 @@ pub(super) fn format_value(name: &str, value: &Value) -> String {
     let is_time =
         ["_at", "until", "valid_from", "confirm_by"].iter().any(|end| name.ends_with(end)) || name == "at";
     match value {
-        // Without an opening time, it is the beginning of all times.
+        // The API represents a missing opening time as the Unix epoch.
         Value::String(time) if name == "opens_at" && time.starts_with("1970-01-01T00:00:00") => {
             "at once".into()
         }

@@ -1,4 +1,4 @@
-//! What users of Dibs rely on: flags, variables, settings, routes, members of requests and answers, metrics and exit codes.
+//! The public interface: flags, variables, settings, routes, fields of requests and responses, metrics and exit codes.
 //!
 //! `tests/data/interface.txt` lists what a release has had. A line of this list may never disappear.
 
@@ -115,7 +115,7 @@ fn resolve<'a>(api: &'a Value, value: &'a Value) -> &'a Value {
     value["$ref"].as_str().and_then(|path| api.pointer(&path[1..])).unwrap_or(value)
 }
 
-/// Adds the type of a value, and those of its members. In answers, a schema whose name was promised has lines of its own.
+/// Adds the type of a value and of its fields. In responses, a schema with a released name has its own lines.
 fn add_schema(at: &str, schema: &Value, known @ (api, released): (&Value, &Lines), lines: &mut Lines) {
     let is_request = at.starts_with("request");
     if let Some(path) = schema["$ref"].as_str() {
@@ -141,7 +141,7 @@ fn add_schema(at: &str, schema: &Value, known @ (api, released): (&Value, &Lines
     }
     let required: Vec<&str> = schema["required"].as_array().into_iter().flatten().map(text).collect();
     for (name, member) in schema["properties"].as_object().into_iter().flatten() {
-        // Clients may leave out a member of a request, and need not check for a member of an answer.
+        // Clients rely on optional request fields staying optional, and on required response fields staying present.
         match (is_request, required.contains(&&**name)) {
             (true, false) => drop(lines.insert(format!("{at}.{name} is optional"))),
             (false, true) => drop(lines.insert(format!("{at}.{name} is always there"))),

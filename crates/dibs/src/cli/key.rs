@@ -21,8 +21,8 @@ pub(crate) enum KeyCommand {
     Create {
         /// Name of the key: letters, digits, dots, hyphens and underscores. The log records it with each change
         name: String,
-        /// Permissions: viewer reads; till redeems coupons; service acts for any user; backend does both; operator manages campaigns;
-        /// admin does everything
+        /// One of viewer, till, service, backend, operator or admin. A viewer reads; till redeems coupons at a point of sale
+        /// (POS); service acts for any user; backend does both; operator manages campaigns; admin does everything
         #[arg(long, value_parser = PossibleValuesParser::new(Role::ALL.map(Role::name)))]
         role: String,
         /// Time until the key expires, such as 12h or 90d [default: never]
@@ -31,7 +31,7 @@ pub(crate) enum KeyCommand {
     },
     /// List the names, roles and expiry times of all API keys
     List,
-    /// Revoke an API key. Requests with it are refused from now on
+    /// Revoke an API key. Requests with it are rejected from now on
     Revoke {
         /// Name of the key
         name: String,

@@ -64,7 +64,7 @@ fn write_line(mut line: String) {
     let _ = std::io::stderr().write_all(line.as_bytes());
 }
 
-/// The least important level that is written, by the first letters of a module's path. Longer ones come first.
+/// Minimum log level by module path prefix, longest prefix first.
 struct Levels(Vec<(String, LevelFilter)>);
 
 impl Levels {

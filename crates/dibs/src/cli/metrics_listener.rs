@@ -9,7 +9,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-/// Time limit for a request and its answer.
+/// Time limit for a request and its response.
 const TIME_LIMIT: Duration = Duration::from_secs(5);
 /// Delay after a connection could not be accepted, for example without a free file descriptor.
 const ACCEPT_RETRY: Duration = Duration::from_millis(50);

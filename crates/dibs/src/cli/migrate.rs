@@ -22,11 +22,12 @@ use super::{ledger::LedgerLogin, outcome::InvalidConfig, process::StopSignals};
 /// `dibs migrate`
 #[derive(clap::Args)]
 pub(crate) struct MigrateCommand {
-    /// Data folder of a server, running or stopped, or the --log of a cluster: postgres://..., mysql://... or kafka://...
+    /// Source data folder or cluster log. The server can be running. A cluster log is postgres://..., mysql://... or
+    /// kafka://...
     #[arg(long, value_name = "DIR|URL")]
     from: LogSetting,
 
-    /// The --log of the cluster to copy to, or a folder for a copy of the cluster's log
+    /// Destination cluster log or data folder
     #[arg(long, value_name = "URL|DIR")]
     to: LogSetting,
 

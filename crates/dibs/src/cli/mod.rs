@@ -49,8 +49,8 @@ use variables::EmptyVariables;
 /// Start with `dibs demo`. It starts a server on this machine, and 100,000 users claim 1,000 coupons. Then it checks that
 /// exactly 1,000 coupons were issued.
 ///
-/// Exit codes: 0 success; 1 the server refused the request, or a check failed; 2 invalid arguments or configuration;
-/// 3 any other error.
+/// Exit codes: 0 success; 1 the server rejected the request, or a check failed; 2 invalid arguments or configuration; 3 any
+/// other error.
 #[derive(Parser)]
 #[command(version, about, max_term_width = 110)]
 pub(crate) struct Dibs {
@@ -61,18 +61,19 @@ pub(crate) struct Dibs {
     #[arg(short, long, global = true, action = clap::ArgAction::Count)]
     verbose: u8,
 
-    /// Form of the log messages on stderr. json writes one object per line
+    /// Format of the log messages on stderr. json writes one object per line
     #[arg(long, env = "DIBS_LOG_FORMAT", value_name = "FORMAT", default_value = "text", global = true)]
     log_format: LogFormat,
 }
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run the server: HTTP API, event log and coupon database in one process
+    /// Run the server: HTTP API, console, event log and coupon database
     Serve(Box<serve::ServeCommand>),
     /// Run only the embedded event log, as a Kafka broker with one node
     Broker(broker::BrokerCommand),
-    /// Try it out: start a server, send the claims of many users, and check the result
+    /// Try Dibs with a temporary server and simulated users. Some users claim too early or twice, and some connections are
+    /// dropped on purpose. The demo then checks that exactly the right coupons were issued
     Demo(demo::DemoCommand),
     /// Create, show and change campaigns
     #[command(subcommand_required = true, arg_required_else_help = true)]
@@ -84,7 +85,7 @@ enum Command {
     },
     /// Claim a coupon for a user
     Claim(coupon::ClaimCommand),
-    /// Show and redeem coupons
+    /// Show, redeem and cancel coupons
     #[command(subcommand_required = true, arg_required_else_help = true)]
     Coupon {
         #[command(subcommand)]
@@ -100,7 +101,7 @@ enum Command {
         #[command(flatten)]
         api: ApiClient,
     },
-    /// Validate, show and repair sagas
+    /// Validate, show and repair sagas (multi-step workflows)
     #[command(subcommand_required = true, arg_required_else_help = true)]
     Saga {
         #[command(subcommand)]
@@ -108,17 +109,17 @@ enum Command {
         #[command(flatten)]
         api: ApiClient,
     },
-    /// Load test: send the claims of many users to a server, and check that it issued exactly the right coupons
+    /// Load-test a server, and verify the coupons that it issues. The coupons are real, so use a test installation
     Rush(dibs_rush::RushArgs),
-    /// Decide all claims again from the log, and compare the result with the ledger and with receipts
+    /// Check the ledger (coupon database) against the log. Replays all claims, and can also check receipts
     Audit(audit::AuditCommand),
     /// Rebuild the ledger from the log in an empty database
     Replay(replay::ReplayCommand),
-    /// Copy the log, the SQLite ledger and the keys of a server, while it runs
+    /// Back up the log, the SQLite ledger and the keys. The server can keep running
     Backup(backup::BackupCommand),
-    /// Make a data folder from copies
+    /// Restore a data folder from backups
     Restore(backup::RestoreCommand),
-    /// After a start on a copy: show what may be missing, and take back the wins that receipts prove
+    /// Recover lost wins after a failover or a restore
     #[command(subcommand_required = true, arg_required_else_help = true)]
     TakeOver {
         #[command(subcommand)]
@@ -128,9 +129,9 @@ enum Command {
     },
     /// Erase user ids from the log and the ledger
     Erase(erase::EraseCommand),
-    /// Move the log between a data folder and a cluster, whose log is in a database or in Kafka
+    /// Move the log between a data folder and a cluster. A cluster's log is in a database or in Kafka
     Migrate(migrate::MigrateCommand),
-    /// Find the rows that differ between two tables, also in different databases
+    /// Find the rows that differ between two tables. They can be in different databases
     Reconcile(Box<reconcile::ReconcileCommand>),
     /// Publish the outbox table of any service to Kafka or to a webhook
     Relay(Box<relay::RelayCommand>),
@@ -140,7 +141,7 @@ enum Command {
         #[command(subcommand)]
         command: receipt::ReceiptCommand,
     },
-    /// Create, show, change and delete Kafka topics, like kafka-topics.sh
+    /// Manage topics, like kafka-topics.sh
     #[command(subcommand_required = true, arg_required_else_help = true)]
     Topic {
         #[command(subcommand)]
@@ -151,11 +152,11 @@ enum Command {
         #[arg(long, global = true)]
         json: bool,
     },
-    /// Send lines of text to Kafka as records, like kafka-console-producer.sh
+    /// Send lines of text as records, like kafka-console-producer.sh
     Produce(kafka::produce::ProduceCommand),
-    /// Print records from Kafka, like kafka-console-consumer.sh
+    /// Print records, like kafka-console-consumer.sh
     Consume(kafka::consume::ConsumeCommand),
-    /// Show, reset and delete Kafka consumer groups, like kafka-consumer-groups.sh
+    /// Manage consumer groups, like kafka-consumer-groups.sh
     #[command(subcommand_required = true, arg_required_else_help = true)]
     Group {
         #[command(subcommand)]
@@ -166,7 +167,8 @@ enum Command {
         #[arg(long, global = true)]
         json: bool,
     },
-    /// Show records that consumers could not process (topics ending with -dlt), and send them back to their topics
+    /// Inspect and replay dead-letter topics (DLT, DLQ). Their names end with -dlt, and they hold records that consumers
+    /// could not process
     #[command(subcommand_required = true, arg_required_else_help = true)]
     DeadLetter {
         #[command(subcommand)]

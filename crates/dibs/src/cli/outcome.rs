@@ -13,7 +13,7 @@ pub(crate) enum Outcome {
     Failure,
 }
 
-/// The server or a Kafka broker refused the request, with this explanation. Exit code 1.
+/// The server or a Kafka broker rejected the request, with this explanation. Exit code 1.
 #[derive(Debug)]
 pub(crate) struct Refused(pub(crate) String);
 
@@ -49,7 +49,7 @@ pub(crate) fn name_variable(mut error: clap::Error, args: &[String]) -> clap::Er
     error
 }
 
-/// Removes the password from a refused URL, which clap would quote.
+/// Removes the password from an invalid URL, which clap would quote.
 pub(crate) fn hide_password(mut error: clap::Error) -> clap::Error {
     if let Some(ContextValue::String(argument)) = error.get(ContextKind::InvalidArg)
         && let Some(ContextValue::String(value)) = error.get(ContextKind::InvalidValue)

@@ -10,7 +10,7 @@ use super::outcome::Outcome;
 /// `dibs receipt …`
 #[derive(Subcommand)]
 pub(crate) enum ReceiptCommand {
-    /// Verify the signature of a receipt with the server's public key, and print the win that it proves
+    /// Verify the signature of a receipt, and print the win that it proves
     Verify {
         /// The receipt, or - to read it from standard input
         receipt: String,

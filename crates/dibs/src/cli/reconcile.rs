@@ -70,7 +70,7 @@ pub(crate) struct ReconcileCommand {
     #[arg(long, requires = "repair")]
     execute: bool,
 
-    /// Most rows that --sql or --outbox may change. If more differ, nothing is printed or changed, but what they have in common
+    /// Maximum number of rows that --sql or --outbox may change. If more differ, only a summary is printed
     #[arg(long, value_name = "ROWS", default_value_t = 1_000, requires = "repair")]
     max_changes: usize,
 
@@ -98,7 +98,7 @@ pub(crate) fn run(command: &ReconcileCommand) -> anyhow::Result<Outcome> {
 }
 
 impl ReconcileCommand {
-    /// Refuses impossible combinations before a comparison that may take minutes.
+    /// Rejects impossible combinations before a comparison that may take minutes.
     fn check(&self) -> anyhow::Result<()> {
         let tables = "a table in PostgreSQL, MySQL or MariaDB";
         ensure!(!self.sql || self.right.is_table(), "--sql repairs the right side, which must be {tables}");
@@ -221,7 +221,7 @@ impl ReconcileCommand {
             Some(_) => eprintln!("{count} events were written to the outbox table."),
             None => eprintln!("{count} statements were executed in {changed}."),
         }
-        // The others are comments: a person must decide.
+        // The other lines are SQL comments about differences that need a manual decision.
         Ok(if count == statements.len() { Outcome::Success } else { Outcome::Failure })
     }
 

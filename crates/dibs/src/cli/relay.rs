@@ -22,7 +22,7 @@ use super::{
     table::format_table,
 };
 
-/// How long the relay may go on after a signal to stop.
+/// Grace period after a stop signal.
 const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// `dibs relay`
@@ -32,11 +32,11 @@ pub(crate) struct RelayCommand {
     #[command(flatten)]
     outbox: OutboxArgs,
 
-    /// Where the events go: Kafka as HOST:PORT,HOST:PORT,... or a webhook as https://...
+    /// Kafka brokers (HOST:PORT,...) or a webhook (https://...)
     #[arg(long, value_name = "HOST:PORT|URL", required = true)]
     to: Option<String>,
 
-    /// Topic of an event whose row names none. {aggregatetype} stands for the column aggregatetype
+    /// Default topic for events. {aggregatetype} stands for the column aggregatetype
     #[arg(long, value_name = "NAME", default_value = "outbox.event.{aggregatetype}")]
     topic: String,
 
@@ -52,12 +52,12 @@ pub(crate) struct RelayCommand {
     #[arg(long, value_name = "FILE")]
     to_config: Option<PathBuf>,
 
-    /// File with the secret that signs webhooks: whsec_ and a key in base64 (Standard Webhooks). While you replace it, the
-    /// file has both
+    /// File with the secret that signs webhooks: whsec_ and a key in base64 (Standard Webhooks). During a rotation, list
+    /// both secrets
     #[arg(long, env = "DIBS_WEBHOOK_SECRET_FILE", value_name = "FILE")]
     webhook_secret_file: Option<PathBuf>,
 
-    /// File with certificates of authorities that the webhook may use, in PEM [default: those of the system]
+    /// PEM file with certificate authorities (CAs) to trust for the webhook [default: the system's CAs]
     #[arg(long, env = "DIBS_WEBHOOK_CA_FILE", value_name = "FILE")]
     webhook_ca_file: Option<PathBuf>,
 
@@ -116,22 +116,22 @@ fn parse_time_zone(text: &str) -> Result<TimeZone, String> {
     zone.map_err(|_| "use a name such as Asia/Seoul, or a difference from UTC such as +09:00".to_owned())
 }
 
-/// Commands for events that the target refuses. Each holds back the later events of its aggregate.
+/// Commands for events that the target rejects. Each blocks the later events of its aggregate.
 #[derive(clap::Subcommand)]
 enum ErrorsCommand {
-    /// List the refused events
+    /// List the events that the target rejects
     Refused {
         /// Print JSON
         #[arg(long)]
         json: bool,
     },
-    /// Try refused events again now
+    /// Retry rejected events now
     Retry {
         /// Ids of the events
         #[arg(required = true)]
         ids: Vec<String>,
     },
-    /// Delete refused events without publishing them. With --where and --mark, mark them instead
+    /// Delete rejected events without publishing them. With --where and --mark, mark them instead
     Skip {
         /// Ids of the events
         #[arg(required = true)]

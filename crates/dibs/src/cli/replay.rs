@@ -75,7 +75,7 @@ pub(crate) fn run(mut command: ReplayCommand) -> anyhow::Result<()> {
         ledger.close().await;
         if let Some(Waiting { campaign, rank, reason }) = refused.first() {
             bail!(
-                "the database refuses {} coupons, such as {campaign} rank {rank}: {reason}. A server with this ledger writes \
+                "the database rejects {} coupons, such as {campaign} rank {rank}: {reason}. A server with this ledger writes \
                  them when the cause is gone",
                 refused.len()
             );

@@ -40,7 +40,7 @@ pub(crate) enum SagaCommand {
         /// JSON object that the services get
         #[arg(default_value = "{}")]
         input: String,
-        /// Text that identifies the saga. The same key does not start another one [default: random]
+        /// Idempotency key. A retry with the same key starts no second saga [default: random]
         #[arg(long)]
         key: Option<String>,
     },
@@ -57,11 +57,11 @@ pub(crate) enum SagaCommand {
         /// ID of the saga
         id: String,
     },
-    /// Send the open commands of sagas again
+    /// Resend the pending commands of sagas
     Retry(ActionArgs),
-    /// Go on without the open commands. They were not done
+    /// Skip the pending commands, and continue
     Skip(ActionArgs),
-    /// Go on, because you have done what the open commands ask for
+    /// Mark the pending commands as done manually, and continue
     Done(ActionArgs),
     /// Undo all steps of sagas
     Compensate(ActionArgs),
@@ -70,7 +70,7 @@ pub(crate) enum SagaCommand {
         /// Name of the topic, such as payments.commands
         topic: String,
     },
-    /// Let the held commands to a topic leave, slowly at first
+    /// Release the held commands to a topic, slowly at first
     Resume {
         /// Name of the topic
         topic: String,

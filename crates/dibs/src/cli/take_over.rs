@@ -1,4 +1,4 @@
-//! `dibs take-over`: what a server may lack after it was started on a copy.
+//! `dibs take-over`: recovery of lost wins after a failover or a restore.
 
 use std::{
     fs::File,
@@ -22,9 +22,9 @@ const MAX_FILE_BYTES: u64 = 1 << 30;
 /// `dibs take-over …`
 #[derive(Subcommand)]
 pub(crate) enum TakeOverCommand {
-    /// Show which campaigns wait since a restore, and how many wins each may lack
+    /// List campaigns that are paused after a restore. Shows how many wins each may have lost
     Show,
-    /// Take back the lost wins that receipts prove. It is safe to repeat this
+    /// Recover lost wins from their receipts. It is safe to repeat this
     Receipts {
         /// File with one receipt per line, or - for standard input
         file: PathBuf,
@@ -32,8 +32,8 @@ pub(crate) enum TakeOverCommand {
         #[arg(long)]
         restock: bool,
     },
-    /// Tell a stopped server that its data folder is an older state, such as a snapshot of the disk. Copies from `dibs backup`
-    /// know this already
+    /// Mark a data folder as restored, for example from a disk snapshot. Stop the server first. Backups from `dibs backup`
+    /// are already marked
     Declare {
         /// The data folder
         #[arg(long, env = "DIBS_DATA", value_name = "DIR", default_value = "dibs-data")]
@@ -61,7 +61,7 @@ pub(crate) fn run(command: &TakeOverCommand, api: &ApiClient) -> anyhow::Result<
 
 fn describe(restore: &TakeOver) -> String {
     let (Some(restored), Some(until)) = (restore.restored_at, restore.complete_until) else {
-        return "This log was never restored from a copy\n".into();
+        return "This log was never restored from a backup\n".into();
     };
     let mut text = format!("Restored at {}\n", local_time(restored));
     let earlier =
@@ -114,7 +114,7 @@ fn describe(restore: &TakeOver) -> String {
 
 fn send_receipts(api: &ApiClient, file: &Path, restock: bool) -> anyhow::Result<Outcome> {
     let text = read_text(file).with_context(|| format!("cannot read {}", file.display()))?;
-    // Spreadsheets and `jq` put quotes around a text.
+    // Spreadsheets and `jq` put quotes around strings.
     let text = text.replace("\r\n", "\n");
     let lines =
         text.split(['\n', '\r']).map(|line| line.trim_matches(|c: char| c.is_whitespace() || c == '"'));

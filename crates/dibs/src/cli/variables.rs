@@ -1,6 +1,6 @@
 //! Variables that are empty, as compose files and Helm charts produce them.
 //!
-//! An empty variable counts as not set. It is refused if nothing else sets the same, and if the default would weaken security or
+//! An empty variable counts as not set. It is rejected if nothing else sets the same, and if the default would weaken security or
 //! use another place for the data.
 
 use std::{collections::BTreeSet, ffi::OsStr};

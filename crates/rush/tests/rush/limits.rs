@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::fake::{FakeServer, Fault, Twist};
 use crate::{assert_exact, assert_problem, rush};
 
-/// Each user presses four times with keys, and three users share a device.
+/// Each user claims four times with keys, and three users share a device.
 const LOAD: &str = "--users 60 --press 4 --keys --share device=3 --patience 1s";
 
 /// An open campaign with one round, whose limits all refuse claims. The stores have 32 units together.
@@ -78,13 +78,13 @@ async fn a_counter_above_its_max_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refusal_by_a_limit_with_room_is_reported() {
+async fn a_refusal_by_a_limit_with_capacity_is_reported() {
     for (twist, definition, words) in [
-        (Twist::RefusesEarly("user"), only(0), "there is room in the limit per user"),
-        (Twist::RefusesEarly("device"), only(1), "there is room in the limit per device"),
-        (Twist::RefusesEarly("store"), only(2), "there is room in the limit per round, store"),
-        (Twist::RefusesWithStockLeft, with("stock", 15.into()), "there is room in the stock"),
-        (Twist::WaitlistsWithRoom, only(2), "was put on the waitlist"),
+        (Twist::RefusesEarly("user"), only(0), "capacity remains in the limit per user"),
+        (Twist::RefusesEarly("device"), only(1), "capacity remains in the limit per device"),
+        (Twist::RefusesEarly("store"), only(2), "capacity remains in the limit per round, store"),
+        (Twist::RefusesWithStockLeft, with("stock", 15.into()), "capacity remains in the stock"),
+        (Twist::WaitlistsWithCapacity, only(2), "was put on the waitlist"),
         (Twist::NamesAnUnknownLimit, only(2), "the campaign has no such limit"),
     ] {
         assert_problem(&rush_event(twist, definition, LOAD).await, "under_issued", words);

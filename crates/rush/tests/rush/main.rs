@@ -25,7 +25,7 @@ async fn rush_at(url: &str, more: &str) -> Result<Report, RushError> {
     run(plan, &Silent).await
 }
 
-/// Runs 300 users with three presses each, for 50 coupons. One claim in ten loses its connection.
+/// Runs 300 users with three attempts each, for 50 coupons. One claim in ten loses its connection.
 async fn rush_with(fault: Fault) -> Report {
     let fake = FakeServer::start(fault).await;
     fake.campaign("c", 50, 1, 20);
@@ -56,7 +56,7 @@ async fn a_correct_server_has_no_problems() {
     assert_eq!((report.stock, report.won, report.issued, report.remaining), (50, 50, 50, 0));
     assert_eq!((report.presses, report.pressed, report.given_up), (900, 900, 0));
     assert!(report.drops > 0 && report.retries >= report.drops);
-    // Each press has exactly one final verdict. Presses before the opening are retried.
+    // Each attempt has exactly one final verdict. Attempts before the opening are retried.
     let verdicts: u64 =
         ["won", "already_won", "sold_out"].iter().filter_map(|v| report.outcomes.get(v)).sum();
     assert_eq!(verdicts, 900);

@@ -39,7 +39,7 @@ pub fn is_webhook(to: &str) -> bool {
     to.starts_with("https://") || to.starts_with("http://")
 }
 
-/// Prepares a webhook. `authorities` has certificates that it may use beside those of the system.
+/// Prepares a webhook. `authorities` has CA certificates to trust in addition to the system's.
 pub fn webhook(url: &str, secret: Option<&Path>, authorities: Option<&Path>) -> anyhow::Result<Target> {
     let Some(file) = secret else {
         bail!(

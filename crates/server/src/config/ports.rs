@@ -9,13 +9,13 @@ use rustix::process::{Resource, getrlimit};
 
 use super::ServerSettings;
 
-/// No system has as many open files. A larger setting means "no limit".
+/// Exceeds the open file limit of any system. A larger setting means "no limit".
 const MAX_CONNECTIONS: usize = 1 << 30;
-/// Most connections that wait beyond `--connections`. Each costs a socket and about a kilobyte.
+/// Maximum number of connections that wait beyond `--connections`. Each costs a socket and about a kilobyte.
 const WAITING: usize = 4_096;
 /// Memory for a connection, with the kernel's share, TLS and a request in flight.
 const CONNECTION_BYTES: u64 = 16 * 1024;
-/// Most event streams unless a setting says otherwise. Each needs about 20 KB.
+/// Maximum number of event streams unless a setting says otherwise. Each needs about 20 KB.
 const EVENT_STREAMS: usize = 12_288;
 
 /// What the process may use.
@@ -93,7 +93,7 @@ fn capacity(setting: Option<usize>, share: usize) -> Capacity {
     }
 }
 
-/// Most event streams at a port. They never give way, so they must leave room for others.
+/// Maximum number of event streams on a port. Streams are never evicted, so they must leave capacity for other connections.
 pub(super) fn event_streams(settings: &ServerSettings, main: Capacity) -> usize {
     settings.event_streams.unwrap_or((main.open * 3 / 4).min(EVENT_STREAMS)).min(MAX_CONNECTIONS)
 }

@@ -42,7 +42,7 @@ fn time_of_day(text: &str) -> anyhow::Result<Timestamp> {
     })
 }
 
-/// Returns how many presses are kept. `None` if presses are not recorded.
+/// Returns the retention of recorded claim attempts. `None` if they are not recorded.
 pub(super) fn press_limits(settings: &ServerSettings) -> anyhow::Result<Option<TopicLimits>> {
     let megabytes = settings.press_mb.expect("has a default");
     let days = settings.press_days.expect("has a default");

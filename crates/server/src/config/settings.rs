@@ -17,11 +17,11 @@ use super::{
 #[derive(clap::Args, Deserialize, Serialize, Default, Clone, Debug)]
 #[serde(deny_unknown_fields)]
 pub struct ServerSettings {
-    /// Folder for all data: the log, snapshots, the secret and the ledger [default: dibs-data]
+    /// Folder for all data. It holds the log, snapshots, the secret and the ledger [default: dibs-data]
     #[arg(long, env = "DIBS_DATA", value_name = "DIR", help_heading = "Data")]
     pub data: Option<PathBuf>,
 
-    /// Where the log is: a folder, or for several nodes postgres://USER@HOST/DATABASE, mysql://USER@HOST/DATABASE or
+    /// Location of the event log. A folder, or for a cluster postgres://USER@HOST/DATABASE, mysql://USER@HOST/DATABASE or
     /// kafka://HOST:PORT,HOST:PORT,... [default: the data folder]
     #[arg(long, env = "DIBS_LOG", value_name = "DIR|URL", hide_env_values = true, help_heading = "Data")]
     pub log: Option<LogSetting>,
@@ -34,7 +34,7 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_LISTEN", value_name = "ADDR:PORT", help_heading = "Network")]
     pub listen: Option<String>,
 
-    /// Second address that serves only what customers need: event pages, the status of a campaign, and their own claims [default:
+    /// Separate address for customers. Serves only event pages, the status of a campaign, and their own claims [default:
     /// none]
     #[arg(long, env = "DIBS_PUBLIC_LISTEN", value_name = "ADDR:PORT", help_heading = "Network")]
     pub public_listen: Option<String>,
@@ -106,18 +106,18 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_LEDGER_CONNECTIONS", value_name = "N", help_heading = "Ledger")]
     pub ledger_connections: Option<usize>,
 
-    /// How much longer than a small transaction a large one may take in a database server. Dibs writes fewer coupons at
-    /// once if it takes longer. 0 uses the full speed of the server [default: 25]
+    /// Extra latency that a batch may add to a database transaction. Above it, Dibs writes smaller batches. 0 turns this
+    /// throttle off [default: 25]
     #[arg(long, env = "DIBS_LEDGER_LATENCY_MS", value_name = "MS", help_heading = "Ledger")]
     pub ledger_latency_ms: Option<u64>,
 
-    /// File that names your own coupon table in the ledger's database and what goes into its columns, in TOML. `off`
-    /// gives up a table that an earlier start had [default: none]
+    /// TOML file that maps coupons to a table of your own. The table is in the ledger's database. `off` stops writing a
+    /// table that was configured earlier [default: none]
     #[arg(long, env = "DIBS_COUPON_TABLE", value_name = "FILE", help_heading = "Ledger")]
     pub coupon_table: Option<PathBuf>,
 
-    /// Where events such as "issued" and "sold_out" go: a topic, or a webhook as https://... With "off" they stay in the
-    /// ledger's outbox table, for a relay of your own [default: dibs.coupons, or off if the log is in a database]
+    /// Topic or webhook URL for events such as "issued" and "sold_out". With "off" they stay in the ledger's outbox table,
+    /// for your own relay [default: dibs.coupons, or off if the log is in a database]
     #[arg(long, env = "DIBS_EVENTS", value_name = "TOPIC|URL|off", help_heading = "Events and pages")]
     pub events: Option<String>,
 
@@ -125,12 +125,12 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_EVENT_KEY", value_name = "user|campaign", help_heading = "Events and pages")]
     pub event_key: Option<String>,
 
-    /// File with the secret that signs webhooks: whsec_ and a key in base64 (Standard Webhooks). While you replace it, the
-    /// file has both
+    /// File with the secret that signs webhooks: whsec_ and a key in base64 (Standard Webhooks). During a rotation, list
+    /// both secrets
     #[arg(long, env = "DIBS_WEBHOOK_SECRET_FILE", value_name = "FILE", help_heading = "Events and pages")]
     pub webhook_secret_file: Option<PathBuf>,
 
-    /// File with certificates of authorities that the webhook may use, in PEM [default: those of the system]
+    /// PEM file with certificate authorities (CAs) to trust for the webhook [default: the system's CAs]
     #[arg(long, env = "DIBS_WEBHOOK_CA_FILE", value_name = "FILE", help_heading = "Events and pages")]
     pub webhook_ca_file: Option<PathBuf>,
 
@@ -152,17 +152,16 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_ADMIN_KEY", value_name = "KEY", hide_env_values = true, help_heading = "Logins")]
     pub admin_key: Option<Redacted>,
 
-    /// HTTP header that contains the user's ID. Use it only behind a gateway that sets this header
+    /// HTTP header that contains the user's ID. Use it only behind a reverse proxy that sets this header
     #[arg(long, env = "DIBS_USER_HEADER", value_name = "NAME", help_heading = "Logins")]
     pub user_header: Option<String>,
 
-    /// Give each browser that opens an event page a user of its own, by a cookie. For trials on this machine: only with a
-    /// loopback address
+    /// Treat each browser as a user, for local testing. Uses a cookie, and needs a loopback address
     #[arg(long, env = "DIBS_DEMO_USERS", help_heading = "Logins")]
     #[serde(default)]
     pub demo_users: bool,
 
-    /// Know customers only by their personal links, for a shop without a login
+    /// Identify customers only by their personal links, for a shop without a login
     #[arg(long, env = "DIBS_LINKS_ONLY", help_heading = "Logins")]
     #[serde(default)]
     pub links_only: bool,
@@ -204,8 +203,8 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_JWT_ISSUER_USERS", value_name = "MODE", value_parser = ["separate", "shared"], help_heading = "Logins")]
     pub jwt_issuer_users: Option<String>,
 
-    /// Claims that make a JWT a login, such as type=access. Separate several with commas. A claim that is named twice needs one of
-    /// its values [default: none]
+    /// JWT claims that a token must have, such as type=access. Separate several with commas. If a claim is listed twice,
+    /// either value is accepted [default: none]
     #[arg(
         long,
         env = "DIBS_JWT_REQUIRE",
@@ -216,12 +215,12 @@ pub struct ServerSettings {
     #[serde(default)]
     pub jwt_require: Vec<String>,
 
-    /// Required audience (aud) of users' JWTs, or several with commas, such as those of website and app [default: JWTs with an audience are refused]
+    /// Required audience (aud) of users' JWTs. Separate several with commas [default: JWTs with an audience are rejected]
     #[arg(long, env = "DIBS_JWT_AUDIENCE", value_name = "TEXT", help_heading = "Logins")]
     pub jwt_audience: Option<String>,
 
-    /// Web pages of other sites that may use the API, such as https://shop.example.com. Separate several with commas [default:
-    /// none]
+    /// Origins that may call the API from a browser (CORS), such as https://shop.example.com. Separate several with commas
+    /// [default: none]
     #[arg(
         long,
         env = "DIBS_ALLOW_ORIGIN",
@@ -240,8 +239,7 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_ISSUE_RATE", value_name = "N/s", help_heading = "Ledger")]
     pub issue_rate: Option<String>,
 
-    /// Longest time in milliseconds for which coupons are written to the ledger later during a rush, so that claims are
-    /// answered faster [default: 5000]
+    /// Maximum delay of ledger writes under peak load, in milliseconds. Deferring them speeds up claims [default: 5000]
     #[arg(long, env = "DIBS_ISSUE_DELAY_MS", value_name = "MS", help_heading = "Ledger")]
     pub issue_delay_ms: Option<u64>,
 
@@ -263,12 +261,12 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_CONFIRM_TIME", value_name = "DATE", help_heading = "Data")]
     pub confirm_time: Option<String>,
 
-    /// After a start on a copy, let campaigns continue at once. Each one that has opened keeps this many units unsold, for wins that the copy lacks
-    /// [default: campaigns wait for `dibs campaign resume --missing-wins`]
+    /// After a restore, resume campaigns at once. Each opened campaign withholds this many units for wins that the backup
+    /// lacks [default: campaigns wait for `dibs campaign resume --missing-wins`]
     #[arg(long, env = "DIBS_MISSING_WINS", value_name = "N", help_heading = "Data")]
     pub missing_wins: Option<u64>,
 
-    /// Take the ledger over although its server has not failed: it is running, or has stopped cleanly. A running server then stops
+    /// Force a failover from a server that is running or has stopped cleanly. A running server loses the ledger, and stops
     #[arg(long, help_heading = "Data")]
     #[serde(skip)]
     pub displace: bool,
@@ -288,8 +286,8 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_EVENT_STREAMS", value_name = "N", help_heading = "Network")]
     pub event_streams: Option<usize>,
 
-    /// Milliseconds in which the first request of a connection must arrive. Later, the connection is closed after 62 times as long
-    /// without a request [default: 15000]
+    /// Timeout for the first request of a connection, in milliseconds. The keep-alive timeout is 62 times as long [default:
+    /// 15000]
     #[arg(long, env = "DIBS_IDLE_MS", value_name = "MS", help_heading = "Network")]
     pub idle_ms: Option<u64>,
 
@@ -301,11 +299,11 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_IMPORT_MS", value_name = "MS", help_heading = "Network")]
     pub import_ms: Option<u64>,
 
-    /// Largest size in MB of the topic dibs.presses, which records every answered claim. 0 records none [default: 1024]
+    /// Maximum size in MB of the topic dibs.presses, which records every claim attempt. 0 records none [default: 1024]
     #[arg(long, env = "DIBS_PRESS_MB", value_name = "MB", help_heading = "Retention")]
     pub press_mb: Option<u64>,
 
-    /// Days after which recorded presses are deleted [default: 30]
+    /// Days after which recorded claim attempts are deleted [default: 30]
     #[arg(long, env = "DIBS_PRESS_DAYS", value_name = "DAYS", help_heading = "Retention")]
     pub press_days: Option<u64>,
 
@@ -440,7 +438,7 @@ impl ServerSettings {
 
     /// Returns the settings as a configuration file, without secrets.
     pub fn to_toml(&self) -> anyhow::Result<String> {
-        // Texts, numbers and lists of JSON are valid TOML, but for one control character.
+        // JSON strings, numbers and arrays are valid TOML, except for the DEL character.
         let values = serde_json::to_value(self)?;
         let set = values.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
         Ok(set.map(|(name, value)| format!("{name} = {value}\n").replace('\x7f', "\\u007f")).collect())

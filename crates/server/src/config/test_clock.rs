@@ -12,7 +12,7 @@ use super::{ServerSettings, events::is_webhook};
 /// seem older than their campaign.
 pub(super) const APPEND_TIME: (&str, &str) = ("log.message.timestamp.type", "LogAppendTime");
 
-/// Refuses what lets other machines reach a test clock, and what cannot follow one.
+/// Rejects settings that expose a test clock to other machines, or that depend on real time.
 pub(super) fn check(
     settings: &ServerSettings,
     http: &[(Port, SocketAddr)],
@@ -36,7 +36,7 @@ pub(super) fn check(
         settings.events.as_deref().is_none_or(|to| !is_webhook(to) || dibs_outbound::is_on_this_machine(to)),
         "--test-clock sends no webhook to another machine, which could take it for real. Give --events a URL on 127.0.0.1"
     );
-    // The secret tells a ledger whose it is, and makes codes and receipts.
+    // A production secret would let the test write to the production ledger, and create valid codes and receipts.
     ensure!(
         settings.secret.is_none() && settings.secret_file.is_none(),
         "--test-clock makes a secret of its own, so that no real ledger, code or receipt fits it. Remove --secret and --secret-file"

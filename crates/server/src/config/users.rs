@@ -75,7 +75,7 @@ fn required_claim(text: &str) -> anyhow::Result<(String, String)> {
 fn demo_users(listen: &[(Port, SocketAddr)], has_real_users: bool) -> anyhow::Result<UserSource> {
     if let Some((_, open)) = listen.iter().find(|(_, address)| !address.ip().is_loopback()) {
         bail!(
-            "--demo-users is for trials: anyone who can reach {open} could take all coupons. Listen on 127.0.0.1, or identify \
+            "--demo-users is for local testing: anyone who can reach {open} could take all coupons. Listen on 127.0.0.1, or identify \
              your users with --user-header or --jwt-key"
         );
     }

@@ -1,4 +1,4 @@
-//! `dibs restore` and `dibs backup --verify`: make a data folder from copies.
+//! `dibs restore` and `dibs backup --verify`: build a data folder from backups.
 
 use std::{
     fs::File,
@@ -25,7 +25,7 @@ pub(crate) struct RestoreCommand {
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
 
-    /// Data folder to create, or to continue with a later copy
+    /// Data folder to create, or to update with a later backup
     #[arg(long, env = "DIBS_DATA", value_name = "DIR", default_value = "dibs-data")]
     data: PathBuf,
 
@@ -50,13 +50,16 @@ pub(crate) fn restore(command: &RestoreCommand) -> anyhow::Result<()> {
     println!("{data} is complete up to {}: {records} records in dibs.claims", time(&mark));
     let config = command.config.path.as_deref();
     println!("{}", start_advice(&command.data, config)?);
-    println!("That takes over from the original. docs/disaster-recovery.md has the flags for a drill");
+    println!("That starts a failover from the original. docs/disaster-recovery.md has the flags for a drill");
     if let Some(used) =
         memory::sqlite_ledger_elsewhere(&command.data).filter(|_| command.data.join(LEDGER_FILE).exists())
     {
-        println!("If {} is lost, use the ledger of the copy: --ledger {data}/{LEDGER_FILE}", used.display());
+        println!(
+            "If {} is lost, use the ledger of the backup: --ledger {data}/{LEDGER_FILE}",
+            used.display()
+        );
     }
-    // A shared ledger is usually ahead of a copy.
+    // A shared ledger is usually ahead of a backup.
     if !data::needs_tail(&command.data) {
         println!(
             "Before that, you can compare coupons and log: dibs audit {}",
@@ -66,10 +69,10 @@ pub(crate) fn restore(command: &RestoreCommand) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Tells how to start a server on a copy.
+/// Explains how to start a server on a restored folder.
 ///
-/// A copy knows only a few settings of its server. A command with just these would start without logins and webhooks, so the
-/// command always names a configuration file.
+/// A backup records only a few settings. With just these, the server would start without logins and webhooks, so the command
+/// always names a configuration file.
 pub(super) fn start_advice(copy: &Path, config: Option<&Path>) -> anyhow::Result<String> {
     let has_test_clock = dibs_flow::read_test_clock(&data::view_copy(copy)?.0)?.is_some();
     let test_clock = if has_test_clock { " --test-clock" } else { "" };
@@ -85,7 +88,7 @@ pub(super) fn start_advice(copy: &Path, config: Option<&Path>) -> anyhow::Result
     Ok(advice)
 }
 
-/// The flags that name a copy, its ledger and its coupon table.
+/// The flags that select a restored folder, its ledger and its coupon table.
 fn flags_for(copy: &Path, config: Option<&Path>) -> String {
     let mut flags = vec![("data", copy.display().to_string())];
     flags.extend(
@@ -104,7 +107,7 @@ fn format_flags(flags: &[(&str, String)]) -> String {
     Vec::from_iter(flags.iter().map(|(name, value)| format!("--{name} {}", quote(value)))).join(" ")
 }
 
-/// Restores copies into a temporary folder, and audits it.
+/// Restores backups into a temporary folder, and audits it.
 pub(super) fn verify(copies: &[PathBuf], secret: &InstallationSecret) -> anyhow::Result<()> {
     let scratch = Scratch::new()?;
     let mut target = Target::open(scratch.path())?;
@@ -122,14 +125,14 @@ pub(super) fn verify(copies: &[PathBuf], secret: &InstallationSecret) -> anyhow:
         && !audit_scratch(&store, &secret.load(&store)?, scratch.path())?.is_exact()
     {
         let advice =
-            "the ledger of the copy differs from its log. After a restore, `dibs replay` builds a new one";
+            "the ledger of the backup differs from its log. After a restore, `dibs replay` builds a new one";
         return Err(Refused(advice.into()).into());
     }
-    println!("The copy can be restored, and is complete up to {}", time(&mark));
+    println!("The backup can be restored, and is complete up to {}", time(&mark));
     Ok(())
 }
 
-/// Opens a copy in an ordinary file. `None` if it is something else, for example a pipe, which can be read only once.
+/// Opens a backup in a regular file. `None` for anything else, such as a pipe, which can be read only once.
 pub(super) fn open_file(path: &Path) -> anyhow::Result<Option<Reader<BufReader<File>>>> {
     if !path.is_file() {
         return Ok(None);
@@ -138,7 +141,7 @@ pub(super) fn open_file(path: &Path) -> anyhow::Result<Option<Reader<BufReader<F
     Ok(Reader::new(BufReader::with_capacity(BUFFER_BYTES, file)).ok())
 }
 
-/// Applies copies. Returns the last mark of the folder.
+/// Applies backups. Returns the last mark of the folder.
 fn apply_files(files: &[PathBuf], target: &mut Target) -> anyhow::Result<Mark> {
     for file in in_order(files)? {
         let applied = if file.as_os_str() == "-" {
@@ -150,12 +153,12 @@ fn apply_files(files: &[PathBuf], target: &mut Target) -> anyhow::Result<Mark> {
         applied?;
     }
     ensure!(target.progress().reached > 0, OLDER);
-    target.last().cloned().context("the copy has no complete round")
+    target.last().cloned().context("the backup has no complete checkpoint")
 }
 
-const OLDER: &str = "the copy is older than the folder, which stays as it is. To go back in time, restore into an empty folder";
+const OLDER: &str = "the backup is older than the folder, which stays as it is. To go back in time, restore into an empty folder";
 
-/// Sorts files: those of earlier releases as given, then the latest whole copy, then the others from old to new.
+/// Sorts files: those of earlier releases as given, then the latest full backup, then the others from old to new.
 fn in_order(files: &[PathBuf]) -> anyhow::Result<Vec<&PathBuf>> {
     let mut sorted = Vec::new();
     for file in files {
@@ -194,8 +197,8 @@ fn apply(from: impl io::Read, target: &mut Target, is_pipe: bool) -> anyhow::Res
     }
     if !reader.was_followed() {
         let kept = target.last().map(|mark| format!(". The folder is complete up to {}", time(mark)));
-        bail!("the copy breaks off before its end. Copy the whole file again{}", kept.unwrap_or_default());
+        bail!("the backup is truncated. Copy the whole file again{}", kept.unwrap_or_default());
     }
-    eprintln!("The followed copy ends in the middle of a round. This round is left out");
+    eprintln!("The continuous backup ends between two checkpoints. The incomplete part is left out");
     Ok(())
 }

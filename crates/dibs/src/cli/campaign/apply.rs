@@ -1,4 +1,4 @@
-//! `dibs campaign apply`: makes the server's campaigns equal to files.
+//! `dibs campaign apply`: creates or updates campaigns from files.
 
 use std::{
     collections::BTreeMap,
@@ -26,7 +26,8 @@ use crate::cli::{
 /// `dibs campaign apply`
 #[derive(clap::Args)]
 pub(crate) struct ApplyFiles {
-    /// JSON or TOML with the fields of `POST /v1/campaigns`, or - for standard input. JSON can be a list of campaigns
+    /// JSON or TOML file, or - for standard input. It has the fields of `POST /v1/campaigns`. JSON can be a list of
+    /// campaigns
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
     /// Show what would change and the resulting plan, and change nothing
@@ -40,20 +41,20 @@ pub(crate) struct ApplyFiles {
 struct Definition<'a> {
     file: &'a Path,
     id: String,
-    /// As the file has it, so that the server sees a field that is given twice.
+    /// The original text, so that the server detects duplicate fields.
     json: String,
 }
 
-/// What the server has answered to a definition.
+/// The server's response to a definition.
 struct Step {
     applied: Applied,
     revision: Option<String>,
-    /// Null, unless it was a trial.
+    /// Null, unless it was a dry run.
     plan: Value,
 }
 
 impl Definition<'_> {
-    /// With a `revision`, the server refuses a campaign that has another one.
+    /// With a `revision`, the server rejects the request if the campaign has changed since then.
     fn apply(&self, api: &ApiClient, dry_run: bool, revision: Option<&str>) -> anyhow::Result<Step> {
         let path = format!("/v1/campaigns/{}/apply?dry_run={dry_run}", encode_segment(&self.id));
         let mut response =
@@ -64,7 +65,7 @@ impl Definition<'_> {
     }
 }
 
-fn print_trials(api: &ApiClient, trials: &[Step]) -> anyhow::Result<()> {
+fn print_dry_runs(api: &ApiClient, dry_runs: &[Step]) -> anyhow::Result<()> {
     let with_plan = |step: &Step| {
         let mut json = json!(step.applied);
         json["plan"] = step.plan.clone();
@@ -72,18 +73,18 @@ fn print_trials(api: &ApiClient, trials: &[Step]) -> anyhow::Result<()> {
     };
     let text =
         |step: &Step| describe(std::slice::from_ref(&step.applied), "would be ") + &plan::format(&step.plan);
-    print_body(api, &trials.iter().map(with_plan).collect(), |_| trials.iter().map(text).collect())
+    print_body(api, &dry_runs.iter().map(with_plan).collect(), |_| dry_runs.iter().map(text).collect())
 }
 
 pub(super) fn run(command: &ApplyFiles, api: &ApiClient) -> anyhow::Result<()> {
     let definitions = read_all(&command.files).context(InvalidConfig)?;
-    let trials = try_all(&definitions, api)?;
+    let dry_runs = try_all(&definitions, api)?;
     if command.dry_run {
-        return print_trials(api, &trials);
+        return print_dry_runs(api, &dry_runs);
     }
-    trials.iter().for_each(|step| plan::warn(&step.applied.id, &step.plan));
+    dry_runs.iter().for_each(|step| plan::warn(&step.applied.id, &step.plan));
     let (steps, revisions): (Vec<_>, Vec<_>) =
-        trials.into_iter().map(|step| (step.applied, step.revision)).unzip();
+        dry_runs.into_iter().map(|step| (step.applied, step.revision)).unzip();
     let question =
         || Ok(format!("{}An opening or an end cannot be undone. Go on?", describe(&steps, "will be ")));
     let is_final = steps.iter().any(|step| step.opens_now || step.ends_now);
@@ -112,7 +113,7 @@ pub(super) fn run(command: &ApplyFiles, api: &ApiClient) -> anyhow::Result<()> {
     applied.context("the other campaigns may not have been applied. Run the command again")
 }
 
-/// Asks what each definition would do. Reports all refusals, so that one run shows what needs to be mended.
+/// Sends each definition as a dry run. Reports all errors, so that one run shows everything to fix.
 fn try_all(definitions: &[Definition<'_>], api: &ApiClient) -> anyhow::Result<Vec<Step>> {
     let mut steps = Vec::new();
     for definition in definitions {
@@ -126,7 +127,7 @@ fn try_all(definitions: &[Definition<'_>], api: &ApiClient) -> anyhow::Result<Ve
         0 => Ok(steps),
         refused => {
             let all = definitions.len();
-            Err(Refused(format!("the server refuses {refused} of {all} campaigns. Nothing was changed"))
+            Err(Refused(format!("the server rejected {refused} of {all} campaigns. Nothing was changed"))
                 .into())
         }
     }
@@ -172,8 +173,8 @@ fn read_all(files: &[PathBuf]) -> anyhow::Result<Vec<Definition<'_>>> {
         for json in split(file, &text).with_context(|| name.to_string())? {
             let named = serde_json::from_str(&json).ok().filter(|_| json.trim_start().starts_with('{'));
             let Named { id, dry_run } =
-                named.with_context(|| format!("{name}: each campaign needs one id, as a text"))?;
-            ensure!(dry_run.is_none(), "{name}: dry_run is no field of a campaign. Use --dry-run");
+                named.with_context(|| format!("{name}: each campaign needs one id, as a string"))?;
+            ensure!(dry_run.is_none(), "{name}: dry_run is not a field of a campaign. Use --dry-run");
             if let Some(first) = files_by_id.insert(id.clone(), file) {
                 bail!("{id} is defined twice, in {} and in {name}. Remove one of them", first.display());
             }

@@ -18,7 +18,7 @@ use crate::cli::{
 /// Largest file with codes. A table can have more columns than the server gets.
 const MAX_FILE_BYTES: u64 = 512 << 20;
 
-/// Most empty lines between two codes that the server gets. A damaged workbook can name any row.
+/// Maximum number of empty lines between two codes that the server gets. A damaged workbook can name any row.
 const MAX_GAP: usize = 1 << 20;
 
 /// Tells the server that the codes have been read and checked.
@@ -27,11 +27,11 @@ const AS_LIST: &str = "as_is=true&skip_lines=0";
 /// What the user says about a file with codes.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct CodeFileArgs {
-    /// Column with the codes, if the file is a table: its name, or its number from 1 [default: found by its content]
+    /// Name or number of the column with the codes. The first column is 1 [default: detected]
     #[arg(long, value_name = "NAME|N")]
     column: Option<String>,
 
-    /// Number of lines before the first code [default: found by their content]
+    /// Number of lines before the first code [default: detected]
     #[arg(long, value_name = "N")]
     skip_lines: Option<usize>,
 
@@ -118,7 +118,7 @@ fn read_codes(file: &Path, options: &CodeFileArgs) -> anyhow::Result<String> {
     let CodeFileArgs { column, skip_lines, sheet, as_is } = options.clone();
     let codes = CodeFile::read(&bytes, &CodeFileOptions { column, skip_lines, sheet, as_is })
         .map_err(|why| Refused(format!("{name}: {why}. Nothing was imported")))?;
-    // Each code stays in its line, so that a refusal of the server names the line of the file.
+    // Keeps line numbers, so that the server's errors point to the right line of the file.
     let (mut lines, mut last) = (String::new(), 1);
     for (line, code) in &codes.codes {
         let breaks = line.saturating_sub(last).max(usize::from(!lines.is_empty()));

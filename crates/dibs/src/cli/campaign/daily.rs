@@ -17,7 +17,7 @@ pub(super) struct DailyRounds {
     /// Number of days with such rounds
     #[arg(long, value_name = "N", requires = "daily")]
     days: Option<u32>,
-    /// First of these days, such as 2027-05-01 [default: the first day whose times are all to come]
+    /// First of these days, such as 2027-05-01 [default: today, or tomorrow if one of the times has passed]
     #[arg(long, value_name = "DATE", requires = "daily")]
     from: Option<String>,
     /// Time zone of these times, such as Asia/Seoul [default: that of this machine]
@@ -48,7 +48,7 @@ impl DailyRounds {
         Ok(Some(rounds))
     }
 
-    /// Today, or tomorrow if one of the times has passed. Ignores invalid times, because the server refuses them.
+    /// Today, or tomorrow if one of the times has passed. Ignores invalid times, because the server rejects them.
     fn next_whole_day(&self, zone: &str) -> anyhow::Result<String> {
         let now: Zoned =
             now().to_zoned(dibs_api::zone(zone).ok().context("--zone must be a name such as Asia/Seoul")?);

@@ -30,7 +30,7 @@ pub(crate) struct GrantArgs {
     /// Add a unit to the stock, instead of taking a free one
     #[arg(long)]
     add_unit: bool,
-    /// Pass the people on the waitlist
+    /// Grant it ahead of the users on the waitlist
     #[arg(long)]
     skip_waitlist: bool,
     /// A value for a choice of the campaign, such as store=gangnam. Repeat the option for more choices

@@ -20,14 +20,14 @@ pub(crate) enum LinkCommand {
         /// IDs of the users
         #[arg(required = true)]
         users: Vec<String>,
-        /// What the ids are. The first links of a campaign fix it. Needed if the ids leave a doubt
+        /// Type of the user IDs. The first links of a campaign set it permanently. Required if the IDs are ambiguous
         #[arg(long, value_name = "KIND", value_parser = ["phone", "email", "member"])]
         id_kind: Option<String>,
         /// Accepted for compatibility. It has no effect
         #[arg(long, hide = true)]
         allow_similar: bool,
     },
-    /// Withdraw personal links. Coupons stay, and a link that is made afterwards is a new one
+    /// Revoke personal links. Coupons stay valid, and you can create new links
     WithdrawLinks {
         /// ID of the campaign
         id: String,

@@ -10,15 +10,15 @@ use serde_json::{Value as Json, json};
 
 use crate::cli::api_client::now;
 
-pub(super) type NewSettings = GivenSettings<IN_CREATION>;
-pub(super) type ChangedSettings = GivenSettings<IN_CHANGE>;
+pub(super) type NewSettings = SettingArgs<IN_CREATION>;
+pub(super) type ChangedSettings = SettingArgs<IN_CHANGE>;
 
 /// The settings that the user has given.
-pub(super) struct GivenSettings<const PLACE: u8> {
-    pub(super) given: Settings<PLACE>,
+pub(super) struct SettingArgs<const PLACE: u8> {
+    pub(super) values: Settings<PLACE>,
 }
 
-impl<const PLACE: u8> Args for GivenSettings<PLACE> {
+impl<const PLACE: u8> Args for SettingArgs<PLACE> {
     fn augment_args(command: Command) -> Command {
         if PLACE == IN_CHANGE {
             let any = ArgGroup::new("changes").required(true).multiple(true);
@@ -37,15 +37,14 @@ impl<const PLACE: u8> Args for GivenSettings<PLACE> {
     }
 }
 
-impl<const PLACE: u8> FromArgMatches for GivenSettings<PLACE> {
+impl<const PLACE: u8> FromArgMatches for SettingArgs<PLACE> {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let members =
-            Settings::<PLACE>::all().filter_map(|setting| Some((setting, member(matches, setting)?)));
-        Ok(GivenSettings { given: members.collect() })
+        let fields = Settings::<PLACE>::all().filter_map(|setting| Some((setting, field(matches, setting)?)));
+        Ok(SettingArgs { values: fields.collect() })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        Self::from_arg_matches(matches).map(|given| *self = given)
+        Self::from_arg_matches(matches).map(|args| *self = args)
     }
 }
 
@@ -105,7 +104,7 @@ fn change_option(setting: Setting) -> Arg {
     if info.kind == Kind::Time { arg.value_parser(parse_new_opening) } else { arg }
 }
 
-/// An opening cannot be undone, so a wrong year must not cause one. The server refuses what is no time.
+/// Rejects past times, because a mistyped year would open the campaign irreversibly. The server validates the format.
 fn parse_new_opening(text: &str) -> Result<String, &'static str> {
     match text.parse::<jiff::Timestamp>() {
         Ok(time) if time < now() => {
@@ -142,8 +141,8 @@ fn create_option(setting: Setting) -> Arg {
     }
 }
 
-/// The member of the request for a setting. `None` if the option was not given.
-fn member(matches: &ArgMatches, setting: Setting) -> Option<Json> {
+/// The request field for a setting. `None` if the option was not given.
+fn field(matches: &ArgMatches, setting: Setting) -> Option<Json> {
     let name = setting.name();
     let text = || matches.get_one::<String>(name);
     Some(match setting.info().kind {

@@ -24,40 +24,39 @@ const CELL_CHARS: usize = 60;
 /// `dibs dead-letter …`
 #[derive(Subcommand)]
 pub(crate) enum DeadLetterCommand {
-    /// Count dead letters by original topic and cause
+    /// Count dead-lettered records by original topic and cause
     List {
         #[command(flatten)]
         selection: Selection,
     },
-    /// Print dead letters with their cause
+    /// Print dead-lettered records with their cause
     Show {
         #[command(flatten)]
         selection: Selection,
-        /// Stop after this number of letters
+        /// Stop after this number of records
         #[arg(long, value_name = "N", default_value_t = 10)]
         limit: usize,
     },
-    /// Send dead letters to their original topics, in order and each record once. Without --execute, only print them and
-    /// the consumer groups that will receive them
+    /// Send dead-lettered records back to their original topics. Keeps their order, and sends each once. Without --execute,
+    /// only prints them and the consumer groups that will receive them
     Replay {
         #[command(flatten)]
         selection: Selection,
-        /// Most records per second
+        /// Maximum number of records per second
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
         rate: Option<u32>,
-        /// Change the value of each letter with a jq filter, such as '.amount |= tonumber'. Without --execute, shows what
-        /// it does with ten letters
+        /// Transform each value with a jq filter, such as '.amount |= tonumber'. Without --execute, previews ten records
         #[arg(long, value_name = "FILTER")]
         transform: Option<String>,
-        /// Send them
+        /// Send the records instead of doing a dry run
         #[arg(long)]
         execute: bool,
     },
-    /// Mark dead letters as not needed, so that they are not shown or replayed again. Without --execute, only print them
+    /// Discard dead-lettered records. They are no longer shown or replayed. Without --execute, only prints them
     Drop {
         #[command(flatten)]
         selection: Selection,
-        /// Mark them
+        /// Discard the records instead of doing a dry run
         #[arg(long)]
         execute: bool,
     },
@@ -66,22 +65,22 @@ pub(crate) enum DeadLetterCommand {
 /// Flags that select dead letters.
 #[derive(clap::Args)]
 pub(crate) struct Selection {
-    /// Name of a topic, such as orders or orders-dlt. Can be repeated [default: all topics with dead letters]
+    /// Name of a topic, such as orders or orders-dlt. Can be repeated [default: all dead-letter topics]
     #[arg(long, value_name = "TOPIC")]
     topic: Vec<String>,
-    /// Only letters with this text in the class or message of their exception
+    /// Only records with this text in their exception's class or message
     #[arg(long, value_name = "TEXT")]
     cause: Option<String>,
-    /// Only letters with this key
+    /// Only records with this key
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
-    /// Only letters with this header. Can be repeated
+    /// Only records with this header. Can be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     header: Vec<String>,
-    /// Only letters since this time, such as 2026-07-01T12:00:00.000 (UTC) or 2026-07-01T12:00:00+09:00
+    /// Only records since this time, such as 2026-07-01T12:00:00.000 (UTC) or 2026-07-01T12:00:00+09:00
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
-    /// Only letters before this time
+    /// Only records before this time
     #[arg(long, value_name = "TIME")]
     until: Option<String>,
 }
@@ -183,7 +182,7 @@ async fn show(letters: &mut Letters, limit: usize, json: bool) -> anyhow::Result
     shown.iter().try_for_each(print_letter)
 }
 
-/// Sends the letters to their topics.
+/// Sends the records to their original topics.
 async fn replay(
     cluster: &Cluster,
     letters: &mut Letters,
@@ -258,7 +257,7 @@ fn print_example(ReplayExample { letter, before, after, error }: &ReplayExample)
     print(&format!("\n{letter}\n  before  {before}\n  {name}  {after}\n"))
 }
 
-/// Marks the letters as not needed.
+/// Marks the records as discarded.
 async fn drop_letters(letters: &mut Letters, execute: bool, json: bool) -> anyhow::Result<()> {
     let handled = letters.handled();
     let mut groups = Groups::new(usize::MAX);

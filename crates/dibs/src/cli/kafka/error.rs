@@ -6,7 +6,7 @@ use crate::cli::outcome::{InvalidConfig, Refused};
 
 /// Converts a client error into an error with the matching exit code.
 ///
-/// The code is 1 if the cluster refused the request, 2 for invalid settings, and 3 otherwise.
+/// The code is 1 if the cluster rejected the request, 2 for invalid settings, and 3 otherwise.
 pub(super) fn with_exit_code(error: ClientError) -> anyhow::Error {
     match error {
         ClientError::Kafka { .. } | ClientError::Login { .. } => refused(error.to_string()),

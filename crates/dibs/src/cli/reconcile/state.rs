@@ -33,7 +33,7 @@ pub(super) fn read(file: &Path, compared: &str) -> anyhow::Result<Option<Progres
     Ok(state.progress.filter(|_| state.compared == compared))
 }
 
-/// Replaces the file at once, so that a crash leaves the old one.
+/// Replaces the file atomically, so that a crash leaves the old one.
 pub(super) fn write(file: &Path, compared: &str, progress: Option<&Progress>) -> anyhow::Result<()> {
     let state = State { compared: compared.to_owned(), progress: progress.cloned() };
     replace_file(file, &serde_json::to_vec(&state)?, 0o666)

@@ -16,7 +16,7 @@ pub(crate) enum Twist {
     RefusesEarly(&'static str),
     ExceedsTheStock,
     RefusesWithStockLeft,
-    WaitlistsWithRoom,
+    WaitlistsWithCapacity,
     NamesAnUnknownLimit,
     KeepsCountersOfEarlierRounds,
     GivesFewerUnits,
@@ -36,7 +36,7 @@ pub(crate) enum Twist {
 pub(super) struct Event {
     twist: Twist,
     definition: Value,
-    /// Each is the answer to its claim, with `key` and all `sent_facts`.
+    /// Each is the response to its claim, with `key` and all `sent_facts`.
     wins: Vec<Value>,
 }
 
@@ -174,7 +174,7 @@ impl Event {
                 Twist::Exceeds(key) if per.contains(&key) => max + 2,
                 Twist::RefusesEarly(key) if per.contains(&key) => max - 2,
                 Twist::Restocks if !is_personal => max + 2,
-                Twist::WaitlistsWithRoom if !is_personal => max - 2,
+                Twist::WaitlistsWithCapacity if !is_personal => max - 2,
                 _ => max,
             };
             let is_ignored = |key: &str| key == "round" && self.twist == Twist::KeepsCountersOfEarlierRounds;
@@ -189,7 +189,7 @@ impl Event {
             let per = if self.twist == Twist::NamesAnUnknownLimit { vec!["moon"] } else { per };
             let verdict = if is_personal { "limit_reached" } else { "sold_out" };
             return Some(match self.twist {
-                Twist::WaitlistsWithRoom if !is_personal => (202, json!({"verdict": "waitlisted"})),
+                Twist::WaitlistsWithCapacity if !is_personal => (202, json!({"verdict": "waitlisted"})),
                 _ => (
                     409,
                     json!({"verdict": verdict, "limit": {"per": per}, "next_round": has_next.then_some(round + 1)}),

@@ -266,7 +266,7 @@ impl State {
         if won >= stock {
             return problem(409, "sold_out");
         }
-        // Refuses some claims too early. The next press of the same user may win.
+        // Rejects some claims too early. The next attempt of the same user may win.
         if self.fault == Fault::WinsAfterSoldOut && won < 45 && campaign.claims.is_multiple_of(2) {
             return problem(409, "sold_out");
         }

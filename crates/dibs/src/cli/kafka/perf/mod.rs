@@ -19,11 +19,11 @@ use super::{
 /// `dibs perf …`
 #[derive(Subcommand)]
 pub(crate) enum PerfCommand {
-    /// Send records as fast as possible or at a fixed rate, and measure the time until each is acknowledged
+    /// Measure producer throughput and latency. Sends as fast as possible or at a fixed rate, and times each acknowledgement
     Produce(produce::PerfProduce),
-    /// Read records as fast as possible
+    /// Measure consumer throughput
     Consume(consume::PerfConsume),
-    /// Send one record at a time, and measure the time until a consumer has read it
+    /// Measure end-to-end latency. Sends one record at a time, and waits until a consumer has read it
     Latency(latency::PerfLatency),
 }
 

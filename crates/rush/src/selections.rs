@@ -1,4 +1,4 @@
-//! What each press asks for. It follows from the seed, so the check computes it again.
+//! The choice and quantity of each attempt. They derive from the seed, so the check can recompute them.
 
 use std::fmt::{self, Write as _};
 
@@ -11,7 +11,7 @@ use crate::terms::{Keys, Terms, texts};
 
 /// Arguments for campaigns with choices, quantities or facts.
 #[derive(Clone, Debug, Default, Args)]
-pub struct WishArgs {
+pub struct SelectionArgs {
     /// All users make this choice, for example store=gangnam. Can be repeated [default: each user chooses at random]
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_pair::<String>)]
     pub choice: Vec<(String, String)>,
@@ -24,7 +24,7 @@ pub struct WishArgs {
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_pair::<String>)]
     pub fact: Vec<(String, String)>,
 
-    /// So many users share each value of a fact that identifies a person, for example device=3. Can be repeated
+    /// Number of users who share each value of an identifying fact, such as device=3. Can be repeated
     #[arg(long, value_name = "NAME=N", value_parser = parse_pair::<std::num::NonZeroU32>)]
     pub share: Vec<(String, std::num::NonZeroU32)>,
 }
@@ -34,7 +34,7 @@ fn parse_pair<T: std::str::FromStr<Err: fmt::Display>>(text: &str) -> Result<(St
     Ok((name.to_owned(), value.parse().map_err(|error: T::Err| error.to_string())?))
 }
 
-impl WishArgs {
+impl SelectionArgs {
     pub(crate) fn is_empty(&self) -> bool {
         self.choice.is_empty() && self.quantity.is_none() && self.fact.is_empty() && self.share.is_empty()
     }
@@ -64,47 +64,47 @@ impl WishArgs {
 /// What a claim asks for, or what a win has.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(default)]
-pub(crate) struct Wish {
+pub(crate) struct Selection {
     pub(crate) choice: Keys,
     pub(crate) quantity: u32,
 }
 
-impl Default for Wish {
-    fn default() -> Wish {
-        Wish { choice: Keys::new(), quantity: 1 }
+impl Default for Selection {
+    fn default() -> Selection {
+        Selection { choice: Keys::new(), quantity: 1 }
     }
 }
 
-impl fmt::Display for Wish {
+impl fmt::Display for Selection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "quantity {}", self.quantity)?;
         self.choice.iter().try_for_each(|(name, value)| write!(f, ", {name} {value}"))
     }
 }
 
-/// The wishes and facts of all users.
+/// The selections and facts of all users.
 #[derive(Debug)]
-pub(crate) struct Wishes {
+pub(crate) struct Selections {
     pub(crate) terms: Terms,
-    args: WishArgs,
+    args: SelectionArgs,
     seed: u64,
     user_prefix: String,
-    /// Number of consecutive presses of a user that ask for the same.
+    /// Number of consecutive attempts of a user that ask for the same.
     repeats: u16,
-    /// Scripts whose accounts share the facts that identify a person.
+    /// Bots whose accounts share the facts that identify a person.
     pub(crate) scripts: Option<Scripts>,
 }
 
-impl Wishes {
+impl Selections {
     pub(crate) fn new(
         terms: Terms,
-        args: &WishArgs,
+        args: &SelectionArgs,
         seed: u64,
         user_prefix: &str,
         repeats: u16,
-    ) -> Result<Wishes, String> {
+    ) -> Result<Selections, String> {
         args.check(&terms)?;
-        Ok(Wishes {
+        Ok(Selections {
             terms,
             args: args.clone(),
             seed,
@@ -114,8 +114,8 @@ impl Wishes {
         })
     }
 
-    /// Returns what a press asks for. `nth` counts the presses of the user over all rounds.
-    pub(crate) fn wish(&self, user: u32, nth: u16) -> Wish {
+    /// Returns what an attempt asks for. `nth` counts the attempts of the user over all rounds.
+    pub(crate) fn selection(&self, user: u32, nth: u16) -> Selection {
         let press = u64::from(user) << 16 | u64::from(nth / self.repeats);
         let mut rng = fastrand::Rng::with_seed(self.seed ^ fastrand::Rng::with_seed(press).u64(..));
         let mut choice = Keys::new();
@@ -123,7 +123,10 @@ impl Wishes {
             choice.extend(rng.choice(values).map(|value| (name.clone(), value.clone())));
         }
         choice.extend(self.args.choice.iter().cloned());
-        Wish { choice, quantity: self.args.quantity.unwrap_or_else(|| rng.u32(1..=self.terms.max_quantity)) }
+        Selection {
+            choice,
+            quantity: self.args.quantity.unwrap_or_else(|| rng.u32(1..=self.terms.max_quantity)),
+        }
     }
 
     /// Returns the facts of a user. They do not depend on the seed, because a second run has the same users.
@@ -162,7 +165,7 @@ impl Wishes {
 
     /// Returns the fields of a claim beside `user`, each after a comma.
     pub(crate) fn fields(&self, user: u32, nth: u16, facts: Option<&Keys>) -> String {
-        let Wish { choice, quantity } = self.wish(user, nth);
+        let Selection { choice, quantity } = self.selection(user, nth);
         let mut fields = format!(",\"quantity\":{quantity}");
         for (name, keys) in [("choice", Some(&choice)), ("facts", facts)] {
             if let Some(keys) = keys.filter(|keys| !keys.is_empty()) {

@@ -1,4 +1,4 @@
-//! The commands that correct a campaign while it runs.
+//! Emergency controls: commands that stop or correct a running campaign.
 
 use clap::Subcommand;
 use dibs_api::{
@@ -17,8 +17,8 @@ use crate::cli::{
 
 /// A part of `dibs campaign …`.
 #[derive(Subcommand)]
-pub(crate) enum BrakeCommand {
-    /// Refuse redemptions until they are resumed. Claims go on
+pub(crate) enum EmergencyCommand {
+    /// Reject redemptions until they are resumed. Claims are still accepted
     StopRedemptions(Target),
     /// Accept redemptions again
     ResumeRedemptions(Target),
@@ -26,7 +26,7 @@ pub(crate) enum BrakeCommand {
     Recall {
         #[command(flatten)]
         target: Target,
-        /// What customers and tills are told
+        /// Message for customers and points of sale (POS)
         #[arg(long, value_name = "TEXT")]
         reason: String,
     },
@@ -34,18 +34,18 @@ pub(crate) enum BrakeCommand {
     PausePart(OfPart),
     /// Accept the claims for a paused store or round again
     ResumePart(OfPart),
-    /// End one store or one round. Its coupons stay
+    /// Close one store or one round. Its coupons stay valid
     ClosePart(OfPart),
-    /// Take free coupons out of the stock
+    /// Remove unclaimed coupons from the stock
     Reduce {
         #[command(flatten)]
         target: Target,
-        /// Number of coupons to take out
+        /// Number of coupons to remove
         units: u64,
         /// Also lower the limits of this choice or round, such as store=gangnam. Repeat the option for more keys
         #[arg(long, value_name = "KEY=VALUE", value_parser = parse_pair)]
         per: Vec<(String, String)>,
-        /// Any text that identifies this reduction. A retry with the same key takes nothing out
+        /// Idempotency key. A retry with the same key removes nothing
         #[arg(long)]
         key: Option<String>,
     },
@@ -79,13 +79,13 @@ struct Request<'a> {
     route: &'static str,
     body: Value,
     key: Option<&'a str>,
-    /// What it does, before the name of the campaign.
+    /// Verb phrase that precedes the campaign's name in messages.
     deed: String,
     /// Whether it cannot be undone, and so asks first.
     is_final: bool,
 }
 
-impl BrakeCommand {
+impl EmergencyCommand {
     fn request<'a>(&'a self) -> anyhow::Result<Request<'a>> {
         let request = |target, route, body, deed: &str, is_final| Request {
             target,
@@ -107,23 +107,23 @@ impl BrakeCommand {
             ))
         };
         match self {
-            BrakeCommand::StopRedemptions(target) => {
+            EmergencyCommand::StopRedemptions(target) => {
                 Ok(request(target, "redemptions/stop", json!({}), "stop the redemptions of", false))
             }
-            BrakeCommand::ResumeRedemptions(target) => {
+            EmergencyCommand::ResumeRedemptions(target) => {
                 Ok(request(target, "redemptions/resume", json!({}), "resume the redemptions of", false))
             }
-            BrakeCommand::Recall { target, reason } => Ok(request(
+            EmergencyCommand::Recall { target, reason } => Ok(request(
                 target,
                 "recall",
                 json!(Recall { recall_reason: reason.clone() }),
                 "close and recall",
                 true,
             )),
-            BrakeCommand::PausePart(part) => of_part(part, "parts/pause", "pause", false),
-            BrakeCommand::ResumePart(part) => of_part(part, "parts/resume", "resume", false),
-            BrakeCommand::ClosePart(part) => of_part(part, "parts/close", "end", true),
-            BrakeCommand::Reduce { target, units, per, key } => {
+            EmergencyCommand::PausePart(part) => of_part(part, "parts/pause", "pause", false),
+            EmergencyCommand::ResumePart(part) => of_part(part, "parts/resume", "resume", false),
+            EmergencyCommand::ClosePart(part) => of_part(part, "parts/close", "end", true),
+            EmergencyCommand::Reduce { target, units, per, key } => {
                 let body = json!(Reduce { units: *units, per: by_name(per)? });
                 Ok(Request {
                     key: key.as_deref(),
@@ -134,17 +134,18 @@ impl BrakeCommand {
     }
 }
 
-/// The answer of a trial.
+/// The response to a dry run.
 #[derive(Deserialize)]
-pub(super) struct Tried {
+pub(super) struct DryRunResponse {
     pub(super) trial: Trial,
 }
 
-pub(super) fn run(command: &BrakeCommand, api: &ApiClient) -> anyhow::Result<()> {
+pub(super) fn run(command: &EmergencyCommand, api: &ApiClient) -> anyhow::Result<()> {
     let Request { target, route, body, key, deed, is_final } = command.request()?;
     let path = format!("/v1/campaigns/{}/{route}", encode_segment(&target.id));
     let foresee = || {
-        let trial = api.post(&format!("{path}?dry_run=true"), key, &body)?.read::<Tried>()?.typed.trial;
+        let trial =
+            api.post(&format!("{path}?dry_run=true"), key, &body)?.read::<DryRunResponse>()?.typed.trial;
         let coupons = trial
             .count
             .filter(|_| trial.action != "reduce")
