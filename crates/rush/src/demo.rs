@@ -53,6 +53,7 @@ pub fn demo<'a>(
             // The data folder may contain earlier demo campaigns.
             campaign: format!("demo-{}", now.as_secs()),
             create_stock: Some(args.stock),
+            create_data: None,
             create: None,
             round_seconds: 0,
             rounds: 1,

@@ -374,7 +374,8 @@ impl<'a> Case<'a> {
         let issuable = after.issuable().max(self.evidence.listed);
         found.add(ProblemKind::Unsettled, issuable.saturating_sub(after.issued), || {
             format!(
-                "{} coupons are won, {} are in the ledger, and the ledger makes no progress",
+                "{} coupons are won, {} are in the ledger, and the ledger makes no progress. `dibs status` shows why. \
+                 A coupon table may need --create-data or --user-prefix",
                 issuable, after.issued
             )
         });

@@ -228,7 +228,12 @@ impl TryFrom<RushArgs> for RushPlan {
         UserId::check(&longest).map_err(PlanError::UserPrefix)?;
         let definition = match (args.create_stock, &args.create) {
             (Some(stock), _) => {
-                Some(args.scripts.definition(checked_count("create-stock", stock, limits::STOCK)?))
+                let mut definition =
+                    args.scripts.definition(checked_count("create-stock", stock, limits::STOCK)?);
+                if let Some(data) = &args.create_data {
+                    definition["data"] = data.clone().into();
+                }
+                Some(definition)
             }
             (_, Some(file)) => {
                 Some(read_definition(file, args.round_seconds).map_err(PlanError::Definition)?)
@@ -380,7 +385,7 @@ mod tests {
         assert_eq!(refusal(&["--rate", "5"]), "--rate and --ramp belong to --mode open");
         assert_eq!(
             refusal(&["--users", "50000000", "--press", "5"]),
-            "--users times --press is 250000000, at most 100000000 presses are sent in one rush"
+            "--users times --press is 250000000, at most 100000000 attempts are sent in one rush"
         );
         assert!(refusal(&["--campaign=a b"]).starts_with("--campaign: campaign id has the character ' '"));
         assert!(refusal(&["--user-prefix", &"x".repeat(128)]).starts_with("--user-prefix: user id is"));

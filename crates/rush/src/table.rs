@@ -5,6 +5,10 @@ use std::io::{self, IsTerminal, Write};
 use crate::outcome::Outcome;
 use crate::report::Report;
 
+const DROPS_NOTE: &str =
+    "  note: this test drops connections on purpose, and retries their claims. A winner whose response
+        was dropped counts as \"already won\", so \"won\" can be lower than \"issued\".\n";
+
 /// Colour of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mark {
@@ -60,6 +64,9 @@ pub fn table(report: &Report, extra: &[Row], colour: bool) -> String {
     let more = report.problem_count.saturating_sub(report.problems.len() as u64);
     if !report.problems.is_empty() && more > 0 {
         out.push_str(&format!("  {} problems in total\n", count(report.problem_count)));
+    }
+    if report.drops > 0 {
+        out.push_str(DROPS_NOTE);
     }
     for note in &report.notes {
         out.push_str(&format!("  note: {note}\n"));
@@ -137,7 +144,7 @@ fn rows(report: &Report) -> Vec<Row> {
         rows.push(Row::new("pages: latency p99", millis(pages.latency.p99_us)));
     }
     rows.extend(outcome_rows(report));
-    for (label, n) in [("dropped connections", report.drops), ("retries", report.retries)] {
+    for (label, n) in [("connections dropped on purpose", report.drops), ("retries", report.retries)] {
         if n > 0 {
             rows.push(Row::new(label, count(n)));
         }

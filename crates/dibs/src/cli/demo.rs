@@ -200,6 +200,9 @@ async fn run_demo(
             },
             dibs_rush::count(command.rush.stock)
         );
+        if !command.rush.crowd {
+            eprintln!("The demo drops some connections on purpose, to show that retries are safe\n");
+        }
         if let Some(scripts) = command.rush.scripts.scripts {
             eprintln!("{} bots claim before them\n", dibs_rush::count(scripts));
         }

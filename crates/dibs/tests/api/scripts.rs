@@ -53,7 +53,7 @@ fn a_rush_does_not_draw_a_campaign_that_it_has_not_created() {
         format!("rush --url {} --campaign c --mode crowd --users 9 --scripts 1 --patience 1h", server.url());
     let output = run_dibs(&line.split(' ').collect::<Vec<_>>());
     assert!(
-        String::from_utf8_lossy(&output.stdout).contains("the share of the scripts is unknown"),
+        String::from_utf8_lossy(&output.stdout).contains("the share of the bots is unknown"),
         "{output:?}"
     );
     assert_eq!(api.get("/v1/campaigns/c").expect_status(200)["draw"]["state"], "open");

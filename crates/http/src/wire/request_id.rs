@@ -54,6 +54,11 @@ pub fn current() -> String {
 pub(super) fn log_problem(status: StatusCode, problem: &'static str) -> String {
     static LOGGED: Mutex<BTreeMap<&str, (Instant, u32)>> = Mutex::new(BTreeMap::new());
     let (request_id, status) = (current(), status.as_u16());
+    // Not an error: the event page looks up each visitor's claim, and most visitors have none.
+    if problem == "no_claim" {
+        tracing::debug!(request_id, status, problem, "the user has no claim");
+        return request_id;
+    }
     let count = {
         let mut logged = LOGGED.lock().expect("no panic while locked");
         let (start, count) = logged.entry(problem).or_insert((Instant::now(), 0));

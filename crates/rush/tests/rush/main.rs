@@ -119,7 +119,7 @@ async fn wins_without_a_response_are_looked_up() {
     assert_exact(&report);
     assert!(report.given_up > 0);
     let notes = report.notes.join("; ");
-    assert!(notes.contains("presses had no verdict") && notes.contains("the last because: "), "{notes}");
+    assert!(notes.contains("attempts had no verdict") && notes.contains("the last because: "), "{notes}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -130,7 +130,7 @@ async fn presses_are_given_up_after_the_patience_time() {
     assert_eq!((report.given_up, report.won), (20, 0));
     assert!(report.outcomes["throttled"] > 20);
     // Without any verdict, the result cannot be verified.
-    assert_problem(&report, "unverified", "not one verdict for 20 presses");
+    assert_problem(&report, "unverified", "not one verdict for 20 attempts");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -206,7 +206,7 @@ async fn no_press_is_sent_after_the_duration() {
 async fn a_missing_campaign_or_server_is_an_error() {
     let fake = FakeServer::start(Fault::None).await;
     let error = rush(&fake, "").await.unwrap_err().to_string();
-    assert!(error.starts_with("read the campaign c: the server answers 404"), "{error}");
+    assert!(error.starts_with("read the campaign c: the server responded with 404"), "{error}");
 
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let nobody = format!("http://{}", listener.local_addr().unwrap());
