@@ -13,6 +13,7 @@ mod ports;
 mod redacted;
 mod retention;
 mod settings;
+mod spelling;
 mod test_clock;
 mod users;
 
@@ -45,6 +46,7 @@ use redacted::is_secret_name;
 pub use redacted::{KafkaSetting, LedgerSetting, Redacted};
 pub(crate) use retention::Retention;
 pub use settings::ServerSettings;
+use spelling::suggest_field;
 
 use crate::{beacon, clock::ConfirmedTime, text_file};
 
@@ -319,7 +321,11 @@ fn ledger_options(settings: &ServerSettings, publishes_events: bool) -> anyhow::
 
 /// Reads and validates the definitions of sagas.
 pub fn read_sagas(file: &Path) -> anyhow::Result<Vec<Definition>> {
-    parse_definitions(&text_file::read(file)?).with_context(|| format!("{} is not valid", file.display()))
+    parse_definitions(&text_file::read(file)?).map_err(|error| invalid_file(file, &error))
+}
+
+fn invalid_file(file: &Path, error: &dyn ToString) -> anyhow::Error {
+    anyhow!("{} is not valid: {}", file.display(), suggest_field(&error.to_string()))
 }
 
 /// Reads and validates the settings of the event page.
@@ -331,7 +337,7 @@ fn shop(settings: &ServerSettings) -> anyhow::Result<Shop> {
 
 fn read_shop(file: &Path) -> anyhow::Result<Shop> {
     let shop = Shop::parse(&text_file::read(file)?, file.parent().unwrap_or(Path::new("")));
-    shop.map_err(|error| anyhow!("{} is not valid: {error}", file.display()))
+    shop.map_err(|error| invalid_file(file, &error))
 }
 
 /// Returns the secret, from a setting or from a file. `None` if it is in the data folder.

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use anyhow::Context;
 use dibs_ledger::CouponTable;
 
+use super::invalid_file;
 use crate::text_file;
 
 /// Reads and validates the file of `--coupon-table`. The ledger checks it against the database.
 pub fn read_coupon_table(file: &Path) -> anyhow::Result<CouponTable> {
-    toml::from_str(&text_file::read(file)?).with_context(|| format!("{} is not valid", file.display()))
+    toml::from_str(&text_file::read(file)?).map_err(|error| invalid_file(file, &error))
 }

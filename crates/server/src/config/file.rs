@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::{Context, anyhow};
 
-use super::settings::ServerSettings;
+use super::{settings::ServerSettings, suggest_field};
 use crate::text_file;
 
 pub(super) fn read(path: &Path) -> anyhow::Result<ServerSettings> {
@@ -15,7 +15,7 @@ pub(super) fn read(path: &Path) -> anyhow::Result<ServerSettings> {
         anyhow!(
             "the configuration file {} is not valid at line {line}, column {column}: {setting}{}",
             path.display(),
-            without_value(error.message())
+            suggest_field(&without_value(error.message()))
         )
     })
 }
