@@ -1,6 +1,7 @@
 """Makes the pages about commands, flags and variables from `--help`."""
 
 import re
+import textwrap
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
@@ -14,7 +15,7 @@ from variables import OTHER_VARIABLES
 SHARED_FROM = 8
 # Title and commands of each page. `operations` gets all other commands.
 GROUPS = {
-    "server": ("Server", ["serve", "broker"]),
+    "server": ("Server", ["serve", "status", "broker"]),
     "campaigns": ("Campaigns and coupons", ["campaign", "claim", "coupon", "receipt"]),
     "operations": ("Operations", []),
     "kafka": ("Kafka tools", ["topic", "produce", "consume", "group", "dead-letter", "perf"]),
@@ -38,6 +39,7 @@ class Command:
     words: tuple[str, ...]
     about: list[str]
     usage: str
+    examples: str
     sections: dict[str, list[Option]] = field(default_factory=dict)
 
     @property
@@ -75,15 +77,17 @@ def parse_option(entry: str) -> Option:
 def read_commands(binary: Path, words: tuple[str, ...] = ()) -> Iterator[Command]:
     """Returns a command, and then all commands below it."""
     about, _, rest = run_dibs(binary, *words, "--help").partition("\nUsage: ")
+    rest, _, examples = rest.partition("\n\nExamples:\n")
     usage, *sections = re.split(r"\n\n(?=\S)", rest)
     usage = re.sub(r"(?m)^ *\S+", "dibs", usage)
-    command = Command(words, about.strip().split("\n\n"), usage)
+    command = Command(words, about.strip().split("\n\n"), usage, textwrap.dedent(examples).strip())
     for section in sections:
         heading, separator, entries = section.partition(":\n")
         if not separator:
             raise GenerationError(f"The help of {command.name} has an unknown section. Extend command_pages.py.")
         command.sections[heading] = [parse_option(entry) for entry in re.split(r"\n(?= {2}\S| {6}--)", entries)]
-    children = command.sections.pop("Commands", [])
+    lists = [heading for heading in command.sections if heading.lower().endswith("commands")]
+    children = [child for heading in lists for child in command.sections.pop(heading)]
     yield command
     for child in children:
         if child.name != "help":
@@ -102,6 +106,7 @@ def format_command(command: Command, shared: list[Option], everywhere: list[Opti
     yield f"## `{command.name}`"
     yield from map(prose, command.about)
     yield f"```text\n{command.usage}\n```"
+    yield f"```console\n{command.examples}\n```"
     sections = dict(command.sections)
     plain = sections.pop("Arguments", []) + sections.pop("Options", [])
     for heading, options in {"": plain, **sections}.items():
@@ -121,7 +126,7 @@ def format_variables(commands: list[Command], shared: list[Option]) -> Iterator[
                 places[option.variable, option.name].append(place)
     yield "## Variables"
     yield (
-        "A flag overrides its variable. An empty variable counts as not set. Dibs refuses an empty variable if the\n"
+        "A flag overrides its variable. An empty variable counts as not set. Dibs rejects an empty variable if the\n"
         "default would weaken security or use another place for the data."
     )
     rows = [[f"`{name}`", f"`{flag}`", ", ".join(dict.fromkeys(links))] for (name, flag), links in places.items()]

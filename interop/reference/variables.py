@@ -19,7 +19,7 @@ OTHER_VARIABLES = {
     "OTEL_EXPORTER_OTLP_COMPRESSION": "Compression of traces: `gzip` or `none`.",
     "OTEL_EXPORTER_OTLP_TIMEOUT": "Timeout of a call to the collector, in milliseconds. 0 means no limit.",
     "OTEL_EXPORTER_OTLP_HEADERS": "Headers for the collector, as `NAME=VALUE,NAME=VALUE`.",
-    "OTEL_EXPORTER_OTLP_CERTIFICATE": "PEM file with further authorities that the collector may use.",
+    "OTEL_EXPORTER_OTLP_CERTIFICATE": "PEM file with more certificate authorities (CAs) for the collector.",
     "OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE": "PEM file with the client certificate for the collector.",
     "OTEL_EXPORTER_OTLP_CLIENT_KEY": "PEM file with the private key of that certificate.",
     "OTEL_TRACES_EXPORTER": "`otlp` sends traces, and `none` turns them off.",

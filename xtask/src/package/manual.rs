@@ -14,6 +14,7 @@ pub(super) struct Help {
     about: Vec<String>,
     usage: String,
     sections: Vec<Section>,
+    examples: String,
     commands: Vec<Help>,
 }
 
@@ -37,7 +38,8 @@ impl Help {
         let arguments: Vec<&str> = words.iter().skip(1).map(String::as_str).chain(["--help"]).collect();
         let mut help = Help::parse(words.join(" "), &run(&arguments)?)
             .with_context(|| format!("cannot read the output of `{} --help`", words.join(" ")))?;
-        let commands = help.sections.iter().filter(|section| section.title == "Commands");
+        let commands =
+            help.sections.iter().filter(|section| section.title.to_lowercase().ends_with("commands"));
         let names: Vec<String> =
             commands.flat_map(|section| &section.entries).map(|entry| entry.term.clone()).collect();
         for name in names {
@@ -49,6 +51,7 @@ impl Help {
     }
 
     fn parse(name: String, text: &str) -> Option<Help> {
+        let (text, examples) = text.split_once("\nExamples:\n").unwrap_or((text, ""));
         let (about, rest) = text.split_once("\nUsage: ")?;
         let (usage, rest) = rest.split_once("\n\n").unwrap_or((rest, ""));
         let mut sections = Vec::<Section>::new();
@@ -82,7 +85,14 @@ impl Help {
             section.entries.retain(|entry| entry.term != "help");
         }
         let about = about.trim().split("\n\n").map(|paragraph| paragraph.replace('\n', " ")).collect();
-        Some(Help { name, about, usage: usage.replace('\n', " "), sections, commands: Vec::new() })
+        Some(Help {
+            name,
+            about,
+            usage: usage.replace('\n', " "),
+            sections,
+            examples: examples.to_owned(),
+            commands: Vec::new(),
+        })
     }
 
     fn page_name(&self) -> String {
@@ -104,6 +114,11 @@ impl Help {
                 let paragraphs: Vec<String> = entry.paragraphs.iter().map(|text| escape(text)).collect();
                 let _ = writeln!(page, "{}", paragraphs.join("\n.IP\n"));
             }
+        }
+        if !self.examples.is_empty() {
+            // roff would print a typographic quote, which a shell does not accept.
+            let examples = escape(self.examples.trim_end()).replace('\'', "\\(aq");
+            let _ = writeln!(page, ".SS Examples\n.nf\n{examples}\n.fi");
         }
     }
 }
@@ -176,6 +191,9 @@ Options:
           More can be added
   -h, --help
           Print help
+
+Examples:
+  $ dibs campaign create 'a'
 ";
 
     #[test]
@@ -185,6 +203,7 @@ Options:
         assert_eq!(name, "dibs-campaign-create.1");
         for part in [
             ".SH NAME\ndibs\\-campaign\\-create \\- Create a campaign. It is safe to repeat\n",
+            ".SS Examples\n.nf\n  $ dibs campaign create \\(aqa\\(aq\n.fi\n",
             ".TP\n.B <ID>\nID of the new campaign\n",
             ".TP\n.B \\-\\-stock <STOCK>\nNumber of coupons\n.IP\nMore can be added\n",
         ] {

@@ -9,6 +9,8 @@ mod grant;
 mod links;
 mod plan;
 mod settings;
+mod show;
+mod winners;
 
 use std::path::PathBuf;
 
@@ -22,7 +24,10 @@ use dibs_model::Setting;
 use serde::Serialize;
 use serde_json::json;
 
-use self::settings::{ChangedSettings, NewSettings, has_passed};
+use self::{
+    settings::{ChangedSettings, NewSettings, has_passed},
+    show::format_campaign,
+};
 use super::{
     api_client::{Answer, ApiClient, encode_segment, now},
     confirm::Confirm,
@@ -64,6 +69,11 @@ pub(crate) enum CampaignCommand {
     },
     /// Show the state, stock, times and settings of a campaign
     Show {
+        /// ID of the campaign
+        id: String,
+    },
+    /// List the winners of a campaign, by rank. Includes reservations, and cancelled and expired wins
+    Winners {
         /// ID of the campaign
         id: String,
     },
@@ -201,7 +211,10 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
     };
     let response = match command {
         CampaignCommand::Create(command) => return create(api, command),
-        CampaignCommand::List { label, all } => return list_campaigns(api, label.as_deref(), *all),
+        CampaignCommand::List { label, all } => {
+            let campaigns = fetch_all(api, label.as_deref(), *all)?;
+            return print_body(api, &json!(campaigns), |_| format_list(&campaigns));
+        }
         CampaignCommand::Apply(files) => return apply::run(files, api),
         CampaignCommand::Publish { id, confirm } => return publish(api, id, *confirm),
         CampaignCommand::Delete { id, confirm } => {
@@ -210,7 +223,8 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
             return print_body(api, &draft, |_| format!("Deleted the draft {id}.\n"));
         }
         CampaignCommand::Grant(args) => return grant::run(args, api),
-        CampaignCommand::Show { id } => return print_body(api, &fetch(api, id)?.json, format_fields),
+        CampaignCommand::Show { id } => return print_body(api, &fetch(api, id)?.json, format_campaign),
+        CampaignCommand::Winners { id } => return winners::list(api, id),
         CampaignCommand::Change(command) => return change(api, command),
         CampaignCommand::Restock { id, units, per, key, confirm } => {
             ask(
@@ -270,7 +284,7 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
             return codes::remove(api, id, file.as_deref(), options, *confirm);
         }
     };
-    print_body(api, &response.into_body()?, format_fields)
+    print_body(api, &response.into_body()?, format_campaign)
 }
 
 fn fetch(api: &ApiClient, id: &str) -> anyhow::Result<Answer<Campaign>> {
@@ -364,11 +378,15 @@ fn send_settings(api: &ApiClient, path: &str, body: &impl Serialize) -> anyhow::
     if !campaign.settings.get(Setting::IntakeTopic).is_null() {
         plan::warn_of_intake(api, &campaign.id);
     }
-    print_body(api, &campaign.json, format_fields)
+    print_body(api, &campaign.json, format_campaign)
 }
 
-/// Prints a list of campaigns. The server returns it in pages.
-fn list_campaigns(api: &ApiClient, label: Option<&str>, with_old: bool) -> anyhow::Result<()> {
+/// Fetches all pages of the list of campaigns.
+pub(super) fn fetch_all(
+    api: &ApiClient,
+    label: Option<&str>,
+    with_old: bool,
+) -> anyhow::Result<Vec<Campaign>> {
     let mut all = Vec::new();
     let mut after = String::new();
     let label = label.map(|label| format!("&label={}", encode_segment(label))).unwrap_or_default();
@@ -380,22 +398,24 @@ fn list_campaigns(api: &ApiClient, label: Option<&str>, with_old: bool) -> anyho
         let Some(next) = page.next else { break };
         after = format!("&after={}", encode_segment(&next));
     }
-    print_body(api, &json!(all), |_| {
-        let row = |campaign: &Campaign| {
-            let mut cells = vec![campaign.id.clone(), campaign.state.name().into()];
-            cells.extend(
-                [campaign.stock, campaign.won, campaign.remaining, campaign.issued]
-                    .map(|count| count.to_string()),
-            );
-            cells.extend([
-                format_value("opens_at", campaign.settings.get(Setting::OpensAt)),
-                title_of(campaign).into(),
-            ]);
-            cells
-        };
-        let titles = ["ID", "STATE", "STOCK", "WON", "REMAINING", "EVER_ISSUED", "OPENS_AT", "TITLE"];
-        format_table(&titles, &Vec::from_iter(all.iter().map(row)))
-    })
+    Ok(all)
+}
+
+pub(super) fn format_list(campaigns: &[Campaign]) -> String {
+    let row = |campaign: &Campaign| {
+        let mut cells = vec![campaign.id.clone(), campaign.state.name().into()];
+        cells.extend(
+            [campaign.stock, campaign.won, campaign.remaining, campaign.issued]
+                .map(|count| count.to_string()),
+        );
+        cells.extend([
+            format_value("opens_at", campaign.settings.get(Setting::OpensAt)),
+            title_of(campaign).into(),
+        ]);
+        cells
+    };
+    let titles = ["ID", "STATE", "STOCK", "WON", "REMAINING", "EVER_ISSUED", "OPENS_AT", "TITLE"];
+    format_table(&titles, &Vec::from_iter(campaigns.iter().map(row)))
 }
 
 /// Formats a change as a line: time, API key, change and number of coupons.

@@ -76,7 +76,7 @@ struct RequestArgs {
     #[arg(long, value_name = "TOPIC")]
     truncate: Vec<String>,
 
-    /// Show what would be erased, and change nothing
+    /// Show what would be erased, and change nothing. Needs a backup or a stopped server
     #[arg(long)]
     dry_run: bool,
 }

@@ -11,6 +11,7 @@ mod coupon;
 mod demo;
 mod erase;
 mod fields;
+mod help;
 #[cfg(test)]
 mod interface;
 mod kafka;
@@ -30,6 +31,7 @@ mod rush;
 mod saga;
 mod secret;
 mod serve;
+mod status;
 mod table;
 mod take_over;
 mod variables;
@@ -75,6 +77,15 @@ enum Command {
     /// Try Dibs with a temporary server and simulated users. Some users claim too early or twice, and some connections are
     /// dropped on purpose. The demo then checks that exactly the right coupons were issued
     Demo(demo::DemoCommand),
+    /// Show a server's health, running campaigns, backlog and problems
+    ///
+    /// Checks the ledger, event delivery, intake topics, draws, sagas, dead-letter topics, disk space, clock, TLS certificate,
+    /// logins, and the age of the latest backup if there is one. In a cluster, run it for each node. If the server has API keys,
+    /// use one with the role operator or admin.
+    ///
+    /// The exit code is 0 only if the server is ready, every check has run, and nothing needs attention. It is 3 if the server
+    /// is unreachable, and otherwise 1.
+    Status(ApiClient),
     /// Create, show and change campaigns
     #[command(subcommand_required = true, arg_required_else_help = true)]
     Campaign {
@@ -195,7 +206,7 @@ enum Command {
     TransformDeadLetters,
     /// Print a completion script for a shell
     Completions {
-        /// Name of the shell
+        /// One of bash, elvish, fish, powershell or zsh
         shell: clap_complete::Shell,
     },
 }
@@ -220,6 +231,9 @@ pub(crate) fn run(dibs: Dibs) -> ExitCode {
     let is_server = matches!(dibs.command, Command::Serve(_) | Command::Broker(_));
     log_lines::write_to_stderr(dibs.verbose, is_server, dibs.log_format);
     process::exit_on_closed_output();
+    if is_server {
+        variables::warn_of_misspellings();
+    }
     match dispatch(dibs.command, dibs.verbose > 0) {
         Ok(Outcome::Success) => ExitCode::SUCCESS,
         Ok(Outcome::Failure) => ExitCode::from(1),
@@ -236,6 +250,7 @@ fn dispatch(command: Command, verbose: bool) -> anyhow::Result<Outcome> {
         Command::Broker(command) => broker::run(&command)?,
         Command::Demo(command) => return demo::run(&command),
         Command::Campaign { command, api } => campaign::run_campaign(&command, &api)?,
+        Command::Status(api) => return status::run(&api),
         Command::Claim(command) => coupon::run_claim(&command)?,
         Command::Coupon { command, api } => coupon::run_coupon(&command, &api)?,
         Command::Key { command, api } => key::run(&command, &api)?,

@@ -1,4 +1,4 @@
-//! Variables that are empty, as compose files and Helm charts produce them.
+//! Environment variables that are misspelt, or empty as compose files and Helm charts produce them.
 //!
 //! An empty variable counts as not set. It is rejected if nothing else sets the same, and if the default would weaken security or
 //! use another place for the data.
@@ -6,13 +6,14 @@
 use std::{collections::BTreeSet, ffi::OsStr};
 
 use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches, error::ErrorKind, parser::ValueSource};
+use dibs_client::similar::closest;
 use dibs_log::folder::COPIED_TOPICS_FILE;
 use dibs_server::{
     config::{LogSetting, ServerSettings},
     memory::{has_coupon_table, has_ledger_elsewhere},
 };
 
-use super::{Command, Dibs, config_file};
+use super::{Command, Dibs, config_file, help};
 
 const OTHER_FOLDER: &str = "Dibs would use a data folder in the current directory";
 const OTHER_LEDGER: &str = "Dibs would use ledger.db in the data folder instead of your database";
@@ -36,7 +37,9 @@ impl EmptyVariables {
     pub(super) fn parse(&self, args: &[impl AsRef<OsStr>]) -> Result<Dibs, clap::Error> {
         let command = self.remove_from(Dibs::command());
         let args = config_file::complete(&command, args.iter().map(|arg| arg.as_ref().into()).collect())?;
-        let matches = command.try_get_matches_from(args)?;
+        let matches = command
+            .try_get_matches_from(&args)
+            .map_err(|error| help::complete(error, self.remove_from(Dibs::command()), &args))?;
         let dibs = Dibs::from_arg_matches(&matches)?;
         if self.0.is_empty() {
             return Ok(dibs);
@@ -84,6 +87,29 @@ impl EmptyVariables {
         let inner = chosen.map(|(command, matches)| self.without_flag(command, matches));
         own.map(String::as_str).chain(inner.into_iter().flatten()).collect()
     }
+}
+
+/// Warns of unknown variables that resemble a known one. Others, such as the `DIBS_PORT` that Kubernetes sets, are harmless.
+pub(super) fn warn_of_misspellings() {
+    let known = known_names(&Dibs::command());
+    for (variable, _) in std::env::vars_os() {
+        if let Some(name) = without_prefix(&variable)
+            && !known.contains(name)
+            && let Some(meant) = closest(name, known.iter().map(String::as_str))
+        {
+            tracing::warn!("the unknown variable DIBS_{name} is ignored. Did you mean DIBS_{meant}?");
+        }
+    }
+}
+
+/// The variables of a command and its subcommands, without their prefix.
+fn known_names(command: &clap::Command) -> BTreeSet<String> {
+    let own = command.get_arguments().filter_map(|arg| without_prefix(arg.get_env()?));
+    own.map(str::to_owned).chain(command.get_subcommands().flat_map(known_names)).collect()
+}
+
+fn without_prefix(variable: &OsStr) -> Option<&str> {
+    variable.to_str()?.strip_prefix("DIBS_")
 }
 
 fn command_risks(command: &Command) -> Vec<Risk> {

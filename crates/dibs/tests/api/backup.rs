@@ -207,7 +207,7 @@ fn copies_of_an_earlier_release_are_restored_and_continued() {
     let followed = fs::read(place.path("followed.dibs")).unwrap();
     place.pipe(&followed[..followed.len() - 5], "restore - --data standby", 0, "complete up to");
     let second = fs::read(place.path("2.dibs")).unwrap();
-    place.pipe(&second[..second.len() - 5], "restore 1.dibs - --data cut", 3, "breaks off");
+    place.pipe(&second[..second.len() - 5], "restore 1.dibs - --data cut", 3, "is truncated");
     place.run("backup --data cut --to 3.dibs --since note", 3, "different records");
     place.run("backup --data cut --to 2.dibs", 3, "older than the backup");
     place.run("backup --data data --to 3.dibs --since note", 0, "complete");
@@ -270,7 +270,7 @@ fn a_standby_continues_after_its_pipe_broke_twice() {
     place.pipe(&[&first[..], b"0123"].concat(), "restore - --data standby", 0, "7 records");
     place.claim("data", "later");
     let second = place.follow("data");
-    place.pipe(&second[..second.len() - 1], "restore - --data standby", 3, "breaks off");
+    place.pipe(&second[..second.len() - 1], "restore - --data standby", 3, "is truncated");
     place.run("audit --data standby", 0, "coupons          6");
     place.pipe(&second, "restore - --data standby", 0, "8 records");
 }

@@ -2,6 +2,7 @@
 
 mod data;
 mod kafka;
+mod output;
 mod server;
 mod shell;
 
@@ -16,6 +17,8 @@ fn listed_commands(command: &[&str]) -> Vec<String> {
     let output = run_dibs(&[command, &["--help"]].concat());
     assert!(output.status.success(), "{command:?}: {output:?}");
     let help = String::from_utf8(output.stdout).unwrap();
+    assert!(help.contains("\nExamples:\n  "), "add examples of {command:?} to help.toml");
+    check_short_help(command);
     let section = |title| {
         help.lines().skip_while(move |line| !line.starts_with(title)).take_while(|line| !line.is_empty())
     };
@@ -24,11 +27,29 @@ fn listed_commands(command: &[&str]) -> Vec<String> {
         listed.push(command.join(" "));
     }
     // The further lines of a description are indented more.
-    let names = section("Commands:").filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    let lists = help.split("\n\n").filter_map(|part| part.split_once(":\n"));
+    let lists = lists.filter(|(title, _)| title.to_lowercase().ends_with("commands"));
+    let names = lists
+        .flat_map(|(_, list)| list.lines())
+        .filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     for name in names.filter(|name| !["", "help"].contains(name)) {
         listed.extend(listed_commands(&[command, &[name]].concat()));
     }
     listed
+}
+
+/// `-h` lists few options, each on one line.
+fn check_short_help(command: &[&str]) {
+    let help = String::from_utf8(run_dibs(&[command, &["-h"]].concat()).stdout).unwrap();
+    let (_, options) = help.split_once("\nOptions:\n").expect(&help);
+    let options = Vec::from_iter(options.lines().take_while(|line| !line.is_empty()));
+    assert!(options.len() <= 15, "choose the common flags in help.toml:\n{help}");
+    for line in options {
+        assert!(
+            line.trim_start().starts_with('-') && line.len() <= 110,
+            "{command:?}: shorten the first sentence:\n{line}"
+        );
+    }
 }
 
 #[test]

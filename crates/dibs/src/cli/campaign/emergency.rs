@@ -12,7 +12,7 @@ use super::{describe, fetch};
 use crate::cli::{
     api_client::{ApiClient, encode_segment},
     confirm::Confirm,
-    fields::{by_name, format_fields, parse_pair, print_body},
+    fields::{by_name, parse_pair, print_body},
 };
 
 /// A part of `dibs campaign …`.
@@ -167,5 +167,5 @@ pub(super) fn run(command: &EmergencyCommand, api: &ApiClient) -> anyhow::Result
     if is_final {
         target.confirm.ask(|| Ok(format!("{} It cannot be undone. Go on?", foresee()?.1)))?;
     }
-    print_body(api, &api.post(&path, key, &body)?.into_body()?, format_fields)
+    print_body(api, &api.post(&path, key, &body)?.into_body()?, super::show::format_campaign)
 }

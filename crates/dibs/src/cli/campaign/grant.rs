@@ -45,7 +45,7 @@ pub(crate) struct GrantArgs {
     /// Idempotency key. A retry with the same key issues no second coupon
     #[arg(long)]
     key: Option<String>,
-    /// Check the grant, show when its coupon would expire, and change nothing
+    /// Check the grant, and change nothing. Shows when its coupon would expire
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]

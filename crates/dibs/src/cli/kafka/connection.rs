@@ -16,7 +16,7 @@ const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 #[derive(clap::Args, Clone)]
 #[command(next_help_heading = "Connection")]
 pub(crate) struct ConnectionArgs {
-    /// Address of a Kafka broker, or several separated by commas [default: bootstrap.servers of the --command-config
+    /// Address of a Kafka broker. Separate several with commas [default: bootstrap.servers of the --command-config
     /// file, or 127.0.0.1:9092]
     #[arg(
         long,

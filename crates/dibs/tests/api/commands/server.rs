@@ -4,8 +4,9 @@ use serde_json::Value;
 
 use super::shell::Shell;
 use crate::{
+    cli::stdout,
     contract::Api,
-    server::{ADMIN_KEY, wait_until},
+    server::{ADMIN_KEY, run_dibs, wait_until},
 };
 
 const SAGAS: &str = r#"
@@ -91,6 +92,7 @@ fn use_a_coupon(shell: &Shell, api: &Api<'_>, at: &str) {
     assert!(first.contains("/e/winter#token=dl_") && link() != first, "{first}");
     let win = shell.json(&format!("claim winter jiwoo {at}"));
     let (code, receipt) = (win["code"].as_str().unwrap(), win["receipt"].as_str().unwrap());
+    shell.expect(&format!("campaign winners winter {at}"), code);
     let state = || shell.json(&format!("coupon show {code} {at}"))["state"].clone();
     shell.run(&format!("coupon redeem {code} --by till-7 {at}"));
     assert_eq!(state(), "redeemed");
@@ -142,6 +144,7 @@ pub(super) fn take_over(shell: &Shell) {
     let url = server.address();
     shell.run(&format!("campaign create summer --stock 3 --url {url}"));
     shell.expect(&format!("take-over show --url {url}"), "never restored");
+    shell.expect(&format!("status --url {url}"), "Nothing needs attention");
     shell.run("backup --data first --to second/");
     let win = shell.json(&format!("claim summer kim --url {url}"));
     server.stop();
@@ -153,6 +156,7 @@ pub(super) fn take_over(shell: &Shell) {
     shell.expect(&format!("take-over receipts receipts.txt --url {url}"), "1 wins taken back");
     let show = format!("take-over show --url {url}");
     wait_until("the ledger is compared", || (shell.json(&show)["ledger_compared"] == true).then_some(()));
+    assert!(stdout(&run_dibs(&["status", "--url", &url])).contains("paused after a restore"));
     shell.expect(&show, "summer    waits     2 ");
     assert_eq!(shell.json(&format!("campaign resume summer --missing-wins 1 --url {url}"))["remaining"], 1);
     server.stop();

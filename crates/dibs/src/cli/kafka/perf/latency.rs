@@ -30,10 +30,10 @@ pub(crate) struct PerfLatency {
     /// Name of the topic
     #[arg(long, value_name = "TOPIC")]
     topic: String,
-    /// Number of records to send, one after the other
+    /// Number of records to send
     #[arg(long, visible_alias = "num-messages", value_name = "N")]
     num_records: u64,
-    /// Size of each record's value in bytes
+    /// Value size in bytes
     #[arg(long, visible_alias = "message-size", value_name = "BYTES", default_value_t = 100)]
     record_size: usize,
     /// Replicas that must store a record before it is acknowledged: 1 (only the leader) or all

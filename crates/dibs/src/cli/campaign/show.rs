@@ -1,0 +1,39 @@
+//! A campaign as text, with the most important fields first.
+
+use serde_json::{Value, json};
+
+use crate::cli::fields::format_fields;
+
+/// The first paragraphs: state, stock and times. The remaining fields are settings.
+const SUMMARY: [&[&str]; 3] = [
+    &["id", "title", "state", "issuing", "redemptions_stopped", "stopped_parts", "recall"],
+    &[
+        "stock",
+        "won",
+        "remaining",
+        "held",
+        "queued",
+        "waitlisted",
+        "issued",
+        "redeemed",
+        "withheld",
+        "may_be_missing",
+    ],
+    &["opens_at", "closes_at", "ends_at", "next_opening", "round", "valid_from", "valid_until", "valid_days"],
+];
+/// The last paragraph: where the campaign is in the log.
+const LOG_POSITION: &[&str] = &["partition", "created_offset"];
+
+pub(super) fn format_campaign(campaign: &Value) -> String {
+    let mut fields = campaign.as_object().cloned().unwrap_or_default();
+    let mut take = |names: &[&str]| {
+        let mut text = String::new();
+        for &name in names {
+            text.extend(fields.remove(name).map(|value| format_fields(&json!({ name: value }))));
+        }
+        text
+    };
+    let summary = SUMMARY.map(&mut take).join("\n");
+    let position = take(LOG_POSITION);
+    [summary, format_fields(&fields.into()), position].join("\n")
+}

@@ -1,0 +1,37 @@
+//! `dibs campaign winners`: lists all wins of a campaign.
+
+use dibs_api::results::{Winner, WinnerPage};
+
+use crate::cli::{
+    api_client::{ApiClient, encode_segment},
+    fields::print_body,
+    local_time::local_time,
+    table::format_table,
+};
+
+pub(super) fn list(api: &ApiClient, id: &str) -> anyhow::Result<()> {
+    let path = format!("/v1/campaigns/{}/winners?limit=1000", encode_segment(id));
+    let mut raw = Vec::new();
+    let mut rows = Vec::new();
+    let mut after = String::new();
+    loop {
+        let mut page = api.get(&format!("{path}{after}"))?.read::<WinnerPage>()?;
+        match page.json["winners"].as_array_mut() {
+            Some(winners) if api.json => raw.append(winners),
+            _ => rows.extend(page.typed.winners.iter().map(row)),
+        }
+        let Some(next) = page.next else { break };
+        after = format!("&after={next}");
+    }
+    print_body(api, &raw.into(), |_| format_table(&["RANK", "USER", "CODE", "STATE", "WON_AT"], &rows))
+}
+
+fn row(winner: &Winner) -> Vec<String> {
+    vec![
+        winner.rank.to_string(),
+        winner.user.clone(),
+        winner.code.clone().unwrap_or_else(|| "-".to_owned()),
+        winner.state.name().to_owned(),
+        local_time(winner.won_at),
+    ]
+}

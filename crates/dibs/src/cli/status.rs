@@ -1,0 +1,76 @@
+//! `dibs status`: health, current campaigns, ledger backlog and problems of a running server.
+
+mod attention;
+
+use dibs_api::campaigns::{Campaign, CampaignState};
+use serde::Serialize;
+use serde_json::json;
+
+use super::{api_client::ApiClient, campaign, fields::print_body, outcome::Outcome};
+
+/// The output of `--json`.
+#[derive(Serialize)]
+struct Status {
+    /// Whether the exit code is 0.
+    ok: bool,
+    /// Whether the server can decide claims.
+    ready: bool,
+    /// Log records that the ledger has not processed yet. `None` if unknown.
+    backlog: Option<u64>,
+    /// Open, paused and scheduled campaigns, and sold-out ones with reservations, queued wins or a later opening. `None` if unknown.
+    campaigns: Option<Vec<Campaign>>,
+    attention: Vec<attention::Item>,
+}
+
+pub(crate) fn run(api: &ApiClient) -> anyhow::Result<Outcome> {
+    let status = fetch(api)?;
+    print_body(api, &json!(status), |_| format_status(&status))?;
+    Ok(if status.ok { Outcome::Success } else { Outcome::Failure })
+}
+
+fn fetch(api: &ApiClient) -> anyhow::Result<Status> {
+    let readiness = api.get("/readyz")?.into_body();
+    let ledger = api.get("/v1/ledger")?.into_body();
+    if let Err(error) = readiness {
+        // The ledger's route names the cause more precisely. Other checks would each wait, and then repeat it.
+        let cause = match ledger {
+            Ok(ledger) => ledger["node_failure"].as_str().map_or_else(|| error.to_string(), str::to_owned),
+            Err(error) => error.to_string(),
+        };
+        let attention = vec![attention::Item::new("server", &cause)];
+        return Ok(Status { ok: false, ready: false, backlog: None, campaigns: None, attention });
+    }
+    let ledger = ledger?;
+    let mut campaigns = campaign::fetch_all(api, None, false)?;
+    campaigns.retain(is_current);
+    let attention = attention::collect(api, &ledger);
+    let backlog = ledger["records_behind"].as_u64();
+    Ok(Status { ok: attention.is_empty(), ready: true, backlog, campaigns: Some(campaigns), attention })
+}
+
+fn is_current(campaign: &Campaign) -> bool {
+    match campaign.state {
+        CampaignState::Open | CampaignState::Paused | CampaignState::Scheduled => true,
+        CampaignState::SoldOut => {
+            campaign.held > 0 || campaign.queued > Some(0) || campaign.next_opening.is_some()
+        }
+        CampaignState::Draft | CampaignState::Closed => false,
+    }
+}
+
+fn format_status(status: &Status) -> String {
+    let health = if status.ready { "ready" } else { "NOT READY" };
+    let backlog = match status.backlog {
+        Some(0) => "none".to_owned(),
+        Some(records) => format!("{records} log records are not in the ledger yet"),
+        None => "unknown".to_owned(),
+    };
+    let campaigns = match status.campaigns.as_deref() {
+        Some([]) => "No campaign is running or scheduled.\n".to_owned(),
+        Some(campaigns) => campaign::format_list(campaigns),
+        None => "The campaigns are unknown.\n".to_owned(),
+    };
+    let heading = if status.ok { "Nothing needs attention." } else { "Needs attention:" };
+    let items: String = status.attention.iter().map(|item| format!("  - {}\n", item.message)).collect();
+    format!("Server   {health}\nBacklog  {backlog}\n\n{campaigns}\n{heading}\n{items}")
+}

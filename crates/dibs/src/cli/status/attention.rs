@@ -1,0 +1,164 @@
+//! Finds the problems that `dibs status` reports. A source that cannot be read is a problem too.
+
+use anyhow::Context;
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::cli::api_client::{ApiClient, encode_segment};
+
+#[derive(Serialize)]
+pub(super) struct Item {
+    source: &'static str,
+    pub(super) message: String,
+}
+
+impl Item {
+    pub(super) fn new(source: &'static str, message: &str) -> Item {
+        // Messages can quote a webhook's response, which must not control the terminal.
+        Item { source, message: message.replace(char::is_control, " ") }
+    }
+}
+
+type Messages = anyhow::Result<Vec<String>>;
+
+/// Name of a gauge, test for a bad value, and message.
+type Alert = (&'static str, fn(f64) -> bool, &'static str);
+
+/// Problems that only the metrics show for the whole server. See also `deploy/monitoring/alerts.yml`.
+const ALERTS: [Alert; 10] = [
+    ("dibs_log_damaged", |flag| flag > 0.0, "The event log is damaged. See the server's messages"),
+    ("dibs_disk_free_bytes", |bytes| bytes < f64::from(1 << 30), "The disk has less than 1 GiB free"),
+    ("dibs_clock_jump_seconds", |seconds| seconds > 60.0, "The system clock has jumped ahead"),
+    ("dibs_clock_behind_log_seconds", |seconds| seconds > 60.0, "The system clock is behind the log"),
+    (
+        "dibs_certificate_valid_seconds",
+        |seconds| seconds < 7.0 * 86_400.0,
+        "The TLS certificate has less than 7 days left",
+    ),
+    (
+        "dibs_jwt_logins_refused",
+        |flag| flag > 0.0,
+        "Correctly signed JWTs are rejected. Check the --jwt settings",
+    ),
+    (
+        "dibs_protections_lost",
+        |count| count > 0.0,
+        "A security setting of an earlier start is missing. See the server's messages",
+    ),
+    (
+        "dibs_relay_failing_seconds",
+        |seconds| seconds > 0.0,
+        "Events cannot be delivered. Check the target of --events",
+    ),
+    (
+        "dibs_restore_waiting_campaigns",
+        |count| count > 0.0,
+        "Campaigns are paused after a restore. See `dibs take-over show`",
+    ),
+    (
+        "dibs_backup_age_seconds",
+        |seconds| seconds > 26.0 * 3_600.0,
+        "The latest backup is older than 26 hours",
+    ),
+];
+
+/// `ledger` is the response of `GET /v1/ledger`.
+pub(super) fn collect(api: &ApiClient, ledger: &Value) -> Vec<Item> {
+    let sources = [
+        ("ledger", Ok(check_ledger(ledger))),
+        ("server", check_metrics(api)),
+        ("intake", check_campaigns(api, "intake_failing=true", "The intake topic fails its check", "show")),
+        ("draws", check_campaigns(api, "draw=due", "A draw waits for its seed", "draw")),
+        ("events", check_events(api)),
+        ("sagas", check_sagas(api)),
+        ("dead_letters", check_dead_letters(api)),
+    ];
+    let mut items = Vec::new();
+    for (source, messages) in sources {
+        match messages {
+            Ok(messages) => items.extend(messages.iter().map(|message| Item::new(source, message))),
+            Err(error) => items.push(Item::new(source, &format!("Cannot check {source}: {error:#}"))),
+        }
+    }
+    items
+}
+
+fn check_ledger(ledger: &Value) -> Vec<String> {
+    let mut messages = Vec::new();
+    if let Some(error) = ledger["reason"]["error"].as_str() {
+        messages.push(format!("The ledger's database does not respond: {error}"));
+    }
+    if ledger["fenced"] == true {
+        messages.push("Another server has taken over the ledger".to_owned());
+    } else if ledger["stalled"] == true {
+        messages.push("Writes to the ledger have stalled. See the server's messages".to_owned());
+    }
+    if let Some(count) = ledger["refused"]["count"].as_u64() {
+        let first = &ledger["refused"]["coupons"][0];
+        messages.push(format!(
+            "Coupons that the database rejects: {count}. The first is in {}: {}",
+            text(&first["campaign"]),
+            text(&first["reason"])
+        ));
+    }
+    messages
+}
+
+fn check_metrics(api: &ApiClient) -> Messages {
+    let body = api.get("/metrics")?.into_body()?;
+    let metrics = body.as_str().context("the response is not Prometheus text")?;
+    let is_firing = |(name, is_bad, _): &&Alert| {
+        let series = metrics.lines().filter(|line| line.split([' ', '{']).next() == Some(name));
+        series.filter_map(|line| line.rsplit(' ').next()?.parse().ok()).any(is_bad)
+    };
+    Ok(ALERTS.iter().filter(is_firing).map(|&(.., message)| message.to_owned()).collect())
+}
+
+/// Reports the campaigns that match a filter of the overview, and the subcommand that shows details.
+fn check_campaigns(api: &ApiClient, filter: &str, problem: &str, command: &str) -> Messages {
+    let body = api.get(&format!("/v1/overview?{filter}&limit=200"))?.into_body()?;
+    describe(&body["campaigns"], |campaign| {
+        format!("{problem}. See `dibs campaign {command} {}`", text(&campaign["id"]))
+    })
+}
+
+fn check_events(api: &ApiClient) -> Messages {
+    let body = api.get("/v1/refused-events")?.into_body()?;
+    describe(&body["causes"], |cause| {
+        format!("Events that their receiver rejects: {} ({})", cause["count"], text(&cause["reason"]))
+    })
+}
+
+fn check_sagas(api: &ApiClient) -> Messages {
+    let body = api.get("/v1/sagas?state=needs_attention&limit=1")?.into_body()?;
+    describe(&body["sagas"], |_| {
+        format!("Stuck sagas: {}. See `dibs saga list --state needs_attention`", body["matching"])
+    })
+}
+
+/// Stops at the first page with unresolved records. Earlier pages can be empty.
+fn check_dead_letters(api: &ApiClient) -> Messages {
+    let mut query = String::new();
+    loop {
+        let body = api.get(&format!("/v1/dead-letters{query}"))?.into_body()?;
+        let messages = describe(&body["groups"], |group| {
+            format!(
+                "{} has dead-lettered records ({}). Resolve them in the console",
+                text(&group["topic"]),
+                text(&group["cause"])
+            )
+        })?;
+        match body["next"].as_str() {
+            Some(next) if messages.is_empty() => query = format!("?after={}", encode_segment(next)),
+            _ => return Ok(messages),
+        }
+    }
+}
+
+fn describe(list: &Value, message: impl Fn(&Value) -> String) -> Messages {
+    Ok(list.as_array().context("the response lacks the expected list")?.iter().map(message).collect())
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}

@@ -1,0 +1,101 @@
+//! What commands tell a user: status, winners, suggestions and reports.
+
+use serde_json::{Value, json};
+
+use super::shell::Shell;
+use crate::{
+    cli::{expect_exit, stderr, stdout},
+    coupon_table::shop,
+    server::{ADMIN_KEY, Server, dibs_command, run_dibs, wait_until},
+};
+
+/// Runs `dibs status`, which must fail. Returns the sources of its problems.
+fn failing_sources(args: &[&str]) -> Vec<Value> {
+    let output = run_dibs(&[&["status", "--json"], args].concat());
+    let status: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!((output.status.code(), &status["ok"]), (Some(1), &json!(false)), "{status}");
+    status["attention"].as_array().unwrap().iter().map(|item| item["source"].clone()).collect()
+}
+
+#[test]
+fn status_succeeds_only_if_every_check_has_run_and_passed() {
+    let (shell, server) = (Shell::new(), Server::start(&["--admin-key", ADMIN_KEY]));
+    let url = server.url();
+    let at = format!("--url {url} --admin-key {ADMIN_KEY}");
+    shell.run(&format!("campaign create summer --stock 1 {at}"));
+    shell.run(&format!("campaign create hidden --stock 1 --draft {at}"));
+    let text = shell.run(&format!("status {at}"));
+    assert!(text.contains("summer") && !text.contains("hidden"), "{text}");
+
+    expect_exit(&run_dibs(&["status", "--url", &url]), 1);
+    let viewer = shell.run(&format!("key create eye --role viewer {at}"));
+    assert!(failing_sources(&["--url", &url, "--admin-key", viewer.trim()]).contains(&json!("dead_letters")));
+
+    shell.run(&format!(
+        "campaign create lots --stock 1 --draw-seconds 1 --opens-at 2024-01-01T00:00:00Z {at}"
+    ));
+    assert_eq!(failing_sources(&["--url", &url, "--admin-key", ADMIN_KEY]), ["draws"]);
+}
+
+#[test]
+fn a_rush_fills_the_coupon_table_and_logs_no_lookups() {
+    let shell = Shell::new();
+    let (db, file) = shop(&shell.path(""));
+    let mut server = Server::start_in(&shell.path(""), &["--coupon-table", &file]);
+    let url = server.url();
+    let load = "--create-stock 3 --users 10 --opens-in 0s --user-prefix=";
+    shell.run(&format!(r#"rush --campaign c {load} --create-data {{"policy_id":17}} --url {url}"#));
+    let rows = db.query_row("SELECT count(*) FROM member_coupon WHERE policy_id = 17", [], |row| row.get(0));
+    assert_eq!(rows, Ok(3));
+
+    shell.run(&format!("campaign create no-data --stock 1 --url {url}"));
+    shell.run(&format!("claim no-data 1 --url {url}"));
+    wait_until("the status shows the rejected row", || {
+        stdout(&run_dibs(&["status", "--url", &url]))
+            .contains("rejects: 1. The first is in no-data")
+            .then_some(())
+    });
+    server.stop();
+    assert!(!server.log().contains("no_claim"), "{}", server.log());
+}
+
+#[test]
+fn winners_lists_all_pages_and_show_starts_with_the_state() {
+    let (shell, server) = (Shell::new(), Server::start(&[]));
+    let at = format!("--url {}", server.url());
+    let load = "--create-stock 1001 --users 1001 --opens-in 0s --no-check --drop 0.05";
+    shell.expect(&format!("rush --campaign c {load} {at}"), "drops connections on purpose");
+    let winners = shell.json(&format!("campaign winners c {at}"));
+    assert!(winners.as_array().unwrap().iter().map(|winner| winner["rank"].as_u64().unwrap()).eq(1..=1001));
+    shell.expect(&format!("campaign winners c {at}"), winners[1000]["code"].as_str().unwrap());
+
+    let shown = shell.run(&format!("campaign show c {at}"));
+    let names = Vec::from_iter(shown.lines().filter_map(|line| line.split_whitespace().next())).join(" ");
+    assert!(
+        names.starts_with("id title state issuing stock won remaining held waitlisted issued opens_at"),
+        "{shown}"
+    );
+}
+
+#[test]
+fn a_misspelt_setting_gets_a_suggestion_instead_of_all_names() {
+    let shell = Shell::new();
+    let serve = |args: &[&str]| {
+        let mut command = dibs_command(&[&["serve", "--listen", "127.0.0.1:0"], args].concat());
+        stderr(&command.current_dir(shell.path("")).env("DIBS_LEGDER", "x").output().unwrap())
+    };
+    for (flag, name, end) in [
+        ("--config", "lisen", "Did you mean `listen`?"),
+        ("--config", "admin-key", "Did you mean `admin_key`?"),
+        ("--config", "banana", "unknown field `banana`"),
+        ("--event-page", "colour", "Did you mean `color`?"),
+        ("--coupon-table", "tabel", "Did you mean `table`?"),
+        ("--sagas", "sagas", "Did you mean `saga`?"),
+        ("--sagas", "banana", "expected `saga`"),
+    ] {
+        shell.write("file.toml", &format!("{name} = 'x'"));
+        let error = serve(&[flag, "file.toml"]);
+        assert!(error.trim_end().ends_with(end), "{error}");
+    }
+    assert!(serve(&["--print-config"]).contains("Did you mean DIBS_LEDGER?"));
+}
