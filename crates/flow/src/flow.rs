@@ -384,7 +384,8 @@ impl Flow {
         self.cluster.as_ref().is_none_or(|cluster| cluster.is_current()) && self.was_replayed()
     }
 
-    fn was_replayed(&self) -> bool {
+    /// Whether the log has been replayed since the start, even if the cluster no longer responds.
+    pub fn was_replayed(&self) -> bool {
         self.replayed.load(Ordering::Acquire) || {
             let replayed = self.partitions.iter().all(|p| p.is_ready());
             self.replayed.store(replayed, Ordering::Release);

@@ -36,6 +36,9 @@ pub(crate) async fn ready(State(app): State<Arc<RouteState>>) -> Result<String, 
     let problem = Problem::not_ready();
     Err(match failure(&app) {
         Some(failure) => problem.detail(failure),
+        None if app.flow.was_replayed() => {
+            problem.detail("the shared log does not respond: ask another node")
+        }
         None => problem,
     })
 }
