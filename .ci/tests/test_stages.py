@@ -29,7 +29,7 @@ def test_the_gate_runs_the_test_command_of_the_readme():
 
 
 def test_the_gate_runs_the_first_command_of_the_readme():
-    arguments = re.findall(r"^cargo run (.*)", (ROOT / "README.md").read_text(), re.MULTILINE)[0]
+    arguments = re.findall(r"^cargo run (.*?) +#", (ROOT / "README.md").read_text(), re.MULTILINE)[0]
     assert [stage for stage in STAGES if stage.is_gate and stage.command.endswith(f"cargo run --locked {arguments}")]
 
 
