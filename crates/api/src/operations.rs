@@ -208,7 +208,7 @@ names! {
 #[skip_serializing_none]
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct ReceiptOutcome {
-    /// Whether the win was taken back.
+    /// Whether the win was recovered.
     pub outcome: Recovery,
     /// Why the win was not recovered or has no coupon, and what to do.
     pub detail: Option<String>,

@@ -230,7 +230,11 @@ export const words = {
       slow: (ms) => `The database responds in ${ms} ms. The log of the server names the cause.`,
       behind: 'Records to write',
     },
-    server: { title: 'This server is not serving customers', cause: (why) => `The server says: ${why}`, name: 'Server' },
+    server: {
+      title: 'This server is not serving customers',
+      cause: (why) => `The server says: ${why}`,
+      name: 'Server',
+    },
     actions: {
       create: 'Event created',
       restock: 'Restocked',
@@ -241,7 +245,7 @@ export const words = {
       codes: 'Codes imported',
       remove_codes: 'Codes removed',
       set_aside: 'Paused by a restore',
-      recover: 'Wins taken back',
+      recover: 'Wins recovered',
       settle: 'Resumed after a restore',
       stop_redemptions: 'Redemptions stopped',
       resume_redemptions: 'Redemptions resumed',

@@ -360,7 +360,7 @@ const en = {
     codes: 'Codes imported',
     remove_codes: 'Codes removed',
     set_aside: 'Paused by a restore',
-    recover: 'Wins taken back',
+    recover: 'Wins recovered',
     settle: 'Resumed after a restore',
     stop_redemptions: 'Redemptions stopped',
     resume_redemptions: 'Redemptions resumed',

@@ -210,10 +210,7 @@ const en = {
     count: ['Number of rounds', 'If empty, rounds repeat until the closing time.'],
     openFor: ['Length of each round', 'If empty, a round is open until the next one.'],
     closes_at: ['Closing time', 'From then on, nobody gets a coupon.'],
-    fairStart: [
-      '',
-      'A draw orders those who enter in this time. Without it, bots win: they are faster than people.',
-    ],
+    fairStart: ['', 'A draw orders those who enter in this time. Without it, bots win: they are faster than people.'],
     entry: [
       'Time for entries',
       'All claims in this time count the same. If empty, the fastest win, and those are bots.',

@@ -87,7 +87,7 @@ impl Place {
                 format!("the campaign {key:?} belongs to partition {home}, this is {}", self.number)
             }
             (Cause::UnknownCampaign, Some(key), _) => format!("there is no campaign {key:?}"),
-            (_, Some(key), _) => format!("{key:?} is no campaign's id"),
+            (_, Some(key), _) => format!("{key:?} is not a valid campaign id"),
         }
     }
 }

@@ -213,7 +213,7 @@ pub fn open_to_read(folder: &Path) -> anyhow::Result<(Arc<Store>, Option<Arc<Vie
 pub fn view_copy(folder: &Path) -> anyhow::Result<(Arc<Store>, Arc<View>)> {
     let view = Arc::new(View::open(folder)?);
     let store = Store::open(view.clone(), StoreConfig::default())
-        .with_context(|| format!("cannot open the copied log in {}", folder.display()))?;
+        .with_context(|| format!("cannot open the backed-up log in {}", folder.display()))?;
     follow_test_clock(&store);
     Ok((Arc::new(store), view))
 }
@@ -260,7 +260,7 @@ pub fn check_kind(store: &Store, folder: &Path, wants_test_clock: bool) -> anyho
         let is_new = store.topics().is_empty() && matches!(store.get(SECRET_FILE), Ok(None));
         if wants_test_clock && !has_test_clock && !is_new {
             bail!(
-                "{folder} belongs to a real server, and a test clock would end its coupons for good. With --test-clock, give --data a new folder"
+                "{folder} belongs to a real server, and a test clock would expire its coupons for good. With --test-clock, give --data a new folder"
             );
         }
         Ok(())

@@ -149,7 +149,7 @@ impl Standby<'_> {
         let continued = async {
             let tail = Tail::new(secret, conversion.count()?);
             let records = LedgerTail { ledger, tail: &tail }.append(&store).await?;
-            tracing::warn!(records, "the log has taken back the records that only the ledger had");
+            tracing::warn!(records, "the log has recovered the records that only the ledger had");
             let codes = load_codes(&store, secret)?;
             for (start, lease) in partitions.into_iter().filter(|_| self.has_event_topic) {
                 restore_events(&store, start, (ledger, lease), &codes, self.clock.now()).await?;

@@ -174,7 +174,7 @@ impl TakeOver {
                 // If those 10 cannot be recovered, the server could sell 40 units although only 30 remain.
                 TakeOverError::Conflict(_) => return self.flow.fail_with_conflict(error.to_string()),
                 error => {
-                    tracing::error!("the wins in the ledger cannot be taken back: {error}");
+                    tracing::error!("the wins in the ledger cannot be recovered: {error}");
                     RETRY_AFTER_FAILURE
                 }
             };
@@ -188,7 +188,7 @@ impl TakeOver {
         }
         let coupons = take_back_ledger(&self.flow, &*self.ledger).await?;
         if coupons > 0 {
-            tracing::warn!(coupons, "the log has taken back what only the ledger knew");
+            tracing::warn!(coupons, "the log has recovered the coupons that only the ledger had");
         }
         self.settle(false).await?;
         let waiting = unsettled(&self.flow).iter().filter(|campaign| campaign.waits).count();
