@@ -12,7 +12,7 @@ use std::{
     time::Instant,
 };
 
-/// The requests of this process that have arrived, and have not reached the gate.
+/// A FIFO queue of the requests that have not reached the gate yet. It keeps their order of arrival while several threads parse them.
 #[derive(Default)]
 pub struct Line(Mutex<Slots>);
 

@@ -133,7 +133,7 @@ impl Allotment {
         self.texts.each_ref().map(|text| &**text)
     }
 
-    /// Whether the campaign has one stock, one opening and one limit per user. It can still have conditions.
+    /// Whether the campaign has no rounds, choices, `limits` or quantities. It can still have `per_user_limit` and `require`.
     pub fn is_plain(&self) -> bool {
         self.rounds.is_none() && self.axes.is_empty() && self.limits.is_empty() && self.max_quantity == 1
     }

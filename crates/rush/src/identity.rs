@@ -23,6 +23,14 @@ const TOKEN_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 /// Arguments that say how users identify themselves. They correspond to those of `dibs serve`.
 #[derive(Clone, Debug, Default, Args)]
 pub struct IdentityArgs {
+    /// Send the API key with each claim, as your backend does. For servers with --backend-only
+    #[arg(
+        long,
+        requires = "admin_key",
+        conflicts_with_all = ["user_header", "jwt_signing_key", "jwt_hmac_secret_file", "public_url"]
+    )]
+    pub backend_only: bool,
+
     /// Send the user ID in this HTTP header, as your reverse proxy does. For servers with --user-header
     #[arg(long, value_name = "NAME", conflicts_with_all = ["jwt_signing_key", "jwt_hmac_secret_file"])]
     pub user_header: Option<String>,
@@ -48,6 +56,8 @@ pub struct IdentityArgs {
 /// How a request names its user beside the body.
 #[derive(Clone, Debug)]
 pub(crate) enum Identity {
+    /// Not at all. This header line has the API key of a backend, which may claim for any user.
+    Backend(String),
     /// In a header.
     Header(HeaderName),
     /// With a JWT.
@@ -83,6 +93,7 @@ impl Identity {
     /// The header line that names the user. User ids have no control characters. Only a JWT has the facts.
     pub(crate) fn header(&self, user: &str, facts: &Keys) -> String {
         match self {
+            Identity::Backend(authorization) => authorization.clone(),
             Identity::Header(name) => format!("{name}: {user}\r\n"),
             Identity::Jwt(signer) => format!("authorization: Bearer {}\r\n", signer.token(user, facts)),
         }

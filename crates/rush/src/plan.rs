@@ -213,6 +213,9 @@ impl TryFrom<RushArgs> for RushPlan {
             }
             None => vec![target.clone()],
         };
+        let identity = Identity::new(&args.identity).map_err(PlanError::Identity)?;
+        let identity = identity
+            .or_else(|| args.identity.backend_only.then(|| Identity::Backend(target.authorization())));
         let campaign = CampaignId::new(&args.campaign).map_err(PlanError::Campaign)?;
         let people = checked_count("users", args.users, MAX_USERS)?;
         let scripts = scripts(&args)?;
@@ -259,7 +262,7 @@ impl TryFrom<RushArgs> for RushPlan {
             early: checked_number("early", args.early, 0.0, 1.0)?,
             drop: checked_number("drop", args.drop, 0.0, 1.0)?,
             user_prefix: args.user_prefix,
-            identity: Identity::new(&args.identity).map_err(PlanError::Identity)?,
+            identity,
             keys: args.keys,
             pages: args.pages,
             duration: args.duration,

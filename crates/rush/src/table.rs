@@ -185,7 +185,7 @@ fn outcome_rows(report: &Report) -> Vec<Row> {
         let label = format!("{group}: {}", outcome.label());
         let repeated = if outcome == Outcome::Won { report.repeated_won } else { 0 };
         counts.push((label, report.outcome(outcome).saturating_sub(repeated)));
-        counts.push(("attempts: 201 again, same coupon".to_owned(), repeated));
+        counts.push(("attempts: repeats of the same win".to_owned(), repeated));
     }
     counts.into_iter().filter(|(_, n)| *n > 0).map(|(label, n)| Row::new(label, count(n))).collect()
 }
@@ -242,7 +242,7 @@ mod tests {
         let mut report = Report::default();
         report.fill_load(&total, Duration::ZERO, Duration::ZERO);
         assert_eq!((report.outcomes["won"], report.repeated_won), (5, 2));
-        let expected = [Row::new("attempts: won", "3"), Row::new("attempts: 201 again, same coupon", "2")];
+        let expected = [Row::new("attempts: won", "3"), Row::new("attempts: repeats of the same win", "2")];
         assert_eq!(outcome_rows(&report), expected);
     }
 

@@ -146,7 +146,11 @@ impl Worker {
             return (plan.identify_with(user, &facts), selections.fields(user, nth, None));
         }
         // Only a backend may send facts in the body.
-        (plan.identify(user) + &plan.target.authorization(), selections.fields(user, nth, Some(&facts)))
+        let mut headers = plan.identify(user);
+        if !matches!(plan.identity, Some(Identity::Backend(_))) {
+            headers += &plan.target.authorization();
+        }
+        (headers, selections.fields(user, nth, Some(&facts)))
     }
 
     /// Sends a claim and processes the response.

@@ -375,9 +375,7 @@ fn send_settings(api: &ApiClient, path: &str, body: &impl Serialize) -> anyhow::
     let dry_run = api.post(&format!("{path}?dry_run=true"), None, body)?.into_body().unwrap_or_default();
     let campaign = api.post(path, None, body)?.read::<Campaign>()?;
     plan::warn(&campaign.id, &dry_run["plan"]);
-    if !campaign.settings.get(Setting::IntakeTopic).is_null() {
-        plan::warn_of_intake(api, &campaign.id);
-    }
+    plan::warn_of_setup(api, &campaign.id);
     print_body(api, &campaign.json, format_campaign)
 }
 

@@ -42,8 +42,8 @@ fn fetch(api: &ApiClient) -> anyhow::Result<Status> {
     }
     let ledger = ledger?;
     let mut campaigns = campaign::fetch_all(api, None, false)?;
+    let attention = attention::collect(api, &ledger, &campaigns);
     campaigns.retain(is_current);
-    let attention = attention::collect(api, &ledger);
     let backlog = ledger["records_behind"].as_u64();
     Ok(Status { ok: attention.is_empty(), ready: true, backlog, campaigns: Some(campaigns), attention })
 }
@@ -66,7 +66,10 @@ fn format_status(status: &Status) -> String {
         None => "unknown".to_owned(),
     };
     let campaigns = match status.campaigns.as_deref() {
-        Some([]) => "No campaign is running or scheduled.\n".to_owned(),
+        Some([]) => {
+            "No campaign is running or scheduled. `dibs campaign list` also shows sold-out and closed ones.\n"
+                .to_owned()
+        }
         Some(campaigns) => campaign::format_list(campaigns),
         None => "The campaigns are unknown.\n".to_owned(),
     };

@@ -104,9 +104,9 @@ fn describe(restore: &TakeOver) -> String {
             "{id} needs {codes} new codes. Those of earlier files may have been given out: do not import them again\n"
         );
     }
-    text + "\nThe numbers do not include restocks that were lost too. Do not repeat one before you know what it has sold\n\
-            Repeat lost payments, redemptions and cancellations first. A cancellation raises its number\n\
-            Kept coupons count in the stock, but in no limit of a choice or a round. So add the receipts first too\n\
+    text + "\nThese upper limits count free units and open reservations. A lost restock is not included: do not repeat one before you know how many units it sold\n\
+            Repeat lost payments, redemptions and cancellations first. Each cancellation raises the upper limit\n\
+            Withheld units count against the stock, but not against the limit of a choice or a round. So add receipts first too\n\
             All numbers are units, so a win with the quantity 3 counts as 3\n\
             Add the wins that customers prove:  dibs take-over receipts FILE\n\
             Continue, and keep N coupons unsold: dibs campaign resume CAMPAIGN --missing-wins N\n"
@@ -137,7 +137,7 @@ fn send_receipts(api: &ApiClient, file: &Path, restock: bool) -> anyhow::Result<
         for ((line, _), outcome) in receipts.iter().zip(&outcomes) {
             outcome.detail.as_ref().inspect(|detail| eprintln!("line {line}: {detail}"));
         }
-        println!("{recovered} wins taken back, {known} known already, {refused} refused");
+        println!("{recovered} wins recovered, {known} known already, {refused} rejected");
     }
     Ok(if refused == 0 { Outcome::Success } else { Outcome::Failure })
 }

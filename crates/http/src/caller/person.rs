@@ -17,13 +17,13 @@ pub fn person_of(kind: IdKind, user: &str) -> Option<String> {
     }
 }
 
-/// Removes what exports add to a member number, as in `'7001` and `7001.0`.
+/// Removes the characters that spreadsheets add to a member number, as in `'7001` and `7001.0`.
 fn member_id(user: &str) -> &str {
     let id = user.trim_start_matches('\'');
     id.strip_suffix(".0").filter(|number| number.bytes().all(|byte| byte.is_ascii_digit())).unwrap_or(id)
 }
 
-/// The phone number or the e-mail address that an id can be.
+/// Reads an id as a phone number or an e-mail address, if it is one.
 pub fn contact_of(user: &str) -> Option<String> {
     let text = plain(user);
     mailbox(&text).or_else(|| phone_number(&text))

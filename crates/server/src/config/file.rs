@@ -46,7 +46,8 @@ fn without_value(message: &str) -> String {
     match parts {
         Some(((problem @ ("invalid type" | "invalid value"), found), expected)) => {
             let kind = found.split(['"', '`', ',']).next().unwrap_or_default().trim_end();
-            format!("{problem}: {kind}{}", &message[expected..])
+            let example = if message.ends_with("a sequence") { r#", such as ["a", "b"]"# } else { "" };
+            format!("{problem}: {kind}{}{example}", &message[expected..])
         }
         _ => message.to_owned(),
     }
@@ -73,7 +74,7 @@ mod tests {
             ("secret = [\"marker\"]", "secret: invalid type: sequence, expected"),
             (
                 "kafka_set = \"ssl.key.password=marker\"",
-                "kafka_set: invalid type: string, expected a sequence",
+                "kafka_set: invalid type: string, expected a sequence, such as [",
             ),
             ("secret = 1234567890", "secret: invalid type: integer, expected"),
             ("lisen = \"marker\"", "unknown field `lisen`"),

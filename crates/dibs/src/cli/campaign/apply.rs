@@ -108,7 +108,7 @@ pub(super) fn run(command: &ApplyFiles, api: &ApiClient) -> anyhow::Result<()> {
             print_body(api, &Value::Null, |_| describe(&done[done.len() - 1..], ""))
         }
     });
-    done.iter().for_each(|applied| plan::warn_of_intake(api, &applied.id));
+    done.iter().for_each(|applied| plan::warn_of_setup(api, &applied.id));
     print_body(api, &json!(done), |_| String::new())?;
     applied.context("the other campaigns may not have been applied. Run the command again")
 }

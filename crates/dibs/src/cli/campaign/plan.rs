@@ -2,6 +2,7 @@
 //! no plan.
 
 use dibs_api::campaigns::Campaign;
+use dibs_model::Setting;
 use serde_json::Value;
 
 use crate::cli::api_client::{ApiClient, encode_segment};
@@ -29,12 +30,25 @@ pub(super) fn warn(id: &str, plan: &Value) {
     }
 }
 
-/// Prints the problem of a campaign's intake topic, if it has one. The write has succeeded, so a failed lookup is no error.
-pub(super) fn warn_of_intake(api: &ApiClient, id: &str) {
-    let campaign = api
-        .get(&format!("/v1/campaigns/{}?lean=true", encode_segment(id)))
-        .and_then(|response| response.read::<Campaign>());
-    if let Some(problem) = campaign.ok().and_then(|campaign| campaign.typed.intake?.problem) {
+/// Prints the problems that depend on the server's set-up. The write has succeeded, so a failed lookup is not an error.
+pub(super) fn warn_of_setup(api: &ApiClient, id: &str) {
+    let path = format!("/v1/campaigns/{}?lean=true", encode_segment(id));
+    let Ok(campaign) = api.get(&path).and_then(|response| response.read::<Campaign>()) else { return };
+    if let Some(problem) = campaign.intake.as_ref().and_then(|intake| intake.problem.as_ref()) {
         eprintln!("warning: {id}: {problem}");
+    }
+    let is_backend_only = || {
+        let session = api.get("/v1/session").and_then(|response| response.into_body());
+        session.is_ok_and(|session| session["backend_only"] == true)
+    };
+    let settings = &campaign.settings;
+    if settings.get(Setting::HoldSeconds).as_u64() > Some(0)
+        && settings.get(Setting::ServiceConfirms).as_bool() != Some(true)
+        && !is_backend_only()
+    {
+        eprintln!(
+            "warning: {id}: Winners can confirm their own reservations without paying. If they must pay, close this \
+             campaign and create one with --service-confirms (service_confirms in a file)."
+        );
     }
 }

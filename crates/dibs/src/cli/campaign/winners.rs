@@ -12,7 +12,8 @@ use crate::cli::{
 pub(super) fn list(api: &ApiClient, id: &str) -> anyhow::Result<()> {
     let path = format!("/v1/campaigns/{}/winners?limit=1000", encode_segment(id));
     let mut raw = Vec::new();
-    let mut rows = Vec::new();
+    let mut rows: Vec<Vec<String>> = Vec::new();
+    let mut header = vec!["RANK", "USER", "CODE", "STATE", "WON_AT"];
     let mut after = String::new();
     loop {
         let mut page = api.get(&format!("{path}{after}"))?.read::<WinnerPage>()?;
@@ -23,15 +24,25 @@ pub(super) fn list(api: &ApiClient, id: &str) -> anyhow::Result<()> {
         let Some(next) = page.next else { break };
         after = format!("&after={next}");
     }
-    print_body(api, &raw.into(), |_| format_table(&["RANK", "USER", "CODE", "STATE", "WON_AT"], &rows))
+    if rows.iter().any(|row| row.len() > header.len()) {
+        header.push("DETAILS");
+    }
+    print_body(api, &raw.into(), |_| format_table(&header, &rows))
 }
 
 fn row(winner: &Winner) -> Vec<String> {
-    vec![
+    let terms = &winner.terms;
+    let details: Vec<String> = (terms.choice.iter().flatten().map(|(name, value)| format!("{name}={value}")))
+        .chain(terms.round.map(|round| format!("round={round}")))
+        .chain(terms.quantity.map(|quantity| format!("quantity={quantity}")))
+        .collect();
+    let mut row = vec![
         winner.rank.to_string(),
         winner.user.clone(),
         winner.code.clone().unwrap_or_else(|| "-".to_owned()),
         winner.state.name().to_owned(),
         local_time(winner.won_at),
-    ]
+    ];
+    row.extend((!details.is_empty()).then(|| details.join(" ")));
+    row
 }

@@ -1,6 +1,7 @@
 //! Finds the problems that `dibs status` reports. A source that cannot be read is a problem too.
 
 use anyhow::Context;
+use dibs_api::campaigns::{Campaign, CampaignState};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -43,12 +44,12 @@ const ALERTS: [Alert; 10] = [
     (
         "dibs_protections_lost",
         |count| count > 0.0,
-        "A security setting of an earlier start is missing. See the server's messages",
+        "A security setting of an earlier start is missing. The server's log names it after PROTECTION LOST",
     ),
     (
         "dibs_relay_failing_seconds",
         |seconds| seconds > 0.0,
-        "Events cannot be delivered. Check the target of --events",
+        "Coupon events are delayed, because the ledger or their receiver is failing",
     ),
     (
         "dibs_restore_waiting_campaigns",
@@ -63,10 +64,11 @@ const ALERTS: [Alert; 10] = [
 ];
 
 /// `ledger` is the response of `GET /v1/ledger`.
-pub(super) fn collect(api: &ApiClient, ledger: &Value) -> Vec<Item> {
+pub(super) fn collect(api: &ApiClient, ledger: &Value, campaigns: &[Campaign]) -> Vec<Item> {
     let sources = [
         ("ledger", Ok(check_ledger(ledger))),
         ("server", check_metrics(api)),
+        ("withheld", Ok(campaigns.iter().filter_map(check_withheld).collect())),
         ("intake", check_campaigns(api, "intake_failing=true", "The intake topic fails its check", "show")),
         ("draws", check_campaigns(api, "draw=due", "A draw waits for its seed", "draw")),
         ("events", check_events(api)),
@@ -102,6 +104,14 @@ fn check_ledger(ledger: &Value) -> Vec<String> {
         ));
     }
     messages
+}
+
+fn check_withheld(campaign: &Campaign) -> Option<String> {
+    let units = campaign.withheld.filter(|units| *units > 0 && campaign.state == CampaignState::SoldOut)?;
+    Some(format!(
+        "{} is sold out, but units are withheld since a restore: {units}. See `dibs take-over show`, or close the campaign",
+        campaign.id
+    ))
 }
 
 fn check_metrics(api: &ApiClient) -> Messages {
@@ -161,4 +171,21 @@ fn describe(list: &Value, message: impl Fn(&Value) -> String) -> Messages {
 
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A misspelt gauge would never fire. Another test compares the alerts with the metrics of real servers.
+    #[test]
+    fn every_gauge_is_one_that_an_alert_watches() {
+        let alerts = include_str!("../../../../../deploy/monitoring/alerts.yml");
+        for (name, ..) in ALERTS {
+            assert!(
+                alerts.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word == name),
+                "{name}"
+            );
+        }
+    }
 }

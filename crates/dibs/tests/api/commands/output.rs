@@ -99,3 +99,42 @@ fn a_misspelt_setting_gets_a_suggestion_instead_of_all_names() {
     }
     assert!(serve(&["--print-config"]).contains("Did you mean DIBS_LEDGER?"));
 }
+
+#[test]
+fn a_rush_claims_as_the_backend_and_winners_have_their_choices() {
+    let (shell, server) = (Shell::new(), Server::start(&["--backend-only", "--admin-key", ADMIN_KEY]));
+    let at = format!("--url {} --admin-key {ADMIN_KEY}", server.url());
+    shell.run(&format!(r#"campaign create c --stock 3 --choices {{"store":["mapo"]}} {at}"#));
+    shell.run(&format!("rush --campaign c --users 10 --backend-only {at}"));
+    assert_eq!(shell.run(&format!("campaign winners c {at}")).matches("store=mapo quantity=1").count(), 3);
+}
+
+#[test]
+fn create_warns_if_winners_can_confirm_without_paying() {
+    for (users, is_exposed) in [("--user-header=x-user", true), ("--backend-only", false)] {
+        let server = Server::start(&[users, "--admin-key", ADMIN_KEY]);
+        let warns = |arguments: &str| {
+            let line = format!(
+                "campaign create {arguments} --stock 1 --url {} --admin-key {ADMIN_KEY}",
+                server.url()
+            );
+            let output = run_dibs(&Vec::from_iter(line.split(' ')));
+            assert!(output.status.success(), "{output:?}");
+            String::from_utf8_lossy(&output.stderr).contains("without paying")
+        };
+        let campaigns = ["a --hold-seconds 600", "b --hold-seconds 600 --service-confirms", "c"];
+        assert_eq!(campaigns.map(warns), [is_exposed, false, false], "{users}");
+    }
+}
+
+#[test]
+fn status_reports_a_campaign_whose_last_units_are_withheld() {
+    let (shell, first) = (Shell::new(), Server::start(&[]));
+    shell.run(&format!("campaign create c --stock 2 --url {}", first.url()));
+    shell.run(&format!("backup --data {} --to restored", first.folder().display()));
+    let second = Server::start_in(&shell.path("restored"), &[]);
+    let url = second.url();
+    shell.run(&format!("campaign resume c --missing-wins 1 --url {url}"));
+    shell.run(&format!("claim c kim --url {url}"));
+    assert!(stdout(&run_dibs(&["status", "--url", &url])).contains("withheld since a restore: 1"));
+}

@@ -153,7 +153,7 @@ pub(super) fn take_over(shell: &Shell) {
     let mut server = shell.start("serve --listen 127.0.0.1:0 --data second");
     let url = server.address();
     shell.write("receipts.txt", &format!("\u{feff}{}\r\n\r\n", win["receipt"]));
-    shell.expect(&format!("take-over receipts receipts.txt --url {url}"), "1 wins taken back");
+    shell.expect(&format!("take-over receipts receipts.txt --url {url}"), "1 wins recovered");
     let show = format!("take-over show --url {url}");
     wait_until("the ledger is compared", || (shell.json(&show)["ledger_compared"] == true).then_some(()));
     assert!(stdout(&run_dibs(&["status", "--url", &url])).contains("paused after a restore"));

@@ -131,7 +131,7 @@ pub(super) fn missing_data(fields: &[String]) -> PlanStatement {
     state(Kind::DataMissing, text, Value { data_fields: Some(fields.to_vec()), ..Value::default() })
 }
 
-/// Finds a setting that refuses every claim that this limit would refuse. The same limit twice is harmless.
+/// Warns of a limit that can never be reached, such as 200 per store with a stock of 100. An exact duplicate gets no warning.
 fn unreachable_limit(spec: &CampaignSpec, limit: &Limit) -> Option<PlanStatement> {
     let max = u64::from(limit.common_max()?);
     let counters =
