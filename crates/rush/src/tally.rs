@@ -13,7 +13,7 @@ use crate::wire::Share;
 /// Longest latency that is recorded, in microseconds.
 const MAX_LATENCY_US: u64 = 120_000_000;
 /// Number of unexpected responses to keep as text.
-const MAX_UNEXPECTED: usize = 10;
+const MAX_UNEXPECTED: usize = 2;
 
 /// An acknowledged win. If a user claims again, the server returns the same win, which adds another entry.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -48,7 +48,7 @@ fn a_call_goes_through_the_proxy_of_its_scheme() {
 fn ssl_cert_file_and_ssl_cert_dir_name_a_private_authority() {
     let server = Endpoint::start(Tls::On, &[NO_CAMPAIGNS; 2]);
     let error = expect_exit(&list_campaigns(&server.url, &[]), 3);
-    assert!(error.contains("unknown authority") && error.contains("SSL_CERT_FILE"), "{error}");
+    assert!(error.contains("unknown CA") && error.contains("SSL_CERT_FILE"), "{error}");
     expect_exit(&list_campaigns(&server.url, &[("SSL_CERT_FILE", &certificate("ca.pem"))]), 0);
     expect_exit(&list_campaigns(&server.url, &[("SSL_CERT_DIR", &certificate(""))]), 0);
     let error = expect_exit(&list_campaigns(&server.url, &[("SSL_CERT_FILE", "missing.pem")]), 3);

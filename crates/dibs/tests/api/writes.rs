@@ -328,7 +328,7 @@ fn a_name_that_a_later_route_introduces_stays_an_unknown_field_of_a_claim() {
     let server = Server::start(&[]);
     let api = Api::new(&server.address);
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 1_000})).expect_status(201);
-    for name in ["pace_per_minute", "choice_times", "id_kind"] {
+    for name in ["pace_per_minute", "choice_times", "offer_seconds"] {
         assert!(documented_names().contains(name), "{name}");
         let won = api.post("/v1/campaigns/c/claims", &json!({"user": name, name: 1})).expect_status(201);
         assert_eq!(won["ignored"], json!([name]));

@@ -37,18 +37,25 @@ pub(super) fn warn_of_setup(api: &ApiClient, id: &str) {
     if let Some(problem) = campaign.intake.as_ref().and_then(|intake| intake.problem.as_ref()) {
         eprintln!("warning: {id}: {problem}");
     }
-    let is_backend_only = || {
-        let session = api.get("/v1/session").and_then(|response| response.into_body());
-        session.is_ok_and(|session| session["backend_only"] == true)
-    };
-    let settings = &campaign.settings;
-    if settings.get(Setting::HoldSeconds).as_u64() > Some(0)
-        && settings.get(Setting::ServiceConfirms).as_bool() != Some(true)
-        && !is_backend_only()
-    {
-        eprintln!(
-            "warning: {id}: Winners can confirm their own reservations without paying. If they must pay, close this \
-             campaign and create one with --service-confirms (service_confirms in a file)."
-        );
+    if let Some(advice) = check_confirmation(api, &campaign) {
+        eprintln!("warning: {id}: Winners can confirm their own reservations without paying. {advice}");
+    }
+}
+
+/// Returns what to do if confirming a reservation needs no API key.
+fn check_confirmation(api: &ApiClient, campaign: &Campaign) -> Option<&'static str> {
+    campaign.settings.get(Setting::HoldSeconds).as_u64().filter(|seconds| *seconds > 0)?;
+    let session = api.get("/v1/session").ok()?.into_body().ok()?;
+    let service_confirms = campaign.settings.get(Setting::ServiceConfirms).as_bool() == Some(true);
+    if !service_confirms && session["backend_only"] != true {
+        Some(
+            "If they must pay, close this campaign and create one with --service-confirms (service_confirms in a file).",
+        )
+    } else if session["keys_exist"] == false {
+        Some(
+            "This server has no API key, so its main port accepts every request. Start it with DIBS_ADMIN_KEY.",
+        )
+    } else {
+        None
     }
 }

@@ -111,8 +111,12 @@ fn a_rush_claims_as_the_backend_and_winners_have_their_choices() {
 
 #[test]
 fn create_warns_if_winners_can_confirm_without_paying() {
-    for (users, is_exposed) in [("--user-header=x-user", true), ("--backend-only", false)] {
-        let server = Server::start(&[users, "--admin-key", ADMIN_KEY]);
+    for (flags, expected) in [
+        (&["--user-header=x-user"][..], [true, true, false]),
+        (&["--user-header=x-user", "--admin-key", ADMIN_KEY], [true, false, false]),
+        (&["--backend-only", "--admin-key", ADMIN_KEY], [false; 3]),
+    ] {
+        let server = Server::start(flags);
         let warns = |arguments: &str| {
             let line = format!(
                 "campaign create {arguments} --stock 1 --url {} --admin-key {ADMIN_KEY}",
@@ -123,7 +127,7 @@ fn create_warns_if_winners_can_confirm_without_paying() {
             String::from_utf8_lossy(&output.stderr).contains("without paying")
         };
         let campaigns = ["a --hold-seconds 600", "b --hold-seconds 600 --service-confirms", "c"];
-        assert_eq!(campaigns.map(warns), [is_exposed, false, false], "{users}");
+        assert_eq!(campaigns.map(warns), expected, "{flags:?}");
     }
 }
 
@@ -131,7 +135,7 @@ fn create_warns_if_winners_can_confirm_without_paying() {
 fn status_reports_a_campaign_whose_last_units_are_withheld() {
     let (shell, first) = (Shell::new(), Server::start(&[]));
     shell.run(&format!("campaign create c --stock 2 --url {}", first.url()));
-    shell.run(&format!("backup --data {} --to restored", first.folder().display()));
+    shell.run(&format!("backup --data {} --to restored/", first.folder().display()));
     let second = Server::start_in(&shell.path("restored"), &[]);
     let url = second.url();
     shell.run(&format!("campaign resume c --missing-wins 1 --url {url}"));
