@@ -232,7 +232,7 @@ pub struct CampaignSearch {
     pub draw: Option<DrawState>,
     /// `true` selects the published campaigns whose check `intake` fails, and adds their `intake`.
     pub intake_failing: Option<bool>,
-    /// Most campaigns. The default is 50.
+    /// Maximum number of campaigns. The default is 50.
     #[schemars(range(min = 1, max = 200))]
     pub limit: Option<usize>,
     /// Number of campaigns before this page.
@@ -395,7 +395,7 @@ pub struct Choices {
     pub remaining: BTreeMap<String, Vec<u64>>,
     /// The names of all choices, in the order in which a page asks for them.
     pub order: Vec<String>,
-    /// Most units of one claim.
+    /// Maximum number of units of one claim.
     pub max_quantity: u32,
     /// Only in a campaign with rounds.
     pub round: Option<u32>,

@@ -11,21 +11,21 @@ use crate::Time;
 /// A position in the dead-lettered records.
 const LETTER: &str = "^.+-[0-9]+@[0-9]+$";
 
-/// Which letters a request is about.
+/// Which records a request is about.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LetterSelection {
-    /// Only letters with this text in the class or message of their exception.
+    /// Only records with this text in the class or message of their exception.
     pub cause: Option<String>,
-    /// Only letters with this key.
+    /// Only records with this key.
     pub key: Option<String>,
-    /// Only letters since this time.
+    /// Only records since this time.
     #[schemars(with = "Option<Time>")]
     pub since: Option<String>,
-    /// Only letters before this time.
+    /// Only records before this time.
     #[schemars(with = "Option<Time>")]
     pub until: Option<String>,
-    /// Continues after this letter. Use `next` of the previous call.
+    /// Continues after this record. Use `next` of the previous call.
     #[schemars(pattern(LETTER))]
     pub after: Option<String>,
 }
@@ -35,16 +35,16 @@ impl LetterSelection {
     const FILTERS: [&str; 5] = ["cause", "key", "headers", "since", "until"];
 }
 
-/// The query of a list of letters.
+/// The query of a list of records.
 #[derive(JsonSchema)]
 pub struct LetterQuery {
     /// The filters.
     #[schemars(flatten)]
     pub selection: LetterSelection,
-    /// Only letters with this header, as `NAME=VALUE`. Can be repeated.
+    /// Only records with this header, as `NAME=VALUE`. Can be repeated.
     #[schemars(inner(pattern("=")))]
     pub header: Option<Vec<String>>,
-    /// Most entries. The default is 1,000 groups, or 50 letters.
+    /// Maximum number of entries. The default is 1,000 groups, or 50 records.
     #[schemars(range(min = 1, max = 1_000))]
     pub limit: Option<usize>,
 }
@@ -52,11 +52,11 @@ pub struct LetterQuery {
 /// Selects a topic.
 #[derive(JsonSchema)]
 pub struct OfTopic {
-    /// Only letters of this topic, such as `orders`.
+    /// Only records of this topic, such as `orders`.
     pub topic: Option<String>,
 }
 
-/// Letters to mark as not needed.
+/// Records to mark as not needed.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(extend("x-filters" = LetterSelection::FILTERS))]
@@ -64,16 +64,16 @@ pub struct DropDeadLetters {
     /// The filters.
     #[serde(flatten)]
     pub selection: LetterSelection,
-    /// Only letters with all these headers.
+    /// Only records with all these headers.
     pub headers: Option<BTreeMap<String, String>>,
-    /// Largest number of letters. The default is 10,000.
+    /// Largest number of records. The default is 10,000.
     #[schemars(range(min = 1, max = 10_000))]
     pub limit: Option<usize>,
     /// `true` makes the change.
     pub execute: Option<bool>,
 }
 
-/// Letters to send to their original topic.
+/// Records to send to their original topic.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(extend("x-filters" = LetterSelection::FILTERS))]
@@ -81,17 +81,17 @@ pub struct ReplayDeadLetters {
     /// The filters.
     #[serde(flatten)]
     pub selection: LetterSelection,
-    /// Only letters with all these headers.
+    /// Only records with all these headers.
     pub headers: Option<BTreeMap<String, String>>,
-    /// Largest number of letters. The default is 10,000.
+    /// Largest number of records. The default is 10,000.
     #[schemars(range(min = 1, max = 10_000))]
     pub limit: Option<usize>,
     /// `true` makes the change.
     pub execute: Option<bool>,
-    /// Most letters per second.
+    /// Maximum number of records per second.
     #[schemars(range(min = 1))]
     pub rate: Option<u32>,
-    /// A jq filter that changes the value of each letter. Without `execute`, the response shows what it does with ten letters.
+    /// A jq filter that changes the value of each record. Without `execute`, the response shows what it does with ten records.
     pub transform: Option<String>,
 }
 
@@ -101,24 +101,24 @@ pub struct ReplayDeadLetters {
 pub struct DeadLetterGroups {
     /// Ordered by topic and cause.
     pub groups: Vec<DeadLetterGroup>,
-    /// Use as `after` for the next page. Absent if there are no more letters.
+    /// Use as `after` for the next page. Absent if there are no more records.
     pub next: Option<String>,
 }
 
-/// The letters of one topic with one cause.
+/// The records of one topic with one cause.
 #[derive(Serialize, JsonSchema)]
 pub struct DeadLetterGroup {
     /// The topic of the original records.
     pub topic: String,
     /// Class of the exception.
     pub cause: String,
-    /// Number of letters.
+    /// Number of records.
     pub count: u64,
-    /// Time of the oldest letter.
+    /// Time of the oldest record.
     pub first: Time,
-    /// Time of the latest letter.
+    /// Time of the latest record.
     pub last: Time,
-    /// Message of the latest letter.
+    /// Message of the latest record.
     pub message: String,
 }
 
@@ -128,14 +128,14 @@ pub struct DeadLetterGroup {
 pub struct DeadLetters {
     /// In the order of partitions and offsets.
     pub letters: Vec<DeadLetter>,
-    /// Use as `after` for the next page. Absent if there are no more letters.
+    /// Use as `after` for the next page. Absent if there are no more records.
     pub next: Option<String>,
 }
 
 /// A record that a consumer could not process.
 #[derive(Serialize, JsonSchema)]
 pub struct DeadLetter {
-    /// Partition and offset of the letter.
+    /// Partition and offset of the record.
     pub letter: String,
     /// The topic of the original record.
     pub topic: String,
@@ -181,9 +181,9 @@ pub struct Replayed {
     pub consumer_groups_error: Option<String>,
     /// `false` if nothing was changed.
     pub executed: bool,
-    /// What `transform` does with the first letters.
+    /// What `transform` does with the first records.
     pub examples: Option<Vec<ReplayExample>>,
-    /// Repeat the call with this as `after`. Absent if there are no more letters.
+    /// Repeat the call with this as `after`. Absent if there are no more records.
     pub next: Option<String>,
 }
 
@@ -198,17 +198,17 @@ pub struct ReceivingGroup {
     pub dead_letters: u64,
 }
 
-/// A letter before and after a transformation.
+/// A record before and after a transformation.
 #[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 pub struct ReplayExample {
-    /// Partition and offset of the letter.
+    /// Partition and offset of the record.
     pub letter: String,
     /// Its value.
     pub before: RecordText,
     /// Its new value.
     pub after: Option<RecordText>,
-    /// Why the letter cannot be transformed.
+    /// Why the record cannot be transformed.
     pub error: Option<String>,
 }
 
@@ -216,11 +216,11 @@ pub struct ReplayExample {
 #[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 pub struct Dropped {
-    /// Number of letters.
+    /// Number of records.
     pub dropped: usize,
     /// `false` if nothing was changed.
     pub executed: bool,
-    /// Repeat the call with this as `after`. Absent if there are no more letters.
+    /// Repeat the call with this as `after`. Absent if there are no more records.
     pub next: Option<String>,
 }
 

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
-/// Most users of one request.
+/// Maximum number of users of one request.
 pub const USERS: usize = 1_000;
 
 names! {

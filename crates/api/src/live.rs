@@ -130,9 +130,9 @@ pub struct Rehearse {
 }
 
 impl Rehearse {
-    /// Most users. A rehearsal uses the processors of the server.
+    /// Maximum number of users. A rehearsal uses the processors of the server.
     pub const USERS: u64 = 1_000_000;
-    /// Most bots.
+    /// Maximum number of bots.
     pub const SCRIPTS: u64 = 100_000;
 }
 

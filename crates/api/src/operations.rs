@@ -169,7 +169,7 @@ pub struct UnsettledCampaign {
     pub id: String,
     /// Whether it is paused until `resume` says how many wins are missing.
     pub waits: bool,
-    /// Most wins that can be missing, unless a restock or a cancellation was lost too.
+    /// Maximum number of wins that can be missing, unless a restock or a cancellation was lost too.
     pub may_be_missing: u64,
     /// Coupons that stay unsold for missing wins.
     pub withheld: u64,

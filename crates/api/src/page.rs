@@ -53,9 +53,12 @@ impl<After: JsonSchema, const DEFAULT: usize, const MOST: usize> JsonSchema for 
         after.insert("description".into(), "`next` of the previous page.".into());
         let mut limit = json_schema!({ "type": "integer", "minimum": 1, "maximum": MOST });
         if DEFAULT == 0 {
-            limit.insert("description".into(), "Most entries. Without it, the response has all.".into());
+            limit.insert(
+                "description".into(),
+                "Maximum number of entries. Without it, the response has all.".into(),
+            );
         } else {
-            limit.insert("description".into(), "Most entries.".into());
+            limit.insert("description".into(), "Maximum number of entries.".into());
             limit.insert("default".into(), DEFAULT.into());
         }
         json_schema!({ "type": "object", "properties": { "after": after, "limit": limit } })

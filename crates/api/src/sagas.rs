@@ -115,13 +115,13 @@ pub struct SagaSelection {
     pub older_than_seconds: Option<u64>,
     /// `next` of the previous response.
     pub after: Option<String>,
-    /// Most sagas. The default is 100.
+    /// Maximum number of sagas. The default is 100.
     #[schemars(range(min = 1, max = SagaSelection::MOST))]
     pub limit: Option<usize>,
 }
 
 impl SagaSelection {
-    /// Most sagas in a response.
+    /// Maximum number of sagas in a response.
     pub const MOST: usize = 1_000;
 }
 

@@ -306,7 +306,7 @@ fn describe(setting: Setting) -> &'static str {
             "Times of single values, by the name of a choice or a listed fact, and then by value. A change replaces all of them. Once \
              a value has opened, its opening stays, and its validity can only grow."
         }
-        Setting::MaxQuantity => "Most units of one claim.",
+        Setting::MaxQuantity => "Maximum number of units of one claim.",
         Setting::Require => {
             "For each fact: a value, a list of values, `min` and `max`, `not`, or `is`. Only staff see it."
         }

@@ -21,7 +21,7 @@ const INTERVAL: Duration = Duration::from_millis(25);
 const TIMEOUT: Duration = Duration::from_millis(75);
 /// How long Redis must fail before the log mentions it.
 const SILENCE: Duration = Duration::from_secs(1);
-/// Most warnings until Redis works again.
+/// Maximum number of warnings until Redis works again.
 const MAX_WARNINGS: usize = 8;
 /// A node that does not count for this time no longer gets a part.
 const EXPIRY_MS: i64 = 1_000;

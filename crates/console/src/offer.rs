@@ -8,11 +8,11 @@ use serde_with::skip_serializing_none;
 
 use crate::{color::Color, language::Language};
 
-/// Most characters of a text.
+/// Maximum number of characters of a text.
 const TEXT_CHARS: usize = 200;
-/// Most conditions, and most steps.
+/// Maximum number of conditions, and of steps.
 const LINES: usize = 10;
-/// Most bytes of a link.
+/// Maximum number of bytes of a link.
 const LINK_BYTES: usize = 2_000;
 
 /// Texts, links and pictures of a campaign. All are optional.

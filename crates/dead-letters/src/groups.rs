@@ -8,7 +8,7 @@ use crate::letter::Letter;
 
 /// Longest cause and message in a group, in characters. Headers can be a megabyte long.
 const TEXT_CHARS: usize = 500;
-/// Most consumer groups that a group names.
+/// Maximum number of consumer groups that a group names.
 const CONSUMER_GROUPS: usize = 20;
 
 /// Records with the same original topic and cause.

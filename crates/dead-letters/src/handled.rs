@@ -19,7 +19,7 @@ use crate::{
 pub const HANDLED_TOPIC: &str = "handled-dead-letters";
 /// Header with the fingerprints of the original records that were replayed.
 const ORIGINALS_HEADER: &str = "originals";
-/// Most records in a batch of the list. Their keys have up to 320 bytes.
+/// Maximum number of records in a batch of the list. Their keys have up to 320 bytes.
 const BATCH_RECORDS: usize = 1_000;
 
 /// What happened to a record.

@@ -17,7 +17,7 @@ use crate::{
     letter::{Letter, LetterId},
 };
 
-/// Most bytes of records that wait to be merged. The partitions share them equally, and each can exceed its share by one record.
+/// Maximum number of bytes of records that wait to be merged. The partitions share them equally, and each can exceed its share by one record.
 const MERGE_BYTES: usize = 32 * 1024 * 1024;
 
 /// Returns the dead-letter topics among `all`. With a name, only those that contain it: `orders` selects `orders-dlt` and
@@ -72,7 +72,7 @@ impl Selection {
 struct Merge {
     /// Records that are read and not returned, with their original timestamps. No queue is empty.
     queues: BTreeMap<TopicPartition, VecDeque<(i64, Letter)>>,
-    /// Most bytes in one queue.
+    /// Maximum number of bytes in one queue.
     share: usize,
     /// Where the merge began, for every partition.
     start: Cursor,

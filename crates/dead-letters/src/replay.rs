@@ -20,9 +20,9 @@ use crate::{
     transform::{Transform, TransformError},
 };
 
-/// Most records that are sent at once.
+/// Maximum number of records that are sent at once.
 const STEP_LETTERS: usize = 500;
-/// Most bytes of records that are sent at once, if there are several. Kafka accepts batches of 1 MiB by default.
+/// Maximum number of bytes of records that are sent at once, if there are several. Kafka accepts batches of 1 MiB by default.
 const STEP_BYTES: usize = 256 * 1024;
 /// Header of a replayed record that names its dead-lettered record, as `topic-partition@offset`.
 const REPLAYED_HEADER: &str = "dibs-replayed-from";
@@ -58,7 +58,7 @@ pub enum ReplayError {
 /// When a replay pauses.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Most records.
+    /// Maximum number of records.
     pub letters: usize,
     /// Until when it may take.
     pub end: Option<Instant>,
@@ -84,7 +84,7 @@ pub struct Replay<'a> {
     handled: &'a Handled,
     /// Changes the values.
     transform: Option<&'a Transform>,
-    /// Most records per second.
+    /// Maximum number of records per second.
     rate: Option<u32>,
     /// Partition counts of the original topics.
     counts: HashMap<String, u32>,

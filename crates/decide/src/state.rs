@@ -23,7 +23,7 @@ use crate::{
     restore::Restore,
 };
 
-/// Most campaigns that one step of archiving looks at.
+/// Maximum number of campaigns that one step of archiving looks at.
 const STEP_CAMPAIGNS: usize = 2_000;
 /// Written bytes after which a step of archiving ends.
 const STEP_BYTES: usize = 1 << 20;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::survey::Survey;
 
-/// Most names that one sentence lists.
+/// Maximum number of names that one sentence lists.
 const LISTED: usize = 10;
 
 /// Result of an erasure.

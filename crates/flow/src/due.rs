@@ -3,9 +3,9 @@
 use dibs_decide::State;
 use dibs_model::{CampaignId, Command, Offset, Timestamp};
 
-/// Most campaigns that get due commands at once. After a long pause of the server, there can be many.
+/// Maximum number of campaigns that get due commands at once. After a long pause of the server, there can be many.
 const CAMPAIGNS: usize = 1_000;
-/// Most reservations of a campaign that expire at once.
+/// Maximum number of reservations of a campaign that expire at once.
 const RESERVATIONS: usize = 1_000;
 
 /// The commands that are due at this time, in the order in which they must be appended. The log's time decides their effect.

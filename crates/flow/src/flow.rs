@@ -45,7 +45,7 @@ use crate::{
     transit::Publish,
 };
 
-/// Most unwritten records for which a stop waits. The rate limits lower it to one transaction.
+/// Maximum number of unwritten records for which a stop waits. The rate limits lower it to one transaction.
 const BACKLOG_RECORDS: usize = 5_000;
 /// How long a stop waits in spite of a backlog. Customers are rejected meanwhile.
 const BACKLOG_GRACE: Duration = Duration::from_millis(250);

@@ -45,7 +45,7 @@ const MAX_SILENCE: Duration = Duration::from_secs(5);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a cancellation waits for the shop's table.
 const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Most commands that [`Partition::finish_due`] has in flight.
+/// Maximum number of commands that [`Partition::finish_due`] has in flight.
 const DUE_IN_FLIGHT: usize = 1_000;
 
 /// A partition that this process decides.

@@ -27,7 +27,7 @@ use tokio::time::Instant;
 const WRITES_PER_SECOND: u64 = 20;
 /// With the adaptive limit, the time between the starts of two transactions is this multiple of their latency.
 const PAUSE_FACTOR: f64 = 4.0;
-/// Most time that one read takes from the issuers. A longer one has waited for a lock or a connection.
+/// Maximum time that one read takes from the issuers. A longer one has waited for a lock or a connection.
 const LONGEST_READ: Duration = Duration::from_millis(500);
 /// Smallest size of a transaction under the adaptive limit, in changes.
 const MIN_CHANGES: usize = 64;

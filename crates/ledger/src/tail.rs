@@ -9,7 +9,7 @@ use crate::error::LedgerError;
 
 pub(crate) const TABLE: &str = "log_tail";
 const COLUMNS: &str = "to_offset, from_offset, erasures, written_ms, content";
-/// Most pieces in one answer. Each can have a megabyte.
+/// Maximum number of pieces in one answer. Each can have a megabyte.
 const PAGE: u32 = 32;
 
 /// A partition of a topic, or another sequence of pieces.

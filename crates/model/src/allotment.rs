@@ -138,7 +138,7 @@ impl Allotment {
         self.rounds.is_none() && self.axes.is_empty() && self.limits.is_empty() && self.max_quantity == 1
     }
 
-    /// Most units of one claim.
+    /// Maximum number of units of one claim.
     pub fn max_quantity(&self) -> u32 {
         self.max_quantity
     }

@@ -23,21 +23,21 @@ pub const PER_USER: u32 = 1_000;
 pub const SPENT_WINS: usize = 100;
 /// Wins of one user in a campaign with an allotment, whatever its limits say. This bounds the work of a claim.
 pub const USER_WINS: usize = 10_000;
-/// Most rounds of a campaign.
+/// Maximum number of rounds of a campaign.
 pub const ROUNDS: u32 = 100_000;
-/// Most periods of a campaign.
+/// Maximum number of periods of a campaign.
 pub const PERIODS: usize = 4;
-/// Most choices of a campaign.
+/// Maximum number of choices of a campaign.
 pub const CHOICES: usize = 4;
-/// Most values of a choice, or of a fact that the definition lists.
+/// Maximum number of values of a choice, or of a fact that the definition lists.
 pub const VALUES: usize = 10_000;
 /// Longest name or value of a choice or a fact, in bytes of UTF-8.
 pub const KEY_BYTES: usize = 64;
-/// Most limits of a campaign.
+/// Maximum number of limits of a campaign.
 pub const LIMITS: usize = 8;
-/// Most facts in the limits of a campaign that identify a person, and most of those that the definition lists.
+/// Maximum number of facts in the limits of a campaign that identify a person, and of those that the definition lists.
 pub const FACTS: usize = 4;
-/// Most facts in `require`.
+/// Maximum number of facts in `require`.
 pub const CONDITIONS: usize = 16;
 /// Longest `rounds`, `choices`, `limits` and `require` together, in bytes of JSON.
 pub const ALLOTMENT_BYTES: usize = 256 * 1024;
@@ -49,7 +49,7 @@ pub const INTAKE_TOPIC_BYTES: usize = 245;
 pub const INTAKE_SELECTOR_BYTES: usize = 200;
 /// Largest `hold_seconds` (30 days).
 pub const HOLD_SECONDS: u32 = 30 * 24 * 3600;
-/// Most seconds by which `extend` moves the first deadline of a reservation (1 hour).
+/// Maximum number of seconds by which `extend` moves the first deadline of a reservation (1 hour).
 pub const EXTENSION_SECONDS: u32 = 3_600;
 /// Largest `draw_seconds` (7 days).
 pub const DRAW_SECONDS: u32 = 7 * 24 * 3600;
@@ -69,13 +69,13 @@ pub const DEQUEUED_WINS: u32 = 10_000;
 pub const PACE_PER_MINUTE: u32 = 60 * DEQUEUED_WINS;
 /// Wins that one `sweep` of a recall looks at.
 pub const SWEPT_WINS: usize = 1_000;
-/// Most paused and ended parts of a campaign.
+/// Maximum number of paused and ended parts of a campaign.
 pub const STOPPED_PARTS: usize = 10_000;
 /// Longest [`Zone`](crate::Zone), with its changes of the clocks.
 pub const ZONE_BYTES: usize = 3_000;
 /// Longest `data` of a campaign, in bytes of JSON.
 pub const DATA_BYTES: usize = 512;
-/// Most labels of a campaign.
+/// Maximum number of labels of a campaign.
 pub const LABELS: usize = 10;
 /// Longest label of a campaign, in bytes of UTF-8.
 pub const LABEL_BYTES: usize = 40;

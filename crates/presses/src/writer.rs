@@ -151,7 +151,7 @@ struct Output {
     contents: Contents,
     hasher: RandomState,
     recorder: Arc<Recorder>,
-    /// Most records that the topic can keep. The index needs no older ones.
+    /// Maximum number of records that the topic can keep. The index needs no older ones.
     most_records: i64,
     /// When attempts may be missing, if the topic does not say so yet.
     gap: Option<Gap>,

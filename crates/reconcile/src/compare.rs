@@ -22,9 +22,9 @@ use crate::{
 const LATE_COMMITS_MS: i64 = 10 * 60 * 1_000;
 /// If more rows were changed, a comparison of all rows is faster.
 const MOST_CHANGES: usize = 100_000;
-/// Most differences that are looked up by their keys. For more, the groups are read again.
+/// Maximum number of differences that are looked up by their keys. For more, the groups are read again.
 const MOST_KEYS: usize = 1_000;
-/// Most rows that are read at a time, of both sides together. They take about 100 MB.
+/// Maximum number of rows that are read at a time, of both sides together. They take about 100 MB.
 const MOST_ROWS: u64 = 250_000;
 /// Number of groups if the usual ones have too many rows that differ. A prime, like the usual one.
 const SMALL_GROUPS: u64 = 262_139;
@@ -43,7 +43,7 @@ pub struct Options {
     /// Columns with the time of a row's last change, on the left and on the right. With them, [`Report::progress`] lets the
     /// next comparison read only changed rows.
     pub since: Option<(String, String)>,
-    /// Most rows that a repair may change. No limit by default.
+    /// Maximum number of rows that a repair may change. No limit by default.
     pub max_changes: Option<usize>,
     /// Whether a repair may delete more than a third of the rows of the right table.
     pub allow_mass_delete: bool,

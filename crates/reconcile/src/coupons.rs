@@ -11,7 +11,7 @@ use crate::{
     url::Url,
 };
 
-/// Most coupons in a response.
+/// Maximum number of coupons in a response.
 const PAGE: usize = 1_000;
 /// Largest response, in bytes.
 const MAX_RESPONSE: u64 = 64 << 20;

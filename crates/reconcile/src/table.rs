@@ -18,7 +18,7 @@ use crate::{
 };
 
 const FORM: &str = "postgres://USER@HOST/DATABASE?table=TABLE&key=COLUMN";
-/// Most keys in a query.
+/// Maximum number of keys in a query.
 const QUERY_KEYS: usize = 1_000;
 
 /// A table: `postgres://USER@HOST/DATABASE?table=TABLE&key=COLUMN` or `mysql://…`. Optional: `zone`.

@@ -27,7 +27,7 @@ const COLUMNS: [(&str, Type); 6] = [
 const FOUND: &str = "event_id, aggregate, reason, attempts, failed_at";
 /// Longest reason, in characters.
 const MAX_REASON: usize = 1_000;
-/// Most ids in one statement.
+/// Maximum number of ids in one statement.
 const IDS: usize = 1_000;
 
 /// An event that the target rejects. Later events of its aggregate wait for it.

@@ -23,7 +23,7 @@ use crate::{
     source::{BATCH, KEEP_ALIVE, Knowledge, Source},
 };
 
-/// Most events that are published again after a crash.
+/// Maximum number of events that are published again after a crash.
 pub const MAX_DUPLICATES: usize = 2 * BATCH;
 /// Delay before a relay without the lock or its database tries again, and the first delay for a target.
 const RETRY: Duration = Duration::from_secs(1);

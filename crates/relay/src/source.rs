@@ -26,13 +26,13 @@ use crate::{
     zone::{set_zone_statement, time_zone},
 };
 
-/// Most events in one query, and in one delivery.
+/// Maximum number of events in one query, and in one delivery.
 pub(crate) const BATCH: usize = 4_000;
 /// Events in the first query. Later ones depend on the size of the events.
 const FIRST_BATCH: usize = 250;
 /// Size of the payloads in a batch, in bytes. A larger payload is a batch of its own.
 const BATCH_BYTES: usize = 4 << 20;
-/// Most events that are sorted at once, if no index has their order.
+/// Maximum number of events that are sorted at once, if no index has their order.
 const BACKLOG: usize = 500_000;
 /// Time after which a relay returns to the first event while more events follow.
 const PASS: Duration = Duration::from_secs(1);

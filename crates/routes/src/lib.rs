@@ -39,11 +39,11 @@ use write::Turns;
 pub const IMPORT_BYTES: usize = 64 * 1024 * 1024;
 /// Largest file that never waits for other uploads, in bytes.
 const SMALL_FILE_BYTES: usize = 1024 * 1024;
-/// Most requests that go through all wins or entries of a campaign at the same time.
+/// Maximum number of requests that go through all wins or entries of a campaign at the same time.
 const SCANS: usize = 2;
-/// Most workbooks that are being sent.
+/// Maximum number of workbooks that are being sent.
 const EXPORTS: usize = 4;
-/// Most bytes of the workbooks of links that are being sent. A larger one is sent alone.
+/// Maximum number of bytes of the workbooks of links that are being sent. A larger one is sent alone.
 const LINK_BYTES: usize = 64 * 1024 * 1024;
 
 /// Shared state of the staff and shop handlers. They also use everything of [`App`].

@@ -26,9 +26,9 @@ use crate::{RouteState, view::WinView};
 pub(crate) const WAIT: Duration = Duration::from_secs(5);
 /// Coupons in one throttled read.
 pub(crate) const BATCH: usize = 500;
-/// Most coupons that are read without throttling, because a person waits for them.
+/// Maximum number of coupons that are read without throttling, because a person waits for them.
 const LOOKUP_COUPONS: usize = 100;
-/// Most of these reads at a time. With one throttled read, they leave one of the default connections to the issuers.
+/// Maximum number of these reads at a time. With one throttled read, they leave one of the default connections to the issuers.
 const LOOKUPS: usize = 2;
 /// A scan that takes longer than [`WAIT`] is reused for this multiple of its duration.
 const REUSE_FACTOR: u32 = 10;

@@ -40,7 +40,7 @@ use crate::{
     },
 };
 
-/// Most entries of the journal in which a retry looks for its interrupted try.
+/// Maximum number of entries of the journal in which a retry looks for its interrupted try.
 const SEARCHED_ENTRIES: usize = 1_000;
 
 /// A handler of a write.

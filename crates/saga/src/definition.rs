@@ -11,11 +11,11 @@ use crate::{
     reply_rules::{DEFAULT_RULES, ReplyRules},
 };
 
-/// Most steps of a saga. Together with the size limit of replies, it keeps commands below Kafka's limit of 1 MB.
+/// Maximum number of steps of a saga. Together with the size limit of replies, it keeps commands below Kafka's limit of 1 MB.
 pub(crate) const MAX_STEPS: usize = 32;
 /// Name of the built-in last step of a compensation, which gives up the coupon.
 pub(crate) const COUPON_STEP: &str = "coupon";
-/// Most characters of a name.
+/// Maximum number of characters of a name.
 const MAX_NAME: usize = 40;
 /// Longest period, in ms: ten years.
 const MAX_PERIOD_MS: u64 = 3_650 * 86_400_000;

@@ -21,7 +21,7 @@ use crate::{
     timeline::Timeline,
 };
 
-/// Most sagas that one record changes because of their timeouts. The others follow with the next record.
+/// Maximum number of sagas that one record changes because of their timeouts. The others follow with the next record.
 const SAGAS_PER_TICK: usize = 1_000;
 /// Sizes of inputs that are useful as a dictionary for the others, in bytes.
 const DICTIONARY_BYTES: RangeInclusive<usize> = 32..=4_096;

@@ -31,9 +31,9 @@ pub use self::{
     unclear::Unclear,
 };
 
-/// Most rows in which the column and the header are searched.
+/// Maximum number of rows in which the column and the header are searched.
 const SAMPLE_ROWS: usize = 10_000;
-/// Most memory of these rows.
+/// Maximum memory of these rows.
 const SAMPLE_BYTES: usize = 8 << 20;
 
 /// Codes of a file.

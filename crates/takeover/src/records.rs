@@ -44,7 +44,7 @@ struct Walked {
     fit: Fit,
     /// The end of the backup with the batches that follow it.
     end: Offset,
-    /// Most erasures in one of the pieces.
+    /// Maximum number of erasures in one of the pieces.
     erasures: u64,
 }
 

@@ -24,7 +24,7 @@ pub struct Unsettled {
     pub id: CampaignId,
     /// Whether it gives out no unit until an operator declares how many wins are missing.
     pub waits: bool,
-    /// Most wins that can be missing, unless the lost end had a restock or a cancellation.
+    /// Maximum number of wins that can be missing, unless the lost end had a restock or a cancellation.
     pub may_be_missing: u64,
     /// Units that are kept for missing wins.
     pub withheld: u64,

@@ -14,7 +14,7 @@ use crate::{ERROR_TYPE, Kind, Trace, collector::Collector};
 
 /// Spans that wait to be sent. More are left out.
 const WAITING: usize = 10_000;
-/// Most spans in a request.
+/// Maximum number of spans in a request.
 const BATCH: usize = 512;
 /// Longest wait for more spans.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -99,7 +99,7 @@ const ROWS: [Row; 12] = [
 
 fn name((way, token, people, within): Row) -> String {
     let way = match way {
-        Way::Bound => "bound",
+        Way::Bound => "baseline",
         Way::Direct => "Dibs",
         Way::Earlier => "earlier Dibs",
         Way::Tls => "Dibs with HTTPS",

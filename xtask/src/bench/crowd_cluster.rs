@@ -241,17 +241,17 @@ fn print(rows: &[[Vec<Measured>; 2]], rounds: usize, people: u32) {
     }
     if std::env::current_exe().is_ok_and(|path| path.ends_with("debug/xtask")) {
         println!(
-            "The bound is not optimised. For that, run `cargo run --release -p xtask -- bench crowd --cluster`."
+            "The baseline is not optimised. For that, run `cargo run --release -p xtask -- bench crowd --cluster`."
         );
     }
     println!(
         "\n| nodes | p50, ms | p99, ms | of the first {STOCK}, lost | lead of a loser, ms | CPU per person, µs | counted for, ms \
-         | CPU per press, µs | requests to Kafka per 1,000 presses |"
+         | CPU per claim, µs | requests to Kafka per 1,000 claims |"
     );
     println!("| --- |{}", " ---: |".repeat(8));
     let people = f64::from(people);
     for (count, pair) in (1..).zip(rows) {
-        for (name, runs) in ["bound", "Dibs"].into_iter().zip(pair) {
+        for (name, runs) in ["baseline", "Dibs"].into_iter().zip(pair) {
             let of = |pointer: &str, unit: f64, digits| {
                 spread(
                     runs.iter().filter_map(|run| Some(run.report.pointer(pointer)?.as_f64()? / unit)),

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use super::Line;
 use crate::{Mark, Round};
 
-/// Most bytes in one step: the largest batch, or a chunk.
+/// Maximum number of bytes in one step: the largest batch, or a chunk.
 pub(super) const STEP_BYTES: u64 = 256 << 20;
 
 /// A line. One of the members `append`, `replace`, `patch`, `remove` and `mark` tells what it is.

@@ -30,9 +30,9 @@ use crate::{ClusterError, local};
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 /// Size from which a block takes no further batch: about 40,000 attempts.
 const BLOCK_BYTES: usize = 4 << 20;
-/// Most bytes that wait for the database. Further attempts are dropped.
+/// Maximum number of bytes that wait for the database. Further attempts are dropped.
 const QUEUE_BYTES: usize = 32 << 20;
-/// Most blocks and bytes that one statement reads.
+/// Maximum number of blocks and bytes that one statement reads.
 const PAGE_BLOCKS: i64 = 10_000;
 const PAGE_BYTES: i64 = 32 << 20;
 /// Longest time between two deletions of old blocks.

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{ClusterError, barrier};
 
-/// Most attempts to end the old stream. One fails if a claim arrives during it, which is certain only in a rush.
+/// Maximum number of attempts to end the old stream. One fails if a claim arrives during it, which is certain only in a rush.
 const ATTEMPTS: usize = 200;
 /// Time after a replacement from which an erasure that has not deleted the old stream counts as interrupted.
 const FINISH_TIME: Duration = Duration::from_secs(30);

@@ -15,7 +15,7 @@ use crate::ClusterError;
 
 /// Delay before a failed step is repeated.
 const RETRY: Duration = Duration::from_millis(100);
-/// Most bytes of one partition in a response.
+/// Maximum number of bytes of one partition in a response.
 const PARTITION_BYTES: i32 = 8 << 20;
 
 /// Why a replica cannot go on.

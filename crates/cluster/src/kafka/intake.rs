@@ -19,7 +19,7 @@ use dibs_log::records::records_of;
 use dibs_model::{CampaignId, Offset, Timestamp};
 use futures_util::future::BoxFuture;
 
-/// Most bytes of one partition in a response.
+/// Maximum number of bytes of one partition in a response.
 const CHUNK_BYTES: i32 = 256 * 1024;
 
 /// Positions that are not committed yet, by consumer group.

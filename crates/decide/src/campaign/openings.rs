@@ -7,7 +7,7 @@ use dibs_model::{
 
 use super::{Campaign, admission::Claim, outlook::remembered, parts::Stop};
 
-/// Most rounds that a search tries for one cell. Verdicts depend on it.
+/// Maximum number of rounds that a search tries for one cell. Verdicts depend on it.
 const ROUNDS: usize = 1_000;
 /// The value of `fixed` for a whole cell.
 const ALL_AXES: u32 = u32::MAX;

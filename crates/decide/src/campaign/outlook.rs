@@ -11,7 +11,7 @@ use once_cell::sync::OnceCell;
 use super::{Campaign, parts::Stop};
 use crate::encoding::{Encoded, Reader};
 
-/// Most cells that one query visits. With more, only the limits of the fixed choices count.
+/// Maximum number of cells that one query visits. With more, only the limits of the fixed choices count.
 const CELLS: u64 = 250_000;
 
 /// Caches the first result of each query until the next command, by round or time. Refusals in a rush repeat the same queries.

@@ -33,7 +33,7 @@ use crate::{
     queue::Submitted,
 };
 
-/// Most claims of one campaign in flight.
+/// Maximum number of claims of one campaign in flight.
 const IN_FLIGHT: usize = 4_096;
 /// Delay before a claim is submitted again.
 const RETRY: Duration = Duration::from_millis(100);

@@ -13,7 +13,7 @@ use crate::records::USER_MEMBERS;
 
 /// The byte order mark, which .NET's `Encoding.UTF8` writes to streams.
 const BOM: &[u8] = b"\xef\xbb\xbf";
-/// Most field names that an error lists.
+/// Maximum number of field names that an error lists.
 const LISTED_FIELDS: usize = 12;
 
 /// The decoded value of a record.

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::{IssueError, Issuer};
 use crate::{partition::Partition, rows::current_row};
 
-/// Most coupons of one call of the ledger.
+/// Maximum number of coupons of one call of the ledger.
 const COUPONS: usize = 1_000;
 /// Delay before a coupon without an outcome is tried again.
 const RETRY: Duration = Duration::from_secs(1);

@@ -44,7 +44,7 @@ enum Judgement {
 
 #[derive(Clone, Copy, Default)]
 struct InFlightLimit {
-    /// Most claims in flight.
+    /// Maximum number of claims in flight.
     claims: u64,
     /// The next offset of the state that was judged.
     as_of: Offset,

@@ -27,7 +27,7 @@ const CANCELLATION: &str = "cancellation/";
 const LINK: &str = "link/";
 const HOLDERS: &str = "link-holders/";
 const LINK_KIND: &str = "link-kind/";
-/// Most notes of a record. A record of a Kafka cluster has at most 1 MB.
+/// Maximum number of notes of a record. A record of a Kafka cluster has at most 1 MB.
 const RECORD_NOTES: usize = 50_000;
 
 /// Keyed hashes that say that a user has got a personal link to a campaign.

@@ -304,7 +304,7 @@ fn rules(campaign: &Campaign) -> Value {
 
 /// The openings of one day, if the rounds from `first` to `last` repeat them every day, or on each of their weekdays.
 fn daily_openings(spec: &CampaignSpec, first: u32, last: u32, has_weekdays: bool) -> Option<Vec<Time>> {
-    /// Most hours that the page lists.
+    /// Maximum number of hours that the page lists.
     const LISTED: u32 = 4;
     const DAY_MS: i64 = 86_400_000;
     let is_list = spec.allotment.rounds()?.first_listed().is_some();

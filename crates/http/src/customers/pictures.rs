@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::{App, wire::problem::Problem};
 
-/// Most pictures in memory.
+/// Maximum number of pictures in memory.
 const KEPT: usize = 32;
 
 /// The pictures that were read last. Everybody asks for the same one at an opening.

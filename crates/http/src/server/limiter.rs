@@ -44,9 +44,9 @@ const BUSY: u64 = u64::MAX;
 /// The limit of connections of one port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capacity {
-    /// Most connections that are served.
+    /// Maximum number of connections that are served.
     pub open: usize,
-    /// Most connections that are accepted and wait.
+    /// Maximum number of connections that are accepted and wait.
     pub waiting: usize,
     /// Whether the operator has set the limit. Then every connection is treated like a new one after each request, so that a pool in
     /// use stays open. Connections beyond the waiting ones are closed, so that probes get through.

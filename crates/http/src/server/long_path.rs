@@ -37,7 +37,7 @@ use crate::{
     },
 };
 
-/// Most polls of hyper in one poll of the task. A body with more chunks loses its place, so that it cannot hold up the line.
+/// Maximum number of polls of hyper in one poll of the task. A body with more chunks loses its place, so that it cannot hold up the line.
 const MAX_POLLS: usize = 256;
 
 /// Serves the connection until it ends. `first` is the response to its first request, if the router has made it already.

@@ -15,7 +15,7 @@ use crate::wire::{problem::Problem, response::PERSONAL};
 
 /// For this long, new connections wait in the kernel's queue. So callers notice a short pause only as a delay.
 pub const SHORT_PAUSE: Duration = Duration::from_secs(3);
-/// Most connections at a time. The erasure needs open files too.
+/// Maximum number of connections at a time. The erasure needs open files too.
 const CONNECTIONS: usize = 256;
 const HEALTH: &[u8] = b"GET /healthz";
 

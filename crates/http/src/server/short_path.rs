@@ -28,15 +28,15 @@ use crate::wire::{arrival_waker::Watched, response::PERSONAL};
 const MAX_BYTES: usize = 8 * 1024;
 /// Size of the blocks that requests are read into.
 const INPUT_BYTES: usize = 2 * MAX_BYTES;
-/// Most headers of a plain request.
+/// Maximum number of headers of a plain request.
 const MAX_HEADERS: usize = 64;
 /// How long a part of a request may follow the previous one. Many clients write head and body one after the other.
 const PART_WAIT: Duration = Duration::from_millis(10);
-/// Most reads for a plain request.
+/// Maximum number of reads for a plain request.
 const MAX_PARTS: usize = 8;
 /// Largest body that is copied behind its head, to send both with one write.
 const COPIED_BYTES: usize = 16 * 1024;
-/// Most unused buffers that a thread keeps.
+/// Maximum number of unused buffers that a thread keeps.
 const SPARE_BUFFERS: usize = 256;
 
 /// What a connection needs while it reads a request or sends a response.

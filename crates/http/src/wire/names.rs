@@ -35,7 +35,7 @@ pub const RESERVED_NAMES: &str = include_str!("reserved_names.txt");
 
 /// The parameter that asks for a dry run.
 pub const DRY_RUN: &str = "dry_run";
-/// Most unknown fields of a request.
+/// Maximum number of unknown fields of a request.
 const MAX_UNKNOWN_NAMES: usize = 100;
 
 static PREFER: HeaderName = HeaderName::from_static("prefer");

@@ -12,7 +12,7 @@ use std::{
 use hyper::{Method, StatusCode};
 use ring::rand::{SystemRandom, generate};
 
-/// Most problems of one type that are logged within a second. Anybody can cause more.
+/// Maximum number of problems of one type that are logged within a second. Anybody can cause more.
 const LOGGED_PER_SECOND: u32 = 100;
 
 tokio::task_local! {

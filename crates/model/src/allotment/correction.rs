@@ -11,7 +11,7 @@ use super::{
 };
 use crate::limits;
 
-/// Most steps of the comparison of two limits. Beyond it, they count as different.
+/// Maximum number of steps of the comparison of two limits. Beyond it, they count as different.
 const STEPS: u32 = 2_000_000;
 
 impl Allotment {

@@ -169,7 +169,7 @@ settings! {
         }
         MaxQuantity {
             name: "max_quantity",
-            help: "Most units that one claim can ask for",
+            help: "Maximum number of units that one claim can ask for",
             kind: Kind::U32(1, limits::PER_USER),
             default: Fallback::Implied(Value::Number(1)),
             changes: Changes::UntilOpening,

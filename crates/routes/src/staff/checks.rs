@@ -38,7 +38,7 @@ const TABLE_TIMEOUT: Duration = Duration::from_secs(5);
 const CERTIFICATE_DAYS: u32 = 7;
 /// Age from which a daily backup is overdue.
 const BACKUP_SECONDS: u32 = 26 * 3_600;
-/// Most reasons whose rejected events are counted.
+/// Maximum number of reasons whose rejected events are counted.
 const CAUSES: usize = 1_000;
 
 const NO_DATA: &str = "this campaign has no data, so its coupons get no rows in the table";

@@ -12,7 +12,7 @@ use futures_util::future::join_all;
 use super::intake;
 use crate::{RouteState, customers::answer_times::Histogram};
 
-/// Most campaigns that have series.
+/// Maximum number of campaigns that have series.
 const CAMPAIGNS: usize = 200;
 
 /// The counts of one campaign.

@@ -25,7 +25,7 @@ use crate::{
     write::shown_work,
 };
 
-/// Most actions in a response.
+/// Maximum number of actions in a response.
 const ACTIONS: usize = 100;
 /// Actions are shown for a day, in ms.
 const DAY: i64 = 86_400_000;

@@ -18,7 +18,7 @@ const VALID: Duration = Duration::from_secs(2);
 /// Longest wait for the database.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Most rejected coupons that a response lists.
+/// Maximum number of rejected coupons that a response lists.
 const LISTED: usize = 100;
 
 /// How long the ledger takes for a small question in µs, or why it does not respond.

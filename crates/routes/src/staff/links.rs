@@ -34,9 +34,9 @@ use crate::{
 
 /// Largest body with user ids, in bytes.
 pub(crate) const USERS_BYTES: usize = 256 * 1024;
-/// Most repeated rows that a response lists.
+/// Maximum number of repeated rows that a response lists.
 const LISTED: usize = 20;
-/// Most rows that a response lists for one reason.
+/// Maximum number of rows that a response lists for one reason.
 const LISTED_DOUBTS: usize = 1_000;
 
 /// Rejects links with which nobody could win.

@@ -20,7 +20,7 @@ use dibs_model::{
 
 use crate::{RouteState, wire::problem::Problem, write::Write};
 
-/// Most restocked or reduced counters of past rounds that a plan names.
+/// Maximum number of restocked or reduced counters of past rounds that a plan names.
 const ADJUSTED: usize = 20;
 
 /// What a plan needs to know beside the definition.

@@ -19,7 +19,7 @@ use crate::{
 
 /// Largest picture. A record of a Kafka cluster has at most 1 MB, and everybody loads the picture at the opening.
 pub(crate) const PICTURE_BYTES: usize = 512 * 1024;
-/// Most pictures. The log keeps each of them for ever.
+/// Maximum number of pictures. The log keeps each of them for ever.
 const PICTURES: usize = 10_000;
 /// Bytes of the hash that names a picture.
 const ID_BYTES: usize = 16;

@@ -30,11 +30,11 @@ use crate::{
     },
 };
 
-/// Most campaigns in a response.
+/// Maximum number of campaigns in a response.
 const CAMPAIGNS: usize = 20;
-/// Most claims in a response, newest first.
+/// Maximum number of claims in a response, newest first.
 const CLAIMS: usize = 20;
-/// Most similar users in a response.
+/// Maximum number of similar users in a response.
 const SIMILAR: usize = 5;
 
 /// What a string names.

@@ -16,9 +16,9 @@ use crate::{
     write::{Done, Plan, Write, work},
 };
 
-/// Most reasons in a response.
+/// Maximum number of reasons in a response.
 const CAUSES: usize = 50;
-/// Most reasons among which a dry run looks for its own.
+/// Maximum number of reasons among which a dry run looks for its own.
 const COUNTED_CAUSES: usize = 100_000;
 
 fn events(app: &RouteState) -> Result<&RefusedEvents, Problem> {

@@ -24,7 +24,7 @@ use crate::{
 
 /// Length of a step in time. The hours of every time zone begin with a step.
 const STEP_MS: i64 = 15 * 60_000;
-/// Most pairs of a round and a value. Nobody can read a larger table.
+/// Maximum number of pairs of a round and a value. Nobody can read a larger table.
 const CELLS: usize = 20_000;
 
 fn add_to(tally: &mut Tally, state: WinnerState, units: u64, at: Timestamp) {

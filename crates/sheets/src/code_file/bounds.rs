@@ -2,21 +2,21 @@
 
 use super::unclear::Unclear;
 
-/// Most rows with a text.
+/// Maximum number of rows with a text.
 pub(super) const ROWS: usize = 10_000_000;
-/// Most columns with a text.
+/// Maximum number of columns with a text.
 pub(super) const COLUMNS: usize = 256;
 /// Longest row of a text, and longest tag or text of a workbook.
 pub(super) const PIECE_BYTES: usize = 1 << 20;
 /// A longer cell is cut. It cannot be a code.
 pub(super) const CELL_BYTES: usize = 200;
-/// Most bytes that are unpacked from a workbook. A million rows with ten columns need half of it.
+/// Maximum number of bytes that are unpacked from a workbook. A million rows with ten columns need half of it.
 pub(super) const UNPACKED_BYTES: u64 = 1 << 30;
-/// Most bytes of the texts that the cells of a workbook share, with 4 for each text.
+/// Maximum number of bytes of the texts that the cells of a workbook share, with 4 for each text.
 pub(super) const SHARED_BYTES: usize = 160 << 20;
-/// Most parts, links, sheets or number formats of a workbook.
+/// Maximum number of parts, links, sheets or number formats of a workbook.
 pub(super) const PARTS: usize = 10_000;
-/// Most cell styles. Excel allows 65,490.
+/// Maximum number of cell styles. Excel allows 65,490.
 pub(super) const STYLES: usize = 100_000;
 
 /// The rejection of a file that has more than this.

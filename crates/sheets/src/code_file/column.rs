@@ -16,7 +16,7 @@ use super::{
     unclear::Unclear,
 };
 
-/// Most rows that were left out and are listed.
+/// Maximum number of rows that were left out and are listed.
 const LISTED: usize = 20;
 
 /// A row without a code of its own.

@@ -12,11 +12,11 @@ use super::{
 };
 use crate::{Cell, Workbook};
 
-/// Most customers of a file.
+/// Maximum number of customers of a file.
 const ROWS: usize = 100_000;
-/// Most memory of their cells.
+/// Maximum memory of their cells.
 const BYTES: usize = 64 << 20;
-/// Most rows before the first customer.
+/// Maximum number of rows before the first customer.
 const HEADER_ROWS: usize = 10;
 /// Empty lines are written up to this one. A file can claim any line number.
 const LAST_PADDED_LINE: usize = 4 * ROWS;

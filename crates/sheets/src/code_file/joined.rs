@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use super::bounds::COLUMNS;
 
-/// Most values that are kept of one row.
+/// Maximum number of values that are kept of one row.
 const VALUES: usize = 1_024;
 /// No code or user id is longer.
 const VALUE_BYTES: usize = 128;

@@ -25,10 +25,10 @@ const CODE_WORDS: [&str; 14] = [
     "난수",
 ];
 
-/// Most lines before the first code.
+/// Maximum number of lines before the first code.
 const MAX_HEADER: usize = 5;
 
-/// Most digits of a number that counts rows. Partners also give their codes in sequence, but those are longer.
+/// Maximum number of digits of a number that counts rows. Partners also give their codes in sequence, but those are longer.
 const COUNTER_DIGITS: usize = 7;
 
 pub(super) struct Layout {

@@ -6,7 +6,7 @@ use jiff::{SignedDuration, civil::date};
 
 use crate::{Cell, NumberFormat};
 
-/// Most characters of a cell in Excel.
+/// Maximum number of characters of a cell in Excel.
 const EXCEL_CHARS: usize = 32_767;
 
 /// Which form of the cells a reader keeps.

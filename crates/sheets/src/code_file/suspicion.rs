@@ -11,7 +11,7 @@ const EXACT_DIGITS: usize = 15;
 /// Fewest codes that show a pattern. With fewer, it can be chance.
 const PATTERN_CODES: usize = 4;
 
-/// Most cells without a digit that stand out among codes with digits.
+/// Maximum number of cells without a digit that stand out among codes with digits.
 const RARE_WORDS: usize = 3;
 
 /// Says what is suspicious about valid codes, each with its line. `name` is that of their column.

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-/// Most columns or sheets that a text names.
+/// Maximum number of columns or sheets that a text names.
 const NAMED: usize = 20;
-/// Most of them to choose from.
+/// Maximum number of them to choose from.
 const CHOICES: usize = 256;
 
 /// Why nothing is read. Its text names the line and the next step. The other fields let a program say it in other words.

@@ -15,7 +15,7 @@ use crate::{ClusterError, kafka::fetch::bounds};
 
 /// Size of a record of `dibs.history`. Kafka accepts 1 MB by default.
 const PART_BYTES: usize = 512 << 10;
-/// Most barriers that are written. An attempt fails if a claim arrives during it, which is certain only in a rush.
+/// Maximum number of barriers that are written. An attempt fails if a claim arrives during it, which is certain only in a rush.
 const ATTEMPTS: usize = 200;
 
 /// Returns the bytes that replace a batch. `None` if it stays.

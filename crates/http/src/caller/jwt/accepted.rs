@@ -9,7 +9,7 @@ use ring::digest::{SHA256, digest};
 
 /// Number of parts with a lock of their own.
 const SHARDS: usize = 64;
-/// Most tokens in one generation of a shard: as many as a table of 16,384 takes. All shards remember the latest 900,000 tokens, in at
+/// Maximum number of tokens in one generation of a shard: as many as a table of 16,384 takes. All shards remember the latest 900,000 tokens, in at
 /// most 53 MB.
 const GENERATION: usize = 14_336;
 

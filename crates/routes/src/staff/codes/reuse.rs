@@ -18,7 +18,7 @@ use crate::{
     write::Write,
 };
 
-/// Most campaigns that a response names.
+/// Maximum number of campaigns that a response names.
 const NAMED: usize = 10;
 
 /// What the lists of other campaigns have of a file.

@@ -13,7 +13,7 @@ use dibs_model::{
 
 use super::counts_wins;
 
-/// Most counters of a limit whose maximums are added up one by one. A larger limit with listed maximums is left out of the bound.
+/// Maximum number of counters of a limit whose maximums are added up one by one. A larger limit with listed maximums is left out of the bound.
 const COUNTERS: u64 = 2_000_000;
 
 /// The rounds in which a claim can win. Round 0 in a campaign without rounds.
