@@ -65,7 +65,7 @@ fn lay_out(mut command: Command, path: &str, pages: &BTreeMap<String, Page>, is_
 fn format_groups(command: &Command, groups: &[(String, String)]) -> String {
     let visible = || command.get_subcommands().filter(|child| !child.is_hide_set());
     let names = || groups.iter().flat_map(|(_, names)| names.split(' '));
-    debug_assert!(
+    assert!(
         visible().all(|child| names().any(|name| name == child.get_name())),
         "a command is in no group of help.toml"
     );
@@ -89,7 +89,7 @@ fn format_groups(command: &Command, groups: &[(String, String)]) -> String {
 fn keep_common(command: Command, page: &Page) -> Command {
     let common = || page.common.iter().flat_map(|names| names.split_whitespace());
     for name in common() {
-        debug_assert!(
+        assert!(
             command.get_arguments().any(|arg| arg.get_long() == Some(name)),
             "help.toml: no flag --{name}"
         );
