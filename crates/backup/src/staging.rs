@@ -57,7 +57,7 @@ struct Plan {
 }
 
 impl Staging {
-    /// Begins a round. Deletes what is left of one that broke off.
+    /// Begins one backup pass. Deletes the staged files of an interrupted one.
     pub(crate) fn new(folder: &Path) -> io::Result<Staging> {
         files::remove_folder(&folder.join(INCOMING))?;
         Ok(Staging { folder: folder.into(), files: BTreeMap::new(), removed: BTreeSet::new() })

@@ -292,7 +292,7 @@ impl Relay {
     ) -> (Delivered, Result<Vec<Event>, RelayError>) {
         let (published, delivered, name) = (&mut self.published, Notify::new(), source.name().to_owned());
         let is_lost = Arc::new(AtomicBool::new(false));
-        // A webhook reports each failure at once, and a batch may take long without one.
+        // The Kafka producer retries silently, so a long wait counts as a failure. A webhook reports its own failures.
         let retries_silently = matches!(self.target, Target::Kafka(_));
         let began = Instant::now();
         let failing = &mut self.failing;

@@ -249,7 +249,7 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// Returns why the server does not show the win by its code. `None` if it does.
+    /// Looks up a win by its coupon code, and describes any mismatch. `None` if it matches, or has no code.
     fn missing_by_code(&self, win: &Win) -> Option<String> {
         let code = win.code.as_deref()?;
         match self.evidence.coupons.get(code)? {

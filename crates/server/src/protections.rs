@@ -23,7 +23,7 @@ const TLS_MODES: [&str; 3] = ["require", "verify-ca", "verify-full"];
 pub(crate) struct Setup<'a> {
     pub(crate) settings: &'a ServerSettings,
     pub(crate) kafka: KafkaAccess,
-    /// Whether an id is the same user at all issuers. The default depends on the age of the installation.
+    /// Whether an id is the same user at all JWT issuers. Data folders of earlier releases have another default.
     pub(crate) shares_users: bool,
 }
 
