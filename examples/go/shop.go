@@ -107,7 +107,7 @@ func returnToEvent(w http.ResponseWriter, r *http.Request, user string) {
 	redirectWithToken(w, r, address, user)
 }
 
-// redirectWithToken says who the customer is. The event page comes back for a new token if this one ends too early.
+// redirectWithToken identifies the customer. If the token would expire too early, the event page asks for a new one.
 func redirectWithToken(w http.ResponseWriter, r *http.Request, address, user string) {
 	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{
 		"sub": user,

@@ -44,7 +44,7 @@ app.use((req, res, next) => {
   return isForeign && req.method === 'POST' ? res.sendStatus(403) : next();
 });
 
-// The token says who the customer is. The event page comes back for a new one if it ends too early.
+// The token identifies the customer. If it would expire too early, the event page asks for a new one.
 const withToken = (page, user) => `${page}#token=${jwt.sign({ sub: user, aud: 'dibs' }, DIBS_JWT_SECRET, { expiresIn: '1h' })}`;
 
 // Sends a customer to the event page.

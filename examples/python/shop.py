@@ -52,7 +52,7 @@ def sign_in():
 
 
 def redirect_with_token(page):
-    """The token says who the customer is. The event page comes back for a new one if it ends too early."""
+    """The token identifies the customer. If it would expire too early, the event page asks for a new one."""
     expires_at = datetime.now(timezone.utc) + timedelta(hours=1)
     token = jwt.encode({"sub": g.user, "aud": "dibs", "exp": expires_at}, JWT_SECRET, algorithm="HS256")
     return redirect(f"{page}#token={token}")

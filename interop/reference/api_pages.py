@@ -16,7 +16,7 @@ FIRST_TAGS = ["claims", "coupons", "campaigns"]
 SHARED_FROM = 10
 BOUNDS = (("minimum", "maximum", ""), ("minLength", "maxLength", "Length: "), ("minItems", "maxItems", "Items: "))
 INTRODUCTION = """\
-Each route has a request and the answer that a real server gave. `…` marks where a long list, map or text is cut.
+Each route has a request and the response that a real server gave. `…` marks where a long list, map or string is cut.
 `$KEY` stands for an API key. A running server shows its routes at `/console/reference`, and serves the OpenAPI document
 at `/v1/openapi.json`. In a request body, `null` leaves an optional field unset, unless the field says otherwise.
 

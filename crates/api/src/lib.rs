@@ -1,4 +1,4 @@
-//! The requests and answers of the HTTP API. The server and the command line share them.
+//! The requests and responses of the HTTP API. The server and the command line share them.
 //!
 //! The OpenAPI document is generated from these types, so their comments speak to the users of the API. `Option` is a field that
 //! can be absent.

@@ -91,7 +91,7 @@ impl Conversion {
         Ok(conversions(&files::read_text(&self.0.join(GENERATION))?))
     }
 
-    /// Stores a text with the prepared copies, for the steps after the commit.
+    /// Stores a string with the prepared copies, for the steps after the commit.
     pub fn attach(&self, text: &str) -> Result<(), BackupError> {
         let copies = self.0.join(CONVERTING);
         replace_file(&copies.join(ATTACHMENT), text.as_bytes(), PRIVATE).map_err(failed(&copies))

@@ -1,6 +1,7 @@
-//! Copies of a data folder, made while a server writes to it.
+//! Backups of a data folder, made while a server writes to it.
 //!
-//! A [`Source`] turns what is new in a data folder into a round of [`Step`]s. A [`Target`] applies rounds to another folder.
+//! A *round* is one full or incremental backup pass. A [`Source`] turns what is new in a data folder into a round of [`Step`]s.
+//! A [`Target`] applies rounds to another folder.
 //! [`Writer`] and [`Reader`] carry them in between, through a file, a pipe or a network.
 //!
 //! | module | task |
@@ -183,7 +184,7 @@ pub struct Round {
     pub follows: bool,
     /// The time of the round's mark.
     pub time: i64,
-    /// The log at the end of the round. Format 1 does not tell it.
+    /// Identity and end position of the log when this backup pass ended. `None` in version 1 of the backup format.
     pub history: Option<History>,
 }
 

@@ -28,7 +28,7 @@ const COALESCED_BYTES: u64 = 64 << 10;
 /// Bytes that are read while a response is pending. Reading on is how the broker notices that the client has closed the
 /// connection.
 const READ_AHEAD: usize = 64 << 10;
-/// Time to send the remaining answers when the broker stops.
+/// Time to send the remaining responses when the broker stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time for the client to close the connection after the last response.
 const LINGER: Duration = Duration::from_millis(500);

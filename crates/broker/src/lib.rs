@@ -6,7 +6,7 @@
 //! | module | task |
 //! | --- | --- |
 //! | `server`, `connection_limits` | accept connections |
-//! | `connection`, `socket` | read requests, send answers in the same order |
+//! | `connection`, `socket` | read requests, send responses in the same order |
 //! | `wire` | check and decode requests |
 //! | `api` | one handler for each kind of request |
 //! | `group`, `txn` | consumer groups and transactions as pure state machines |

@@ -1,4 +1,4 @@
-//! Sends answers. On Linux, records go from the log's files to the socket without passing through the broker's memory.
+//! Sends responses. On Linux, records go from the log's files to the socket without passing through the broker's memory.
 
 use std::{future::Future, io};
 

@@ -23,7 +23,7 @@ pub struct Event<'a> {
     pub id: &'a str,
     /// Title of the campaign.
     pub title: &'a str,
-    /// How the server knows who presses.
+    /// How the server identifies the user of a claim.
     pub users: Users,
     /// Whether personal links are the only way to take part.
     pub is_links_only: bool,
@@ -34,7 +34,7 @@ pub struct Event<'a> {
 }
 
 impl Shop {
-    /// A text that only the page of this campaign has, also while it is a draft.
+    /// Returns a string that occurs only in this campaign's page, also while it is a draft.
     pub fn mark_of_page(id: &str) -> String {
         format!(r#"<dibs-button campaign="{}""#, escape(id))
     }
@@ -55,7 +55,7 @@ impl Shop {
         respond(page.render(&page.link_preview(request), state, &Value::Null), "public, max-age=60", request)
     }
 
-    /// The page with the response to a press, for browsers without scripts. `state` selects the words, and `answer` has the values
+    /// The page with the response to a claim, for browsers without scripts. `state` selects the words, and `answer` has the values
     /// in them.
     pub fn answer(
         &self,

@@ -9,7 +9,7 @@ use crate::error::LedgerError;
 
 pub(crate) const TABLE: &str = "log_tail";
 const COLUMNS: &str = "to_offset, from_offset, erasures, written_ms, content";
-/// Maximum number of pieces in one answer. Each can have a megabyte.
+/// Maximum number of pieces in one response. Each can have a megabyte.
 const PAGE: u32 = 32;
 
 /// A partition of a topic, or another sequence of pieces.
@@ -39,7 +39,7 @@ pub struct Piece {
 pub enum Pieces {
     /// The last one.
     Last,
-    /// The first ones that end after an offset, in their order. For the next page, pass the end of the last one.
+    /// The first pieces that end after an offset, in their order. For the next page, pass the end of the last one.
     After {
         /// The offset.
         offset: Offset,

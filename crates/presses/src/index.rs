@@ -21,7 +21,7 @@ pub(crate) struct Index {
 struct Block {
     end: i64,
     users: Box<[u64; WORDS]>,
-    /// Whether a record says that presses are missing. Every look-up needs it.
+    /// Whether a record says that attempts are missing. Every look-up needs it.
     has_gap: bool,
 }
 

@@ -1,12 +1,12 @@
-//! Records every answered press in the topic `dibs.presses`. Winners are in the log of claims. Only this topic also remembers who
-//! came too late.
+//! Records every claim attempt that got a response in the topic `dibs.presses`. Identifiers call an attempt a *press*.
+//! Winners are in the log of claims. Only this topic also remembers who came too late.
 //!
 //! ```text
 //! answer ─> Recorder ─> Writer (Line) ─> dibs.presses ─> PressReader ─> Opening, attempts of a user
 //! ```
 //!
-//! No verdict depends on the topic, and no response waits for it. If the writer is too slow, attempts are left out. A record says
-//! so, because "never pressed" must not be claimed for that time.
+//! No verdict depends on the topic, and no response waits for it. If the writer is too slow, attempts are dropped. A record marks
+//! that gap, so that support is not told that a customer never tried.
 
 mod index;
 mod late;

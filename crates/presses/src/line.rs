@@ -9,7 +9,7 @@ use crate::{
     recorder::Press,
 };
 
-/// Number of latest answers whose repetitions are recognised. A user who presses on and on stays among them.
+/// Number of latest answers whose repetitions are recognised. A user who keeps retrying stays among them.
 const REMEMBERED: usize = 65_536;
 
 /// Verdicts of attempts that were in line for a coupon.

@@ -129,7 +129,7 @@ impl Opening {
         }
     }
 
-    /// Notes that presses may be missing. Gaps after the opening's first moments do not matter.
+    /// Notes that attempts may be missing. Gaps after the opening's first moments do not matter.
     pub(crate) fn add_gap(&mut self, gap: Gap) {
         let end = self.opened_at_us + STEPS as i64 * STEP_MS * 1_000;
         let complete_from = if gap.missing_from_us < end { gap.missing_until_us } else { self.opened_at_us };

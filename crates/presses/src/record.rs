@@ -19,7 +19,7 @@ pub struct PressRecord<'a> {
     /// The verdict that the user got.
     #[serde(borrow)]
     pub verdict: Cow<'a, str>,
-    /// When the (first) press arrived, in microseconds since the epoch.
+    /// When the (first) attempt arrived, in microseconds since the epoch.
     pub at_us: i64,
     /// Place among the attempts for the coupons of the campaign that this server has answered, from 1. `None` for attempts that were
     /// not in line, such as those before the opening.

@@ -98,7 +98,7 @@ pub(crate) struct Press {
 }
 
 impl Press {
-    /// Its record as a single press.
+    /// Returns the record of this attempt alone, without its repeats.
     pub(crate) fn record(&self, number: Option<u64>) -> PressRecord<'_> {
         let PressAnswer { verdict, limit_of_others, full_limit, .. } = self.answer;
         let (user, choice) = ((&*self.user).into(), self.choice.clone());

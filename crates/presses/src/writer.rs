@@ -78,7 +78,7 @@ impl Writer {
             output.shared.clone_from(&self.shared);
             let numbers = match numbers {
                 Some(numbers) => numbers,
-                // The other nodes have recorded the gap, and readers number the presses again.
+                // The other nodes have recorded the gap, and readers number the attempts again.
                 None if self.shared.is_some() => HashMap::new(),
                 None => output.recover(self.recorder.started_us()).await,
             };
@@ -194,7 +194,7 @@ impl Output {
         }
     }
 
-    /// Continues after a crash, or after a time without a writer. Returns the last number of each campaign, and notes that presses
+    /// Continues after a crash, or after a time without a writer. Returns the last number of each campaign, and notes that attempts
     /// may be missing between the last record and the start.
     async fn recover(&mut self, started_us: i64) -> HashMap<Box<str>, u64> {
         let (mut numbers, mut last_at) = (HashMap::<Box<str>, u64>::new(), 0);
@@ -233,7 +233,7 @@ impl Output {
         }
     }
 
-    /// Notes that presses since the last batch were left out.
+    /// Counts claim attempts that were dropped unrecorded, and marks the time since the last write as a gap in the records.
     fn note_lost(&mut self, presses: u64) {
         if presses > 0 {
             counter!("dibs_presses_lost_total").increment(presses);

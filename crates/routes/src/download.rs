@@ -1,4 +1,4 @@
-//! Sends a large answer in chunks, so that a caller who stops reading keeps neither its memory nor its turn.
+//! Sends a large response in chunks, so that a caller who stops reading keeps neither its memory nor its turn.
 
 use std::{
     io::{self, BufWriter, Write},

@@ -158,7 +158,7 @@ impl Entrance {
     }
 }
 
-/// Lists the ignored names of a read, whose answer need not be JSON.
+/// Lists the ignored names of a read, whose response need not be JSON.
 fn with_header(mut response: Response, ignored: &[String]) -> Response {
     if !ignored.is_empty() {
         // Reverse proxies allow only a few KB for all headers.

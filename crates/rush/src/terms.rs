@@ -251,12 +251,12 @@ pub(crate) fn parse_time(text: &str) -> Result<SystemTime, String> {
     humantime::parse_rfc3339(text).map_err(|error| format!("the time {text}: {error}"))
 }
 
-/// Returns a text, a number or a flag as text.
+/// Formats a JSON string, number or boolean.
 fn text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
-/// Returns the items of a list as texts, or a single value.
+/// Returns the items of a list as strings, or a single value.
 pub(crate) fn texts(value: &Value) -> Vec<String> {
     value.as_array().map_or_else(|| vec![text(value)], |items| items.iter().map(text).collect())
 }

@@ -94,7 +94,7 @@ pub(crate) struct WinJson<'a> {
     pub(crate) claim: LogPositionJson,
 }
 
-/// What a win has in a campaign that is not plain.
+/// The round, choice and facts of a win in a campaign that has them.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(crate) struct Share {
     pub(crate) round: Option<u32>,

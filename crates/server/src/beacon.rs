@@ -31,7 +31,7 @@ const LONGEST_DELAY: Duration = Duration::from_secs(30);
 /// Failures of a draw that are too few for a warning.
 const QUIET_FAILURES: u32 = 2;
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Largest answer that is read. A round has about 200 bytes.
+/// Largest response that is read. A round has about 200 bytes.
 const ANSWER_BYTES: u64 = 4_096;
 
 /// Prepares calls to the chain at this address. Does not connect.

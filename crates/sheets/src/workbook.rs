@@ -59,7 +59,7 @@ pub enum NumberFormat {
 pub enum Cell<'a> {
     /// Nothing.
     Empty,
-    /// A text, whatever it looks like.
+    /// A string, even if it looks like a number or a formula.
     Text(&'a str),
     /// A count.
     Number(u32),

@@ -31,7 +31,7 @@ pub(crate) struct JoinRequest {
     pub(crate) rebalance_ms: i32,
     pub(crate) protocol_type: String,
     pub(crate) protocols: Vec<MemberProtocol>,
-    /// Whether a new member gets its id in an error answer first, and must join again with that id.
+    /// Whether a new member gets its id in an error response first, and must join again with that id.
     pub(crate) id_first: bool,
     /// Whether the client understands that its leader must not assign.
     pub(crate) can_skip: bool,

@@ -1,4 +1,4 @@
-//! Consumer groups as a pure state machine. Requests and the time go in, answers and records come out.
+//! Consumer groups as a pure state machine. Requests and the time go in, responses and records come out.
 //!
 //! A [`GroupShard`] has the groups of one partition of `__consumer_offsets`. Each change that must survive a restart
 //! is a [`Record`] in Kafka's own format. [`GroupShard::replay`] applies these records at the next start. A response

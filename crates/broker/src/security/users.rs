@@ -98,7 +98,7 @@ pub(crate) fn plain_users(jaas: &str) -> Result<Passwords, String> {
     let mut words = split_words(text)?.into_iter();
     let module = words.next().unwrap_or_default();
     if !module.ends_with("PlainLoginModule") {
-        // Do not quote the wrong text in the message. It may be a password.
+        // The message leaves out the invalid input, which may be a password.
         return Err(
             "plain.sasl.jaas.config must begin with org.apache.kafka.common.security.plain.PlainLoginModule"
                 .into(),

@@ -110,7 +110,7 @@ impl Campaign {
         demand.persons.map(|value| if value.is_empty() { NOBODY } else { self.terms.persons.find(value) })
     }
 
-    /// The number of a value of a fact, which may be new.
+    /// Returns the id of a fact's value, such as one device. A new value gets a new id.
     pub(super) fn add_person(&mut self, value: &str) -> Person {
         self.terms.persons.add(value)
     }

@@ -156,7 +156,7 @@ impl Visit for Line {
             self.0.push_str(field.name());
             self.0.push('=');
         }
-        // Writing to a text does not fail.
+        // Writing to a string does not fail.
         let _ = write!(WithoutControls(&mut self.0), "{value:?}");
     }
 }

@@ -134,7 +134,7 @@ struct Trusted {
 
 struct Source {
     config: JwtConfig,
-    /// What the file was at the last look, whether its keys could be used or not. For a URL, its latest usable answer.
+    /// What the file was at the last look, whether its keys could be used or not. For a URL, its latest usable response.
     last: Result<Vec<u8>, String>,
     next_look: Instant,
 }

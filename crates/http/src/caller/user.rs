@@ -65,7 +65,7 @@ pub(super) fn user_in_header(name: &header::HeaderName, headers: &HeaderMap) -> 
 }
 
 impl App {
-    /// How the server knows who presses on an event page.
+    /// How the server identifies the user of a claim from an event page.
     pub fn page_users(&self) -> Users {
         match self.users {
             _ if self.is_backend_only => Users::Body,

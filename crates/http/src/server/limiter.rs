@@ -29,8 +29,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_millis(10);
 /// First bytes of the requests that do not wait.
 const PROBES: [&[u8]; 3] = [b"GET /healthz ", b"GET /readyz ", b"GET /metrics "];
-/// Multiple of the idle timeout after which a connection is closed that has had requests: 930 s by default. It must be longer than
-/// reverse proxies keep their connections (docs/crowd.md; Cloudflare 900 s). Otherwise they send claims to closed ones.
+/// Factor of the idle timeout for a connection that has had a request: 930 s by default. Reverse proxies keep idle connections
+/// for up to 900 s (docs/crowd.md). If the server closed first, they would send claims on closed connections.
 const USED_CONNECTION: u32 = 62;
 /// The idle timeout divided by this is the time that a new connection has for its first request before it is evicted: 1 s by default.
 const NEW_CONNECTION: u32 = 15;

@@ -224,7 +224,7 @@ impl WinView {
         self.with_receipt(flow, partition, verdict, &fields, |out| out.extend_from_slice(receipt.as_bytes()))
     }
 
-    /// The win as a part of a larger answer.
+    /// The win as a part of a larger response.
     pub fn to_type(&self, flow: &Flow, partition: &Partition) -> claims::Win {
         serde_json::from_slice(&self.to_json(flow, partition, None))
             .expect("the tests hold this JSON against its type")

@@ -58,7 +58,7 @@ pub(super) struct Update {
     pub(super) is_rewrite: bool,
     /// Whether this ledger has not written its row before.
     is_new: bool,
-    /// Whether no other ledger can have done so either.
+    /// Whether no other ledger can have written the row either.
     is_first_write: bool,
     repeat: Option<Repeat>,
 }

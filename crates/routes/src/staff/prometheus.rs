@@ -20,7 +20,7 @@ pub struct Metrics {
     gauges: Arc<Family>,
 }
 
-/// Values by name and labels. The lock is held to find a value, and not to change it.
+/// Values by name and labels. The lock protects only the lookup, because each value is atomic.
 #[derive(Default)]
 struct Family(Mutex<BTreeMap<Key, Arc<AtomicU64>>>);
 

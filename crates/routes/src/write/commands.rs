@@ -1,4 +1,4 @@
-//! How a write sends commands to a campaign, or foresees their verdicts.
+//! How a write sends commands to a campaign, or predicts their verdicts for a dry run.
 
 use std::{
     borrow::Cow,

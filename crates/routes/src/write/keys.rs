@@ -23,7 +23,7 @@ use crate::{
     wire::{extract::idempotency_key, names::Checked, problem::Problem},
 };
 
-/// Largest answer that is kept, in bytes. A record of a Kafka cluster has at most 1 MB.
+/// Largest response that is kept, in bytes. A record of a Kafka cluster has at most 1 MB.
 const ANSWER_BYTES: usize = 256 * 1024;
 
 pub(super) struct IdempotencyKey {

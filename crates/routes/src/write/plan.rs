@@ -104,7 +104,7 @@ impl Plan {
         Plan { effect: Box::pin(effect), ..self }
     }
 
-    /// For routes that have a spelling of their own for a dry run. Its response stays without `trial`.
+    /// For routes that have their own parameter for a dry run. Their response has no field `trial`.
     pub(crate) fn only_tried_if(self, is_dry_run: bool) -> Plan {
         Plan { is_dry_run, ..self }
     }
@@ -170,7 +170,7 @@ impl Done {
         Done { is_personal: true, ..self }
     }
 
-    /// For a large answer. The turn ends when it is sent, or when its caller has stopped reading.
+    /// For a large response. The turn ends when it is sent, or when its caller has stopped reading.
     pub(crate) fn sent_in(self, turn: OwnedSemaphorePermit) -> Done {
         Done { turn: Some(Arc::new(turn)), ..self }
     }

@@ -109,7 +109,7 @@ impl<'a> SheetReader<'a> {
             &value
         };
         let is_date = format.is_some_and(|format| format.is_date);
-        // What cannot be a code gets a text that is none.
+        // A cell that cannot be a code gets a description, which fails the validation of codes.
         let (text, is_changed) = match (&**kind, number) {
             // Libraries that write workbooks do not compute formulas. They store no result, or 0.
             _ if has_formula && (is_empty || number == Some(0.0)) => {

@@ -8,13 +8,13 @@ use super::{row::has_digit, titles::is_about_customers, unclear::Unclear};
 const PLACEHOLDERS: [&str; 6] = ["null", "none", "nan", "undefined", "true", "false"];
 /// Digits of a number that Excel keeps.
 const EXACT_DIGITS: usize = 15;
-/// Fewest codes that show a pattern. With fewer, it can be chance.
+/// Minimum number of codes before a shared trait, such as trailing zeros, causes a warning. In fewer, it can be chance.
 const PATTERN_CODES: usize = 4;
 
-/// Maximum number of cells without a digit that stand out among codes with digits.
+/// Up to this many cells without a digit, among codes with digits, are reported as stray words such as "Total".
 const RARE_WORDS: usize = 3;
 
-/// Says what is suspicious about valid codes, each with its line. `name` is that of their column.
+/// Says what is suspicious about valid codes, each with its line. `name` is the title of their column.
 pub(super) fn find(name: Option<&str>, rows: &[(usize, String)]) -> Option<Unclear> {
     let codes = || rows.iter().map(|(_, code)| code.as_str());
     // Random codes can lack digits too, but then have the length of the others.

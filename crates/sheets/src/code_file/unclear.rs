@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// Maximum number of columns or sheets that a text names.
+/// Maximum number of columns or sheets that a message names.
 const NAMED: usize = 20;
 /// Maximum number of them to choose from.
 const CHOICES: usize = 256;
@@ -32,7 +32,7 @@ impl Unclear {
         Unclear { choices: choices.iter().take(CHOICES).map(ToString::to_string).collect(), ..self }
     }
 
-    /// The first names, for a text.
+    /// Joins the first few names for a message.
     pub(super) fn some_of(names: &[String]) -> String {
         names[..names.len().min(NAMED)].join(", ") + if names.len() > NAMED { ", …" } else { "" }
     }

@@ -51,7 +51,7 @@ pub(crate) enum EmergencyCommand {
     },
 }
 
-/// What all brakes take.
+/// Arguments that all emergency controls share.
 #[derive(clap::Args)]
 pub(crate) struct Target {
     /// ID of the campaign

@@ -236,7 +236,7 @@ struct ConsumeSession {
 
 /// Event that interrupts the printing of records.
 enum ConsumeEvent {
-    /// The limit or the idle timeout was reached, Ctrl-C was pressed, or the output was closed.
+    /// The maximum number of records or the idle timeout was reached, Ctrl-C was pressed, or the output was closed.
     Finished,
     CommitDue,
     /// New topics or partitions may exist.

@@ -326,7 +326,7 @@ fn print_letter(letter: &Letter) -> anyhow::Result<()> {
     ))
 }
 
-/// The first line of a text, up to [`CELL_CHARS`].
+/// The first line of a string, up to [`CELL_CHARS`].
 fn shorten(text: &str) -> String {
     let line = text.lines().next().unwrap_or_default();
     match line.char_indices().nth(CELL_CHARS) {

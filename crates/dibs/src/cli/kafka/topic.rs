@@ -221,7 +221,7 @@ async fn matching_topics(
     Ok(matching)
 }
 
-/// Whether a text is a regular expression: it contains `.*` or a character that topic names cannot contain.
+/// Whether a string is a regular expression: it contains `.*` or a character that topic names cannot contain.
 fn is_pattern(text: &str) -> bool {
     text.contains(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '.' | '_' | '-'))
         || text.contains(".*")

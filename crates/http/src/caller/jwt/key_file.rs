@@ -37,12 +37,12 @@ pub(super) fn public(file: &[u8]) -> anyhow::Result<Vec<Key>> {
     }
 }
 
-/// Takes an HMAC secret: the bytes of the file, or its text without white space at both ends.
+/// Reads an HMAC secret. A UTF-8 file is trimmed of white space, and a binary file is used as it is.
 pub(super) fn secret(file: &[u8]) -> anyhow::Result<Vec<Key>> {
     refuse_other_forms(file)?;
     let key = |file| Key::of_secret(std::str::from_utf8(file).map_or(file, |text| text.trim().as_bytes()));
     let mut keys = vec![key(file)?];
-    // An editor adds a byte order mark unnoticed. The issuer has the secret without it, unless it reads the same file.
+    // Editors add a byte order mark unnoticed. The login server may sign with or without that mark, so accept both secrets.
     if without_byte_order_mark(file) != file {
         keys.extend(key(without_byte_order_mark(file)).ok());
     }

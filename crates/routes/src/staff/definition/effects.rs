@@ -1,4 +1,4 @@
-//! Rejects a valid definition or change that would not do what it says.
+//! Rejects campaign settings that are well-formed but cannot have their effect, such as `valid_zone` without `valid_days`.
 
 use std::ops::RangeInclusive;
 
