@@ -496,8 +496,11 @@ impl Flow {
     }
 
     /// Coupons per second that the issuer of a partition writes at present: the measured rate, or before that the
-    /// configured one.
+    /// configured one. `None` if it is unknown, as during an outage of the ledger.
     pub fn issue_rate(&self, partition: &Partition) -> Option<u64> {
+        if partition.issuance.is_stalled() {
+            return None;
+        }
         let limit = self.throttle.rate();
         match partition.issuance.rate() {
             Some(measured) => Some(measured.min(limit.unwrap_or(u64::MAX))),

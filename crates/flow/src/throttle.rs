@@ -241,7 +241,7 @@ impl Throttle {
         if observed.strongest != strongest {
             observed.strongest = strongest;
             publish(strongest);
-            tracing::info!(limited_by = strongest.name(), "issuing has another limit now");
+            tracing::info!(limited_by = strongest.name(), "the bottleneck of ledger writes has changed");
         }
     }
 

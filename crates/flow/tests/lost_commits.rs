@@ -89,12 +89,14 @@ async fn issuing_is_stalled_until_the_ledger_works_again() {
     let operator = rusqlite::Connection::open(folder.path().join("ledger.db")).unwrap();
     operator.execute_batch("ALTER TABLE coupons RENAME TO missing").unwrap();
     let issuing = tokio::spawn(flow.issue_partition(&flow.partitions()[0], &ledger));
+    flow.set_issue_rate(Some(100));
     create(&flow, "c").await;
     claim(&flow, "c", "kim").await;
     while !flow.partitions()[0].issuance.is_stalled() {
         tokio::time::advance(Duration::from_secs(1)).await;
     }
     assert!(flow.is_ready());
+    assert_eq!(flow.issue_rate(&flow.partitions()[0]), None, "a rate would promise winners a time");
     operator.execute_batch("ALTER TABLE missing RENAME TO coupons").unwrap();
     wait_until_issued(&flow).await;
     assert!(!flow.partitions()[0].issuance.is_stalled());

@@ -42,7 +42,7 @@ pub struct RushArgs {
     #[arg(long, value_name = "N")]
     pub create_stock: Option<u64>,
 
-    /// The new campaign's data, such as {"policy_id":17}. Needed with --create-stock if the server's coupon table has columns
+    /// The new campaign's data, such as {"policy_id":9001}. Needed with --create-stock if the server's coupon table has columns
     /// that come from data
     #[arg(long, value_name = "JSON", requires = "create_stock", conflicts_with = "create")]
     pub create_data: Option<serde_json::Map<String, serde_json::Value>>,

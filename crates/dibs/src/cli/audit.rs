@@ -152,12 +152,19 @@ fn audit_folder(command: &AuditCommand, folder: &Path) -> anyhow::Result<Audit> 
         let key = ReceiptSigner::new(&secret).public_key();
         check_receipts(&store, text.lines(), &key, &mut result)?;
     }
+    if !result.is_exact() && data::needs_tail(folder) {
+        eprintln!(
+            "This folder is a backup, so its ledger can have later wins, which show as differences. \
+             Start the server, which recovers them from the ledger, and then audit again"
+        );
+    }
     store.close()?;
     Ok(result)
 }
 
 /// Audits a folder that is deleted afterwards, and prints the result. Without a ledger, only the log is decided.
 pub(super) fn audit_scratch(store: &Arc<Store>, secret: &Secret, folder: &Path) -> anyhow::Result<Audit> {
+    let has_ledger = folder.join(LEDGER_FILE).exists();
     let audit = compare(store, secret, async {
         let ledger =
             open_ledger(&LedgerUrl::Sqlite(folder.join(LEDGER_FILE)), &ServerOptions::default(), None)?;
@@ -165,6 +172,16 @@ pub(super) fn audit_scratch(store: &Arc<Store>, secret: &Secret, folder: &Path) 
         Ok(ledger)
     })?;
     let mut report = audit.shown();
+    if !has_ledger && report.exact {
+        println!(
+            "The log in the backup has {} records and {} coupons",
+            report.records, report.not_yet_issued
+        );
+        println!(
+            "The backup has no ledger, so your coupon database was not compared. Back it up with its own tools"
+        );
+        return Ok(audit);
+    }
     if memory::has_coupon_table(folder) {
         report.not_compared.push("the coupon table that this folder has filled".into());
     }

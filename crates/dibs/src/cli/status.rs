@@ -1,6 +1,7 @@
 //! `dibs status`: health, current campaigns, ledger backlog and problems of a running server.
 
 mod attention;
+mod openings;
 
 use dibs_api::campaigns::{Campaign, CampaignState};
 use serde::Serialize;
@@ -17,9 +18,12 @@ struct Status {
     ready: bool,
     /// Log records that the ledger has not processed yet. `None` if unknown.
     backlog: Option<u64>,
-    /// Open, paused and scheduled campaigns, and sold-out ones with reservations, queued wins or a later opening. `None` if unknown.
+    /// Open, paused and scheduled campaigns, and sold-out ones with reservations, queued wins, unwritten coupons or a later opening.
+    /// `None` if unknown.
     campaigns: Option<Vec<Campaign>>,
     attention: Vec<attention::Item>,
+    /// Warnings of the pre-launch checks. They do not affect `ok`.
+    warnings: Vec<attention::Item>,
 }
 
 pub(crate) fn run(api: &ApiClient) -> anyhow::Result<Outcome> {
@@ -38,21 +42,34 @@ fn fetch(api: &ApiClient) -> anyhow::Result<Status> {
             Err(error) => error.to_string(),
         };
         let attention = vec![attention::Item::new("server", &cause)];
-        return Ok(Status { ok: false, ready: false, backlog: None, campaigns: None, attention });
+        let warnings = Vec::new();
+        return Ok(Status { ok: false, ready: false, backlog: None, campaigns: None, attention, warnings });
     }
     let ledger = ledger?;
     let mut campaigns = campaign::fetch_all(api, None, false)?;
-    let attention = attention::collect(api, &ledger, &campaigns);
+    let mut attention = attention::collect(api, &ledger, &campaigns);
+    let openings::Findings { failures, warnings } = openings::check(api, &campaigns);
+    attention.extend(failures);
     campaigns.retain(is_current);
     let backlog = ledger["records_behind"].as_u64();
-    Ok(Status { ok: attention.is_empty(), ready: true, backlog, campaigns: Some(campaigns), attention })
+    Ok(Status {
+        ok: attention.is_empty(),
+        ready: true,
+        backlog,
+        campaigns: Some(campaigns),
+        attention,
+        warnings,
+    })
 }
 
 fn is_current(campaign: &Campaign) -> bool {
     match campaign.state {
         CampaignState::Open | CampaignState::Paused | CampaignState::Scheduled => true,
         CampaignState::SoldOut => {
-            campaign.held > 0 || campaign.queued > Some(0) || campaign.next_opening.is_some()
+            campaign.issued < campaign.won
+                || campaign.held > 0
+                || campaign.queued > Some(0)
+                || campaign.next_opening.is_some()
         }
         CampaignState::Draft | CampaignState::Closed => false,
     }
@@ -73,7 +90,15 @@ fn format_status(status: &Status) -> String {
         Some(campaigns) => campaign::format_list(campaigns),
         None => "The campaigns are unknown.\n".to_owned(),
     };
-    let heading = if status.ok { "Nothing needs attention." } else { "Needs attention:" };
-    let items: String = status.attention.iter().map(|item| format!("  - {}\n", item.message)).collect();
-    format!("Server   {health}\nBacklog  {backlog}\n\n{campaigns}\n{heading}\n{items}")
+    let mut findings =
+        format_items("Needs attention", &status.attention) + &format_items("Warnings", &status.warnings);
+    if findings.is_empty() {
+        findings += "\nNothing needs attention.\n";
+    }
+    format!("Server   {health}\nBacklog  {backlog}\n\n{campaigns}{findings}")
+}
+
+fn format_items(heading: &str, items: &[attention::Item]) -> String {
+    let lines: String = items.iter().map(|item| format!("  - {}\n", item.message)).collect();
+    if lines.is_empty() { lines } else { format!("\n{heading}:\n{lines}") }
 }

@@ -51,7 +51,7 @@ pub(crate) fn run(command: &TakeOverCommand, api: &ApiClient) -> anyhow::Result<
         TakeOverCommand::Declare { data } => {
             data::declare_restored(data)?;
             println!(
-                "The log in {} knows that it may lack its last wins. Start the server, and run `dibs take-over show`",
+                "{} is now marked as restored, and may lack its last wins. Start the server, and run `dibs take-over show`",
                 data.display()
             );
         }
@@ -69,20 +69,20 @@ fn describe(restore: &TakeOver) -> String {
     for (from, to) in earlier.chain([(until, restored)]) {
         text += &format!("The log may lack what happened from {} to {}\n", local_time(from), local_time(to));
     }
-    text += "That can be wins, payments, redemptions, cancellations, campaigns and their changes, codes, pages, links and their withdrawals, API keys and erasures\n";
-    text += "If the first server was running, it may have answered later too. Its data folder then has the file copy.receipts\n";
+    text += "That can be wins, payments, redemptions, cancellations, and changes to campaigns, codes, pages, links or API keys. It can also be erasures\n";
     text += if restore.ledger_compared == Some(true) {
-        "The ledger knows no further wins. It can know lost ones only if both servers used the same database\n"
+        "All wins in the ledger are in the log. Wins that had not reached this ledger may be missing\n"
     } else {
-        "The ledger has not been compared yet, and may know more wins. If this lasts, the server's log says why\n"
+        "The ledger has not been compared yet, and may have more wins. If this lasts, the server's messages say why\n"
     };
-    text += "Imported codes that were free count as removed, unless their campaign had ended\n";
+    text += "If the old server kept running, it may have given out later wins too. Their receipts are in the file copy.receipts of its data folder\n";
+    text += "Unassigned imported codes count as removed, unless their campaign had ended\n";
     let campaigns = &restore.campaigns;
     if campaigns.is_empty() {
-        return text + "No campaign waits\n";
+        return text + "No campaign is paused by the restore\n";
     }
     let row = |campaign: &UnsettledCampaign| {
-        let state = if campaign.waits { "waits" } else { "continues" };
+        let state = if campaign.waits { "paused" } else { "resumed" };
         vec![
             campaign.id.clone(),
             state.into(),
@@ -104,13 +104,21 @@ fn describe(restore: &TakeOver) -> String {
             "{id} needs {codes} new codes. Those of earlier files may have been given out: do not import them again\n"
         );
     }
-    text + "\nThese upper limits count free units and open reservations. A lost restock is not included: do not repeat one before you know how many units it sold\n\
-            Repeat lost payments, redemptions and cancellations first. Each cancellation raises the upper limit\n\
-            Withheld units count against the stock, but not against the limit of a choice or a round. So add receipts first too\n\
-            All numbers are units, so a win with the quantity 3 counts as 3\n\
-            Add the wins that customers prove:  dibs take-over receipts FILE\n\
-            Continue, and keep N coupons unsold: dibs campaign resume CAMPAIGN --missing-wins N\n"
+    text + NEXT_STEPS
 }
+
+const NEXT_STEPS: &str = "
+WINS MISSING AT MOST is the worst case: all unsold or reserved units. It does not mean that any win was lost.
+It omits a lost restock, so do not repeat a restock before you know how many units it sold.
+A win with the quantity 3 counts as 3.
+
+Next steps (docs/disaster-recovery.md):
+1. Repeat lost payments, redemptions and cancellations. Each cancellation raises the worst case.
+2. Recover the wins that have a receipt: dibs take-over receipts FILE
+3. Resume each campaign, and keep N units unsold for the wins that are still missing:
+   dibs campaign resume CAMPAIGN --missing-wins N
+   This protects the total stock, but not the limit of a choice or a round.
+";
 
 fn send_receipts(api: &ApiClient, file: &Path, restock: bool) -> anyhow::Result<Outcome> {
     let text = read_text(file).with_context(|| format!("cannot read {}", file.display()))?;

@@ -8,6 +8,7 @@ use std::{
 use serde_json::{Value, json};
 
 use crate::{
+    cli::{stderr, stdout},
     contract::{Api, Coverage},
     server::{ADMIN_KEY, Server, dibs_command, files_with, run_dibs, wait_until},
 };
@@ -301,6 +302,17 @@ fn a_standby_does_not_take_over_while_the_first_server_is_stopped_for_an_upgrade
     assert!(dibs_backup::is_copy(&pair.copy));
     let upgraded = Server::start_in(pair.first.folder(), &["--ledger", text(&pair.ledger)]);
     Api::new(&upgraded.address).claim("c", "kim").expect_status(201);
+}
+
+#[test]
+fn checks_of_a_backup_explain_that_its_ledger_is_elsewhere_and_ahead() {
+    let mut pair = Pair::new(&[]);
+    pair.lose("kim");
+    let verified = stdout(&run_dibs(&["backup", "--verify", text(&pair.copy)]));
+    assert!(verified.contains("and 1 coupons") && verified.contains("has no ledger"), "{verified}");
+    let audit = run_dibs(&["audit", "--data", text(&pair.copy), "--ledger", text(&pair.ledger)]);
+    assert_eq!(audit.status.code(), Some(1));
+    assert!(stderr(&audit).contains("Start the server"), "{audit:?}");
 }
 
 #[test]

@@ -315,7 +315,9 @@ impl Lookup<'_> {
                 Some(_) => return Err(layout.refusal("several rows have the key of this coupon")),
             };
             if let Some(Column { name, .. }) = layout.column_of_another_win(update, cells, stored) {
-                return Err(layout.refusal(&format!("a row has the key of this coupon, but another {name}")));
+                return Err(layout.refusal(&format!(
+                    "another coupon already has a row with this key ({name} differs). Remove that row, or add code and campaign to the key"
+                )));
             }
             let needs_proof = update.is_first_write || update.is_new && layout.lacks_code(cells, stored);
             // Two campaigns can have imported the same code.

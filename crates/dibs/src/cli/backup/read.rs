@@ -60,7 +60,9 @@ pub(crate) fn restore(command: &RestoreCommand) -> anyhow::Result<()> {
         );
     }
     // A shared ledger is usually ahead of a backup.
-    if !data::needs_tail(&command.data) {
+    if data::needs_tail(&command.data) {
+        println!("If the original was shut down cleanly, add --displace for this first start");
+    } else {
         println!(
             "Before that, you can compare coupons and log: dibs audit {}",
             flags_for(&command.data, config)
@@ -78,7 +80,7 @@ pub(super) fn start_advice(copy: &Path, config: Option<&Path>) -> anyhow::Result
     let test_clock = if has_test_clock { " --test-clock" } else { "" };
     let mut advice = format!(
         "Start it with: dibs serve{test_clock} {}\n\
-         A copy lacks the server's settings, such as logins and webhooks. Use the original's configuration file, flags and variables",
+         A backup lacks the server's settings, such as logins and webhooks. Use the original's configuration file, flags and variables",
         flags_for(copy, config.or(Some(Path::new("FILE"))))
     );
     let known = memory::needed_flags(copy);

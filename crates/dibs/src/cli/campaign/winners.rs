@@ -1,6 +1,6 @@
 //! `dibs campaign winners`: lists all wins of a campaign.
 
-use dibs_api::results::{Winner, WinnerPage};
+use dibs_api::results::{Winner, WinnerPage, WinnerState};
 
 use crate::cli::{
     api_client::{ApiClient, encode_segment},
@@ -15,8 +15,10 @@ pub(super) fn list(api: &ApiClient, id: &str) -> anyhow::Result<()> {
     let mut rows: Vec<Vec<String>> = Vec::new();
     let mut header = vec!["RANK", "USER", "CODE", "STATE", "WON_AT"];
     let mut after = String::new();
+    let mut has_unknown = false;
     loop {
         let mut page = api.get(&format!("{path}{after}"))?.read::<WinnerPage>()?;
+        has_unknown |= page.typed.winners.iter().any(|winner| winner.state == WinnerState::Unknown);
         match page.json["winners"].as_array_mut() {
             Some(winners) if api.json => raw.append(winners),
             _ => rows.extend(page.typed.winners.iter().map(row)),
@@ -26,6 +28,11 @@ pub(super) fn list(api: &ApiClient, id: &str) -> anyhow::Result<()> {
     }
     if rows.iter().any(|row| row.len() > header.len()) {
         header.push("DETAILS");
+    }
+    if has_unknown {
+        eprintln!(
+            "The state `unknown` means that Dibs cannot read from your coupon table whether the coupon is used"
+        );
     }
     print_body(api, &raw.into(), |_| format_table(&header, &rows))
 }

@@ -38,6 +38,23 @@ fn status_succeeds_only_if_every_check_has_run_and_passed() {
 }
 
 #[test]
+fn status_reports_the_checks_of_a_scheduled_campaign() {
+    let shell = Shell::new();
+    let (_db, file) = shop(&shell.path(""));
+    let server = Server::start_in(&shell.path(""), &["--coupon-table", &file]);
+    let url = server.url();
+    let later = format!("--stock 1 --opens-at 2099-01-01T00:00:00Z --url {url}");
+    shell.run(&format!(r#"campaign create rehearsal --data {{"policy_id":17}} --stock 1 --url {url}"#));
+    shell.run(&format!(r#"campaign create sale --data {{"policy_id":17}} {later}"#));
+    let text = shell.run(&format!("status --url {url}"));
+    assert!(text.contains("`coupon_table` of sale warns: a coupon of rehearsal"), "{text}");
+    assert!(!text.contains("Nothing needs attention"), "{text}");
+
+    shell.run(&format!("campaign create no-data {later}"));
+    assert_eq!(failing_sources(&["--url", &url]), ["checks"]);
+}
+
+#[test]
 fn a_rush_fills_the_coupon_table_and_logs_no_lookups() {
     let shell = Shell::new();
     let (db, file) = shop(&shell.path(""));
@@ -55,6 +72,9 @@ fn a_rush_fills_the_coupon_table_and_logs_no_lookups() {
             .contains("rejects: 1. The first is in no-data")
             .then_some(())
     });
+    let status: Value =
+        serde_json::from_slice(&run_dibs(&["status", "--json", "--url", &url]).stdout).unwrap();
+    assert_eq!(status["campaigns"][0]["id"], "no-data", "it is sold out, but its coupon is not written");
     server.stop();
     assert!(!server.log().contains("no_claim"), "{}", server.log());
 }

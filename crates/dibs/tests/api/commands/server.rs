@@ -157,7 +157,7 @@ pub(super) fn take_over(shell: &Shell) {
     let show = format!("take-over show --url {url}");
     wait_until("the ledger is compared", || (shell.json(&show)["ledger_compared"] == true).then_some(()));
     assert!(stdout(&run_dibs(&["status", "--url", &url])).contains("paused after a restore"));
-    shell.expect(&show, "summer    waits     2 ");
+    shell.expect(&show, "summer    paused    2 ");
     assert_eq!(shell.json(&format!("campaign resume summer --missing-wins 1 --url {url}"))["remaining"], 1);
     server.stop();
 }
