@@ -263,6 +263,7 @@ fn push_text(xml: &mut String, style: u8, text: &str) {
             '<' => xml.push_str("&lt;"),
             '>' => xml.push_str("&gt;"),
             '_' if !is_escape() => xml.push('_'),
+            '\t' | '\n' => xml.push(char),
             '_' | '\0'..' ' | '\u{fffe}' | '\u{ffff}' => _ = write!(xml, "_x{:04X}_", u32::from(char)),
             _ => xml.push(char),
         }

@@ -33,7 +33,7 @@ pub enum Damage {
 /// A row of a list.
 #[derive(Default)]
 pub struct Customer<'a> {
-    /// From 1.
+    /// The number of the row in a spreadsheet, from 1.
     pub line: usize,
     /// The cell in the column of the user ids.
     pub id: &'a str,
@@ -144,7 +144,7 @@ impl CustomerList {
             } else {
                 row.doubt(ids.index).map(|_| Damage::Reformatted)
             };
-            Customer { line: row.line, id, is_hidden: row.is_hidden, damage }
+            Customer { line: row.number, id, is_hidden: row.is_hidden, damage }
         })
     }
 
@@ -156,7 +156,7 @@ impl CustomerList {
 
     /// Writes the list as a workbook, with a last column that has `title`, and one of `links` for each customer.
     ///
-    /// Rows keep their lines, except that a list without a header gets one. The links of an earlier call are replaced, because they may be withdrawn.
+    /// Rows keep their numbers, except that a list without a header gets one. The links of an earlier call are replaced, because they may be withdrawn.
     pub fn with_links(
         &self,
         ids: IdColumn,
@@ -177,7 +177,7 @@ impl CustomerList {
         let header = (1..=ids.header_rows).map(|row| (row == ids.header_rows).then(|| title.to_owned()));
         let mut line = 1;
         for (row, added) in self.rows.iter().zip(header.chain(links)) {
-            while line < row.line.min(LAST_PADDED_LINE) {
+            while line < row.number.min(LAST_PADDED_LINE) {
                 book.push([])?;
                 line += 1;
             }
@@ -262,6 +262,20 @@ mod tests {
         {
             assert_eq!(read(text.as_bytes(), None), Err(reason));
         }
+    }
+
+    #[test]
+    fn a_csv_file_comes_back_with_the_rows_and_cells_that_a_spreadsheet_shows() {
+        let csv = "id,\"메모\n(선택)\"\n\n1,\"우유, \"\"두유\"\"\n빵, \"\"떡\"\"\"\n2, \"a, b\"\n";
+        let options = CodeFileOptions { column: Some("1".into()), skip_lines: Some(2), ..Default::default() };
+        let list = CustomerList::read(csv.as_bytes(), &options).unwrap();
+        let ids = list.id_column(is_phone).unwrap();
+        assert_eq!(Vec::from_iter(list.customers(ids).map(|row| (row.line, row.id))), [(3, "1"), (4, "2")]);
+
+        let returned = list.with_links(ids, "Link", [None, None].into_iter()).unwrap();
+        let returned = CustomerList::read(&returned, &options).unwrap();
+        let memos = Vec::from_iter(returned.rows.iter().map(|row| (row.line, row.cell(1))));
+        assert_eq!(memos, [(1, "메모\n(선택)"), (3, "우유, \"두유\"\n빵, \"떡\""), (4, "a, b")]);
     }
 
     #[test]

@@ -12,6 +12,8 @@ const TOTALS: [&str; 9] =
 pub(super) struct Row {
     /// Number of its line, from 1.
     pub(super) line: usize,
+    /// Its number in a spreadsheet. It is below `line` after a CSV cell with several lines.
+    pub(super) number: usize,
     pub(super) cells: Vec<String>,
     /// Columns whose cell may differ from what the partner means, each with the reason and the next step.
     pub(super) doubts: Vec<(usize, String)>,
@@ -31,6 +33,7 @@ impl Row {
         let doubts = shortened.map(|(column, cell)| (column, shortened_number(cell))).collect();
         cells.iter().any(|cell| !cell.is_empty()).then_some(Row {
             line,
+            number: line,
             cells,
             doubts,
             is_unfinished: false,

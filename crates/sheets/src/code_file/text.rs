@@ -1,8 +1,10 @@
 //! Reads a list or a table from a text, such as CSV.
 
+use std::borrow::Cow;
+
 use csv_core::{ReadRecordResult, Reader, ReaderBuilder};
 use encoding_rs::Encoding;
-use regex::Regex;
+use regex::{Captures, Regex};
 
 use super::{
     bounds,
@@ -35,15 +37,18 @@ pub(super) fn read(
     let spaced_quote = format!(r#"(^|\x{separator:02x})[\s--[\x{separator:02x}]]+""#);
     let spaced_quote = Regex::new(&spaced_quote).expect("the pattern is valid");
     let (mut lines, mut record) = (Lines::new(bytes, encoding), Record::new(separator));
+    let mut number = 0;
     while let Some(line) = lines.next_line()? {
-        if line.is_empty() && record.line.is_none() {
+        let is_inside_cell = record.line.is_some();
+        number += usize::from(!is_inside_cell);
+        if line.is_empty() && !is_inside_cell {
             continue;
         }
-        let line = if line.contains('"') { spaced_quote.replace_all(line, "$1\"") } else { line.into() };
+        let line = trim_before_quotes(&spaced_quote, line, is_inside_cell);
         let is_whole = !line.is_empty() && record.add(line.as_bytes())? || record.add(b"\n")?;
         record.line.get_or_insert(lines.number);
         if is_whole && let Some(row) = record.take(keep)? {
-            each(Row { is_unfinished: lines.is_unfinished, ..row })?;
+            each(Row { number, is_unfinished: lines.is_unfinished, ..row })?;
         }
     }
     // Such a quote takes all later rows into its cell.
@@ -51,7 +56,21 @@ pub(super) fn read(
         return Err(record.too_long());
     }
     record.add(b"")?;
-    record.take(keep)?.map_or(Ok(()), |row| each(Row { is_unfinished: lines.is_unfinished, ..row }))
+    record.take(keep)?.map_or(Ok(()), |row| each(Row { number, is_unfinished: lines.is_unfinished, ..row }))
+}
+
+/// Removes the spaces before each opening quote. `is_quoted`: the line starts inside a quoted cell.
+fn trim_before_quotes<'a>(spaced_quote: &Regex, line: &'a str, mut is_quoted: bool) -> Cow<'a, str> {
+    if !line.contains('"') {
+        return line.into();
+    }
+    let mut counted = 0;
+    spaced_quote.replace_all(line, |found: &Captures<'_>| {
+        let quote = found.get_match().end() - 1;
+        is_quoted ^= line[counted..quote].matches('"').count() % 2 == 1;
+        counted = quote;
+        if is_quoted { found[0].to_owned() } else { format!("{}\"", &found[1]) }
+    })
 }
 
 fn check_kind(bytes: &[u8], encoding: &'static Encoding) -> Result<(), Unclear> {
