@@ -269,6 +269,10 @@ await test('after an expired reservation, a new press gets a new one', async () 
   equal(await page.getByRole('link', { name: '결제하러 가기' }).getAttribute('href'), 'https://shop.example/pay');
   await state(page, 'expired');
   await inspect(page, 'lapsed');
+  await server.api('campaigns/held/pause', {});
+  await comeBack(page);
+  await page.getByText('이벤트는 잠시 멈춰 있어요.').first().waitFor();
+  await server.api('campaigns/held/resume', {});
   await press(page, '다시 받기');
   await state(page, 'held');
   equal(new Set(front.claims).size, 2, 'keys of two presses');

@@ -31,6 +31,14 @@ await test('login rush: a signed-out page learns from the status alone that all 
   await page.finish();
 });
 
+await test('login rush: a signed-out page says that the event is paused', async () => {
+  await create(server, { id: 'paused', stock: 1 }, PAGE);
+  await server.api('campaigns/paused/pause', {});
+  const page = await visit('paused', `${server.url}/`);
+  await see(page, '이벤트는 잠시 멈춰 있어요.');
+  await page.finish();
+});
+
 await test('login rush: renewals spread over the countdown, as far as a new token lasts', async () => {
   await create(server, { id: 'spread', stock: 1 });
   const page = await visit('spread');

@@ -401,6 +401,8 @@ const coupon = (view, words, card, dock) => ({
   dock,
 });
 
+const pauseNotice = ({ t, next }) => next?.phase === 'paused' && t.isPaused;
+
 // A coupon that cannot be used loses its colour and its symbols. A stamp takes their place.
 function spent(view, name, line) {
   const { t, answer: win } = view;
@@ -509,7 +511,7 @@ function signedOut(view) {
   const canOnlyWait = next.phase === 'sold_out' && next.canPress && !view.has.hasStake;
   const words = canOnlyWait
     ? [t.waitlist[0], join([t.signInToWait, !links.signIn && how], ' ')]
-    : [asks, join([opening, how], ' ')];
+    : [asks, join([pauseNotice(view), opening, how], ' ')];
   return scene(words, signIn(view, t.signIn, ''));
 }
 
@@ -599,7 +601,9 @@ const scenes = {
     ),
   // A coupon that has expired in the queue has no code either.
   expired: (view) =>
-    view.answer.code || view.offer?.rules.hold_seconds === 0 ? scenes.ended(view) : spent(view, 'expired'),
+    view.answer.code || view.offer?.rules.hold_seconds === 0
+      ? scenes.ended(view)
+      : spent(view, 'expired', join([view.t.expired[1], pauseNotice(view)], ' ')),
   cancelled: (view) => (view.answer.recall_reason ? recalled(view) : spent(view, 'cancelled')),
   entered(view) {
     const { t, answer: own } = view;

@@ -661,7 +661,7 @@ export class Dibs extends EventTarget {
       choice_needed: 15,
       choice_closed: 15,
       waitlist: 30,
-      expired: 30,
+      expired: this.#phase === 'paused' ? 5 : 30,
       sold_out: campaign?.last_win_at ? 60 : 3,
     };
     const mayChange = this.#refusal || (this.#phase !== 'closed' && campaign?.round);

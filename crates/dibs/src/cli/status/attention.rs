@@ -2,6 +2,7 @@
 
 use anyhow::Context;
 use dibs_api::campaigns::{Campaign, CampaignState};
+use dibs_model::Setting;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -69,6 +70,7 @@ pub(super) fn collect(api: &ApiClient, ledger: &Value, campaigns: &[Campaign]) -
         ("ledger", Ok(check_ledger(ledger))),
         ("server", check_metrics(api)),
         ("withheld", Ok(campaigns.iter().filter_map(check_withheld).collect())),
+        ("queue", Ok(campaigns.iter().filter_map(check_queue).collect())),
         ("intake", check_campaigns(api, "intake_failing=true", "The intake topic fails its check", "show")),
         ("draws", check_campaigns(api, "draw=due", "A draw waits for its seed", "draw")),
         ("events", check_events(api)),
@@ -111,6 +113,15 @@ fn check_withheld(campaign: &Campaign) -> Option<String> {
     Some(format!(
         "{} is sold out, but units are withheld since a restore: {units}. See `dibs take-over show`, or close the campaign",
         campaign.id
+    ))
+}
+
+fn check_queue(campaign: &Campaign) -> Option<String> {
+    let is_held = campaign.settings.get(Setting::PacePerMinute) == 0;
+    let queued = campaign.queued.filter(|queued| *queued > 0 && is_held)?;
+    let id = &campaign.id;
+    Some(format!(
+        "Queued winners who wait at a pace of 0: {queued}. Admit them with `dibs campaign change {id} --pace-per-minute N`"
     ))
 }
 

@@ -55,6 +55,16 @@ fn status_reports_the_checks_of_a_scheduled_campaign() {
 }
 
 #[test]
+fn status_reports_winners_who_wait_at_a_pace_of_zero() {
+    let (shell, server) = (Shell::new(), Server::start(&[]));
+    let url = server.url();
+    shell.run(&format!("campaign create c --stock 1 --pace-per-minute 0 --url {url}"));
+    shell.expect(&format!("status --url {url}"), "Nothing needs attention");
+    shell.run(&format!("claim c kim --url {url}"));
+    assert_eq!(failing_sources(&["--url", &url]), ["queue"]);
+}
+
+#[test]
 fn a_rush_fills_the_coupon_table_and_logs_no_lookups() {
     let shell = Shell::new();
     let (db, file) = shop(&shell.path(""));
