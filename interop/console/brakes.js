@@ -41,6 +41,10 @@ for (const size of ['desk', 'phone']) {
     await confirm(dialog, '쿠폰 사용 중지');
     await see(page, '쿠폰 사용 중지 중');
     equal((await redeem(wins[0].code)).status, 423);
+    const list = await at('campaigns', { size });
+    await see(list.getByRole('row').filter({ has: list.locator(`a[href$="${id}"]`) }), '쿠폰 사용 중지 중');
+    await inspect(list, `brakes-list-${size}`);
+    await list.finish();
     await confirm(await openDialog(page, '쿠폰 사용 재개'), '쿠폰 사용 재개');
     equal((await redeem(wins[0].code)).state, 'redeemed');
 

@@ -223,6 +223,8 @@ await test('a restock raises the limit of one store in one round, or none', asyn
     await inspect(page, 'campaign-restock');
   });
   equal(await limits(), [2, 7]);
+  await seen(page.locator('.stores li', { hasText: '판교점' }), '7');
+  await inspect(page, 'campaign-stock');
   await press(page, '변경 내역');
   await seen(page, '수량 추가 · 1회차 · 판교점 · 5');
   await press(page, '수량');

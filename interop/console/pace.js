@@ -12,6 +12,10 @@ await test('queued winners are on every screen, and a phone holds, changes and r
   for (let i = 1; i <= 30; i++) await claim(server, 'sale', `user${i}`);
   const page = await open(url('campaigns#campaign=sale'), { size: 'phone' });
   for (const text of ['입장 대기', '입장이 멈춰 있습니다']) await see(page, text);
+  await press(page, '긴급 조치');
+  await press(page, '일시정지');
+  await see(page, '새 신청을 받지 않습니다');
+  await lacks(page, '이미 받은 쿠폰 30장');
   await page.goto(url('results#campaign=sale'));
   await see(page, '입장 대기 30장 별도');
   await pick(page, '입장 대기');

@@ -113,6 +113,7 @@ pub struct CampaignChange {
     #[serde(flatten)]
     pub signature: Signature,
     /// For `restock`: number of added coupons. For `reduce`: of removed ones. For `recover`: number of wins. For `settle`: coupons that stay unsold.
+    /// For `make_links`: number of links.
     pub units: Option<u64>,
     /// For `restock`, `reduce` and a part: the keys that it has named.
     pub per: Option<BTreeMap<String, String>>,

@@ -8,6 +8,19 @@ const koLeft = ({ round, remaining }) =>
 const enLeft = ({ round, remaining }) =>
   round ? `${count(round.remaining)} in round ${round.number}` : count(remaining);
 
+// Reservations and queued wins are no coupons yet.
+const couponsOf = ({ won, held, queued = 0 }) => won - held - queued;
+const koCoupons = (c) =>
+  couponsOf(c) > 0 &&
+  (c.redemptions_stopped
+    ? '쿠폰 사용은 따로 재개할 때까지 계속 중지됩니다.'
+    : `이미 받은 쿠폰 ${count(couponsOf(c))}장에는 영향이 없습니다.`);
+const enCoupons = (c) =>
+  couponsOf(c) > 0 &&
+  (c.redemptions_stopped
+    ? 'Redemptions stay stopped until you resume them.'
+    : `Coupons that customers have (${count(couponsOf(c))}) are not affected.`);
+
 const koQueue = (c) =>
   c.queued && c.pace_per_minute && '입장 대기 중인 당첨자는 계속 입장합니다. 입장은 라이브 화면에서 멈출 수 있습니다.';
 const enQueue = (c) =>
@@ -42,7 +55,7 @@ const ko = {
     done: '일시정지했습니다',
     effects: (c) => [
       '새 신청을 받지 않습니다. 고객에게는 일시정지 중이라고 안내합니다.',
-      c.won > c.held && `이미 받은 쿠폰 ${count(c.won - c.held)}장에는 영향이 없습니다.`,
+      koCoupons(c),
       c.all_taken
         ? '취소나 미결제로 돌아오는 수량은 새 고객에게 발급하지 않습니다.'
         : `${koLeft(c)}은 다시 열 때까지 발급하지 않습니다.`,
@@ -96,7 +109,7 @@ const ko = {
     done: '종료했습니다',
     effects: (c) => [
       `${c.rounds ? '남은 회차까지 모두' : '이벤트가'} 끝나고, 더는 신청을 받지 않습니다. 다시 열 수 없습니다.`,
-      c.won > c.held && `이미 받은 쿠폰 ${count(c.won - c.held)}장에는 영향이 없습니다.`,
+      koCoupons(c),
       c.waitlisted && `대기 중인 고객 ${count(c.waitlisted)}명은 쿠폰을 받지 못합니다.`,
       koQueue(c),
     ],
@@ -150,7 +163,7 @@ const en = {
     done: 'Paused',
     effects: (c) => [
       'New claims are refused. Customers are told about the pause.',
-      c.won > c.held && `Coupons that customers have (${count(c.won - c.held)}) are not affected.`,
+      enCoupons(c),
       c.all_taken
         ? 'Cancelled and unpaid units are kept from newcomers.'
         : `The rest (${enLeft(c)}) is kept until you resume.`,
@@ -205,7 +218,7 @@ const en = {
     done: 'The event has ended',
     effects: (c) => [
       `Nobody can claim any more${c.rounds ? ', also in later rounds' : ''}. It cannot be opened again.`,
-      c.won > c.held && `Coupons that customers have (${count(c.won - c.held)}) are not affected.`,
+      enCoupons(c),
       c.waitlisted && `People on the waitlist (${count(c.waitlisted)}) get nothing.`,
       enQueue(c),
     ],

@@ -266,7 +266,11 @@ const Button = (brake, label = own().brakes[brake].yes, part = {}) =>
   canOperate() &&
   html`<button class="button quiet" data-do="brake" value="${brake}" data-part="${JSON.stringify(part)}">${label}</button>`;
 
-/** What the brakes hold now. @param {{ campaign: Campaign, page: Page }} data */
+/** The state alone does not show that customers cannot use their coupons. @param {Campaign} campaign */
+export const Stopped = ({ redemptions_stopped: isStopped, recall: recalled }) =>
+  isStopped && !recalled && html`<br><small><b>${own().stopped}</b></small>`;
+
+/** The emergency controls that are in force. @param {{ campaign: Campaign, page: Page }} data */
 export function Braked({ campaign, page }) {
   const t = own();
   const { recall: recalled, redemptions_stopped: isStopped, stopped_parts: parts = [] } = campaign;

@@ -1,5 +1,6 @@
 // The page of one event: a header with its state and main action, and tabs. `#campaign=ID&tab=share` opens a tab.
 /** @import { Campaign, Schemas } from './api-types.js' */
+/** @import { Stores } from './stores-left.js' */
 import { params } from './api.js';
 import { adjusted } from './campaign-adjusted.js';
 import { Braked, Emergency, StockButtons } from './campaign-brakes.js';
@@ -15,13 +16,15 @@ import { count, Figure, html, Icon } from './html.js';
 import { paceText, paceWords } from './pace-words.js';
 import { limitsAfter } from './rules-limits.js';
 import { choiceTimeWords, sentence } from './rules.js';
+import { StoreSection } from './stores-left.js';
 import { clockTime, day } from './times.js';
 import { canOperate } from './ui.js';
 
 /** @typedef {typeof import('./campaigns-words.js').words.ko} Words */
 /**
  * @typedef {{ campaign: Campaign, page: Schemas['EventPage'], checks: Schemas['CampaignChecks'],
- *   changes: Schemas['CampaignChange'][], share: { link?: string, qr?: Schemas['Symbol'] }, rehearsal?: object }} Data
+ *   changes: Schemas['CampaignChange'][], share: { link?: string, qr?: Schemas['Symbol'] }, rehearsal?: object,
+ *   stores?: Stores }} Data
  */
 /** @typedef {(t: Words, data: Data) => unknown} Part */
 
@@ -127,6 +130,7 @@ function Stock(t, data) {
   return html`
     <div>
       ${Figures(t, c)}
+      ${data.stores && StoreSection(data.stores)}
       ${!c.draft && html`<p class="row actions">${runs && [ActionButton(t, 'restock', c.id), StockButtons(data)]}${Grant}</p>`}
       ${ChoiceTimes(data)}
       ${c.imported_codes && runs && Codes(t, data)}
@@ -149,7 +153,13 @@ function History(t, { changes, page }) {
       name === 'round' ? t.nthRound(value) : nameOf(page, value),
     );
     const settings = ['change', 'page'].includes(change) ? fields.map((one) => differenceWords(t, one)) : [];
-    const text = [t.changes[change], ...settings, ...counter, amount !== undefined && count(amount)]
+    const isPublication = fields.some(({ field, to }) => field === 'draft' && !to);
+    const text = [
+      t.changes[isPublication ? 'publish' : change],
+      ...settings,
+      ...counter,
+      amount !== undefined && count(amount),
+    ]
       .filter(Boolean)
       .join(' · ');
     const actor = key === RESTORE_ACTOR ? t.byRestore : key && t.key(key);

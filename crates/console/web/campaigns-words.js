@@ -71,6 +71,7 @@ const ko = {
   changes: {
     create: '생성',
     change: '변경',
+    publish: '게시',
     open: '오픈',
     restock: '수량 추가',
     pause: '일시정지',
@@ -349,6 +350,7 @@ const en = {
   changes: {
     create: 'Created',
     change: 'Changed',
+    publish: 'Published',
     open: 'Opened',
     restock: 'Restocked',
     pause: 'Paused',

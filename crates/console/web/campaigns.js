@@ -2,7 +2,7 @@
 import { find } from './actions.js';
 import { api, campaignPath, params } from './api.js';
 import { askTo } from './campaign-actions.js';
-import { askToBrake, followRecall } from './campaign-brakes.js';
+import { askToBrake, followRecall, Stopped } from './campaign-brakes.js';
 import { linkTo, stateWords } from './campaign-texts.js';
 import { askForAddress } from './campaigns-address.js';
 import { rehearse } from './campaigns-checks.js';
@@ -14,6 +14,7 @@ import { copyLink, readShare, saveQr } from './campaigns-share.js';
 import { words } from './campaigns-words.js';
 import { askToGrant } from './coupon-grant.js';
 import { count, html, Icon } from './html.js';
+import { readStores } from './stores-left.js';
 import { canOperate, mount } from './ui.js';
 
 const PAGE = 50;
@@ -31,7 +32,8 @@ async function load(asked) {
   if (!id) return { screen: List, ...(await readList(asked)) };
   const read = (part) => api(`${campaignPath(id)}${part}`);
   const [campaign, page, checks, { changes }] = await Promise.all(['', '/page', '/checks', '/changes'].map(read));
-  return { screen: One, campaign, page, checks, changes, share: await readShare(page) };
+  const [share, stores] = await Promise.all([readShare(page), campaign.choices && readStores(campaign)]);
+  return { screen: One, campaign, page, checks, changes, share, stores };
 }
 
 function RowAction(t, campaign) {
@@ -47,7 +49,7 @@ function RowAction(t, campaign) {
 const Row = (t, c) => html`
   <tr>
     <th scope="row"><a href="${linkTo('', c.id)}">${c.title}</a></th>
-    <td>${State(t, c)}</td>
+    <td>${State(t, c)}${Stopped(c)}</td>
     <td>${opening(t, c)}</td>
     <td class="stock">
       <span><b>${count(c.won)}</b> / ${count(c.stock)}</span>

@@ -76,7 +76,8 @@ function Benefit(form) {
     'benefit',
     hasOtherLanguage(answers) && html`<p class="hint">${form.t.oneLanguage(answers.lang)}</p>`,
     Text(form, 'benefit'),
-    Pair(Text(form, 'title', { placeholder: answers.benefit }), Lines(form, 'conditions')),
+    Text(form, 'title', { placeholder: answers.benefit }),
+    Lines(form, 'conditions'),
     Picture(form, 'picture'),
     Text({ ...form, answers: { color: answers.color || NO_COLOR } }, 'color', { type: 'color' }),
     More(form, 'benefit', [

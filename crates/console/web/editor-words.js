@@ -162,7 +162,8 @@ const ko = {
   askPublish: '이대로 게시하시겠습니까?',
   askSave: '이대로 바꾸시겠습니까?',
   askWon: (n) => `고객이 이미 받은 쿠폰 ${n}장도 바꾸시겠습니까?`,
-  keepWon: '받은 쿠폰을 그대로 두려면 이 이벤트를 복사해 새로 열어 주세요.',
+  keepWon:
+    '이미 사용한 쿠폰에도 새 내용이 표시되고, 이전 혜택은 변경 내역에만 남습니다. 받은 쿠폰을 그대로 두려면 이 이벤트를 복사해 새로 열어 주세요.',
   askLeave: '저장하지 않고 나가시겠습니까?',
   leaveEffect: '저장하지 않은 내용은 사라집니다.',
   leave: '나가기',
@@ -375,7 +376,8 @@ const en = {
   askPublish: 'Publish this event?',
   askSave: 'Save these changes?',
   askWon: (n) => `Also change the coupons that customers already have (${n})?`,
-  keepWon: 'To leave their coupons as they are, copy this event instead.',
+  keepWon:
+    'Used coupons show the new version too, and only the history keeps the old benefit. To leave their coupons as they are, copy this event instead.',
   askLeave: 'Leave without saving?',
   leaveEffect: 'What you have not saved is lost.',
   leave: 'Leave',

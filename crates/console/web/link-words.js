@@ -52,7 +52,7 @@ const ko = {
     skip_lines: '‘이름’, ‘전화번호’ 같은 열 이름이 적힌 행을 골라 주세요.',
     column: '고객을 구별할 열을 골라 주세요.',
     id_kind: '값의 종류를 골라 주세요. 링크를 만든 뒤에는 바꿀 수 없습니다.',
-    other_kind: `이전 명단과 값의 종류가 다릅니다. 아직 아무도 참여하지 않았다면 모든 링크를 폐기한 뒤 바꿀 수 있습니다. ${KO_START_OVER}`,
+    other_kind: `이전 명단과 같은 값의 종류를 골라 주세요. 이전 선택이 틀렸고 아직 아무도 참여하지 않았다면 모든 링크를 폐기한 뒤 바꿀 수 있습니다. ${KO_START_OVER}`,
     all_left_out:
       '이 열에는 쓸 수 있는 값이 없습니다. 열과 종류를 확인해 주세요. 맞게 골랐다면 CSV로 저장해 올려 보세요.',
     no_codes: '명단에 고객이 없습니다. 파일을 고르거나 명단을 붙여 넣어 주세요.',
@@ -133,7 +133,7 @@ const en = {
     skip_lines: 'Choose the row with the column names, such as “Name” and “Phone”.',
     column: 'Choose the column that identifies a customer.',
     id_kind: 'Choose the kind of id. You cannot change it once the event has links.',
-    other_kind: `The earlier list had another kind of id. Until somebody takes part, withdraw all links to change it. ${EN_START_OVER}`,
+    other_kind: `Choose the same kind of id as for the earlier list. If that was wrong and nobody has taken part, withdraw all links to change it. ${EN_START_OVER}`,
     all_left_out:
       'This column has no valid id. Check the column and its kind. If both are right, save the file as CSV.',
     no_codes: 'The list has no customers. Choose a file, or paste them.',

@@ -15,7 +15,6 @@ export const words = {
     opensAt: (when) => `${when}에 열립니다`,
     readyChart: (n) => `쿠폰 ${count(n)}장이 모두 준비되었습니다.`,
     left: '남은 쿠폰',
-    leftBy: (name, round) => `${round ? `${round}회차 ` : ''}${name}별 남은 쿠폰`,
     states: {
       open: '지금 열렸습니다',
       paused: '일시정지했습니다',
@@ -127,7 +126,6 @@ export const words = {
     opensAt: (when) => `Opens ${when}`,
     readyChart: (n) => `All ${count(n)} coupons are ready.`,
     left: 'Coupons left',
-    leftBy: (name, round) => `Left per ${name.toLowerCase()}${round ? ` in round ${round}` : ''}`,
     states: { open: 'Open now', paused: 'Paused', closed: 'Ended', draft: 'Not published yet' },
     draws: { open: 'People are entering the draw', due: 'Entries have closed. The draw is due' },
     drawnStock: (n) => `${count(n)} coupons, by a draw`,

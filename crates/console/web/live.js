@@ -9,7 +9,7 @@ import { figures, moments } from './live-figures.js';
 import { changePace, hasQueue, Queue, QueueFigures, SetPace } from './live-pace.js';
 import { put, putHero, scenes, turnTo } from './live-scenes.js';
 import { isOver, isRace, sceneOf } from './live-state.js';
-import { readStores, StoreList, StoreSection, storesTitle } from './live-stores.js';
+import { readStores, StoreList, StoreSection, storesTitle } from './stores-left.js';
 import { words } from './live-words.js';
 import { crowdOf, filmOf, isComplete } from './opening.js';
 import { paceText } from './pace-words.js';
@@ -142,7 +142,7 @@ function view(t, data) {
         ${isFilm ? html`<p class="head"><b id="clock"></b><span id="number"></span></p>` : Lead(lead)}
       </div>
       <figure><canvas id="chart" role="img" aria-label="${chart}"></canvas></figure>
-      ${showsStores(data) && StoreSection(t, data.stores)}
+      ${showsStores(data) && StoreSection(data.stores)}
       ${isFilm && Player(t, film)}
       ${isOver(scene) && !isWall && Verify(t, data)}
       <dl class="figures">${figures[scene](t, data)}</dl>
@@ -195,7 +195,7 @@ function showNumbers(t, data) {
   put('verified', proofText(t, data.live));
   if (find('.queue')) find('.queue dl').innerHTML = QueueFigures(data.live.campaign);
   if (!showsStores(data)) return;
-  put('stores-title', storesTitle(t, data.stores));
+  put('stores-title', storesTitle(data.stores));
   find('#stores').innerHTML = html`${StoreList(data.stores)}`;
 }
 

@@ -135,6 +135,7 @@ pub(crate) async fn changes(
     let of_journal = entries().filter(|entry| is_only_here(entry) && entry.work.action != "rehearse");
     let of_journal = of_journal.map(|entry| CampaignChange {
         rank: entry.work.subject.as_ref().and_then(|rank| rank.parse().ok()),
+        units: entry.work.count.filter(|_| entry.work.action == "make_links"),
         changes: fields(entry),
         ..CampaignChange::new(&entry.work.action, signature_of(entry))
     });

@@ -1,4 +1,4 @@
-// What each store has left, on the Live screen. An event without stores shows its first choice.
+// What each store has left, on the Live screen and the stock tab. An event without stores shows its first choice.
 /** @import { Campaign, Schemas } from './api-types.js' */
 import { api, campaignPath, optional } from './api.js';
 import { nameOf, stateWords } from './campaign-texts.js';
@@ -28,8 +28,15 @@ export async function readStores({ id, state, won, stock, round }, known) {
 /** @param {Stores} stores */
 const keyOf = ({ left: { order }, page }) => storeChoice(order, page) ?? order[0];
 
-/** @param {any} t @param {Stores} stores */
-export const storesTitle = (t, stores) => t.leftBy(keyName(keyOf(stores), stores.page), stores.left.round);
+/** @type {Record<string, (name: string, round?: number) => string>} */
+const titles = {
+  ko: (name, round) => `${round ? `${round}회차 ` : ''}${name}별 남은 쿠폰`,
+  en: (name, round) => `Left per ${name.toLowerCase()}${round ? ` in round ${round}` : ''}`,
+};
+
+/** @param {Stores} stores */
+export const storesTitle = (stores) =>
+  titles[document.documentElement.lang](keyName(keyOf(stores), stores.page), stores.left.round);
 
 /** @param {Stores} stores */
 export function StoreList(stores) {
@@ -47,9 +54,9 @@ export function StoreList(stores) {
   });
 }
 
-/** A long list scrolls, so a keyboard must reach it. @param {any} t @param {Stores} stores */
-export const StoreSection = (t, stores) => html`
+/** A long list scrolls, so a keyboard must reach it. @param {Stores} stores */
+export const StoreSection = (stores) => html`
   <section class="stores">
-    <h2 id="stores-title">${storesTitle(t, stores)}</h2>
+    <h2 id="stores-title">${storesTitle(stores)}</h2>
     <ul id="stores" tabindex="0" aria-labelledby="stores-title">${StoreList(stores)}</ul>
   </section>`;
