@@ -121,7 +121,7 @@ enum Command {
         api: ApiClient,
     },
     /// Load-test a server, and verify the coupons that it issues. The coupons are real, so use a test installation
-    Rush(dibs_rush::RushArgs),
+    Rush(Box<dibs_rush::RushArgs>),
     /// Check the ledger (coupon database) against the log. Replays all claims, and can also check receipts
     Audit(audit::AuditCommand),
     /// Rebuild the ledger from the log in an empty database
@@ -255,7 +255,7 @@ fn dispatch(command: Command, verbose: bool) -> anyhow::Result<Outcome> {
         Command::Coupon { command, api } => coupon::run_coupon(&command, &api)?,
         Command::Key { command, api } => key::run(&command, &api)?,
         Command::Saga { command, api } => saga::run(&command, &api)?,
-        Command::Rush(args) => return rush::run(args),
+        Command::Rush(args) => return rush::run(*args),
         Command::Audit(command) => return audit::run(&command),
         Command::Replay(command) => replay::run(command)?,
         Command::Backup(command) => backup::back_up(&command)?,
