@@ -73,7 +73,7 @@ await test('a list of customers comes back with links that win, and links are wi
   await page.getByLabel('한 줄에 하나씩').fill('010-3333-4444');
   await press(page, '명단 확인');
   await chooseKind(page, 'member');
-  await see(page, /값의 종류가 다릅니다.*종료하고 복사해/);
+  await see(page, /같은 값의 종류를 골라.*종료하고 복사해/);
   await field(page, '값의 종류').selectOption('phone');
   await see(page, '당첨자도 또 받을 수 있습니다');
 
