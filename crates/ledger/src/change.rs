@@ -40,11 +40,11 @@ pub struct LedgerBatch {
     /// change of each kind per coupon. Keep a batch to a few thousand changes, because up to two copies are
     /// in memory.
     pub changes: Vec<(Offset, Change)>,
-    /// Whether the events of the changes become rows of the outbox. If not, the writer publishes them after the commit.
+    /// Whether coupon events are written to the outbox table. If not, the issuer publishes them after the commit.
     pub fills_outbox: bool,
-    /// Traces that the events in the outbox continue.
+    /// Trace contexts of the claims, which their coupon events carry on.
     pub traces: Traces,
-    /// Other ids for the events of a log that was restored.
+    /// New event ids after a restore, because the lost records may have used the usual ones.
     pub renumberings: Renumberings,
     /// Replaces the identity of the partition.
     pub identity: Option<Identity>,

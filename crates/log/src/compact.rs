@@ -58,7 +58,7 @@ pub(crate) struct TransactionFilter {
     upcoming: BTreeMap<Offset, Vec<Aborted>>,
     /// Current aborted transaction of each producer, and whether one of its batches still exists.
     aborted: HashMap<i64, (Aborted, bool)>,
-    /// Producers with a committed transaction of which a batch still exists.
+    /// Kafka producers whose committed transaction still has a record batch after compaction.
     committed: HashSet<i64>,
     /// Producer and marker offset of the aborted transactions that readers must still filter out.
     pub(crate) kept: HashSet<(i64, Offset)>,

@@ -100,7 +100,7 @@ impl Kind {
             (_, "numeric" | "decimal") => Kind::Decimal,
             (_, "real" | "float") => Kind::Real,
             (_, "double") => Kind::Double,
-            // MySQL's `timestamp` is a moment, and that of PostgreSQL without a zone is none.
+            // MySQL's `timestamp` is an absolute instant. PostgreSQL's `timestamp without time zone` is a local time.
             (kind, "timestamp") if has_zone || !kind.ends_with("zone") => {
                 Kind::Time(Clock::Moment, precision)
             }

@@ -44,12 +44,13 @@ struct Walked {
     fit: Fit,
     /// The end of the backup with the batches that follow it.
     end: Offset,
-    /// Maximum number of erasures in one of the pieces.
+    /// Highest erasure count among the blocks of log records in the ledger.
     erasures: u64,
 }
 
 impl<L: Ledger> LedgerTail<'_, L> {
-    /// Reads all records that the backup lacks. Changes nothing. `now` is `None` for a log with a test clock.
+    /// Checks whether the log records in the ledger continue this backup. Changes nothing.
+    /// `now` is `None` under `--test-clock`, where record times need not be real.
     pub async fn compare(&self, store: &Store, now: Option<Timestamp>) -> Result<Fit, TakeOverError> {
         let (mut fit, mut erasures) = (Fit::Continued, self.tail.erasures);
         for log in vital_logs(store) {

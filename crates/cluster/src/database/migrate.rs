@@ -124,7 +124,7 @@ async fn copy_partition(
 
 /// Copies the log into a folder. It can be interrupted and repeated.
 ///
-/// Returns the number of records that were missing there, and whether the log has moved. It has if no node is running.
+/// Returns the number of copied records, and whether the migration is complete. It completes only if no node is running.
 pub fn copy_from_database<'a>(
     database: &'a Database,
     store: &'a Store,
@@ -148,7 +148,7 @@ pub fn copy_from_database<'a>(
         let has_moved = !member::any_is_running(&mut tables.session).await?;
         if has_moved {
             tables.set_open(false).await?;
-            // The last node may have stopped during the first pass.
+            // Copy again: a node may have appended records after the first copy, and stopped since.
             catch_up(&mut tables).await?;
             store.remove(MOVED_FILE).map_err(ClusterError::copy)?;
         }

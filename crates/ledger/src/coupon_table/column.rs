@@ -38,7 +38,7 @@ pub(super) enum Kind {
     Bool,
     Text,
     Uuid,
-    /// A UUID as 16 bytes, in the order of its text.
+    /// A UUID as 16 bytes, in the same order as its hex digits.
     BinaryUuid,
     Date,
     /// A time that the database converts between zones.
