@@ -26,6 +26,16 @@ async fn audit_releases(variable: &str, dump: &str, place: &str) {
                 db.run(statement).await.unwrap();
             }
         }
+        let coupons = format!("{url}?{place}")
+            .parse::<DatabaseUrl>()
+            .unwrap()
+            .own_table("coupons")
+            .quoted(db.dialect());
+        let coupons_where =
+            |condition| format!("SELECT campaign_id, rank_no FROM {coupons} WHERE {condition} ORDER BY 1, 2");
+        let selected =
+            db.query_texts(&coupons_where("user_id = '박' OR campaign_id = 'closed'")).await.unwrap();
+        assert!(selected.len() >= 2, "{selected:?}");
         let folder = tempfile::tempdir().unwrap();
         let mut tar = Command::new("tar");
         tar.arg("-C").arg(folder.path()).arg("-xzf").arg(release.join("folders.tar.gz"));
@@ -40,14 +50,7 @@ async fn audit_releases(variable: &str, dump: &str, place: &str) {
                 .unwrap();
             assert!(output.status.success(), "{output:?}");
         }
-        let coupons = format!("{url}?{place}")
-            .parse::<DatabaseUrl>()
-            .unwrap()
-            .own_table("coupons")
-            .quoted(db.dialect());
-        let erased =
-            db.query_texts(&format!("SELECT user_id FROM {coupons} WHERE user_id LIKE 'erased:%'")).await;
-        assert_eq!(erased.unwrap().len(), 2);
+        assert_eq!(db.query_texts(&coupons_where("user_id LIKE 'erased:%'")).await.unwrap(), selected);
         count += 1;
     }
     assert!(count > 0);
