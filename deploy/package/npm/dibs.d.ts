@@ -14,7 +14,7 @@ export interface Campaign {
   opens_at: string;
   /** Whether the waitlist has room. */
   waitlist: boolean;
-  /** How the server knows who the user is. With `body`, only a personal link can press. */
+  /** How the server knows who the user is. With `body`, only a personal link can claim. */
   users: 'header' | 'jwt' | 'body';
   /** State of the draw, if the campaign has one. */
   draw?: 'open' | 'due' | 'drawn';
@@ -45,7 +45,7 @@ export interface Campaign {
 /** A value for each choice, such as `{ store: 'gangnam' }`. */
 export type Choice = Record<string, string>;
 
-/** What a press asks for. */
+/** What a claim asks for. */
 export interface Wish {
   choice?: Choice;
   /** 1 by default. */
@@ -155,21 +155,21 @@ export interface Options {
 /** A campaign, as its user sees it. Sends the event `change` after each change. */
 export class Dibs extends EventTarget {
   constructor(campaign: string, options: Options);
-  /** Missing before the first answer. */
+  /** Missing before the first response. */
   campaign?: Campaign;
-  /** The latest answer to this user. */
+  /** The latest response to this user. */
   answer?: Answer;
   /** The latest coupon. It stays after a refusal and in later rounds. */
   win?: Win;
-  /** Number of lost answers to the current press. */
+  /** Number of lost responses to the current claim. */
   lost: number;
   /** Time of the next try, as `performance.now()`. */
   retryAt?: number;
   /** Whether to ask for the user although this browser has done so before. */
   mustAsk: boolean;
-  /** A token that a server with a test clock has accepted long after its end. */
+  /** A token that a server with a test clock has accepted long after its expiry. */
   timelessToken?: string;
-  /** Replaces the token. Another user sees nothing of the one before. */
+  /** Replaces the token. Another user sees nothing of the previous one. */
   set token(token: Options['token']);
   get state(): State;
   /** The state of a win at the server's time. */
@@ -178,22 +178,22 @@ export class Dibs extends EventTarget {
   waitOf(win: Win): number;
   /** The opening of this user's choice or group, while it is ahead. A `not_open` sets it, or you do, from `choices()`. */
   choiceOpensAt: string | undefined;
-  /** Whether the user can press now. */
+  /** Whether the user can claim now. */
   get canClaim(): boolean;
   /** Start of the next round. Missing if there is none, or if the limit in `answer` never has room again. */
   get nextRoundAt(): string | undefined;
   /** The server's time in milliseconds. */
   now(): number;
-  /** Keeps `state` current until `stop()`. Continues a press whose answer was lost, after a reload only with the same user's token. */
+  /** Keeps `state` current until `stop()`. Continues a claim whose response was lost, after a reload only with the same user's token. */
   start(): Promise<void>;
   stop(): void;
   /** Asks the server once. */
   status(): Promise<State>;
-  /** Sets the choice and quantity of the next presses. A press without an answer keeps its own. */
+  /** Sets the choice and quantity of the next claims. A claim without a response keeps its own. */
   choose(wish: Wish): void;
-  /** Presses the button. Asks until the server has decided. Another call in the meantime is the same press. */
+  /** Sends a claim, and retries until the server has decided. Another call in the meantime is the same claim. */
   claim(wish?: Wish): Promise<Answer>;
-  /** Reads the choices that `given` leaves open. Its `round` selects a later round. Like the calls below, it asks once, and returns `undefined` if the answer is lost. */
+  /** Reads the choices that `given` leaves open. Its `round` selects a later round. Like the calls below, it asks once, and returns `undefined` if the response is lost. */
   choices(given?: Choice): Promise<Choices | Problem | undefined>;
   /** Reads all coupons of this user in the campaign. Also `undefined` if the user is unknown. */
   wins(): Promise<Win[] | undefined>;
@@ -201,7 +201,7 @@ export class Dibs extends EventTarget {
   symbols(text: string): Promise<{ qr: CodeSymbol; barcode?: CodeSymbol } | Problem | undefined>;
   /** Gives up the place on the waitlist. */
   leave(): Promise<void>;
-  /** Leaves the latest answer behind, so that the user can press for another coupon. */
+  /** Leaves the latest response behind, so that the user can claim another coupon. */
   startOver(): void;
   /** Confirms the reservation with this rank. */
   confirm(rank: number): Promise<Win | Problem | undefined>;
