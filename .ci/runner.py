@@ -2,6 +2,7 @@
 
 import argparse
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -20,6 +21,10 @@ from counts import SKIP, Counts, count
 LIMIT = Path(__file__).resolve().parents[1] / "interop/limit"
 # Lines that are shown from the log of a failed stage.
 TAIL_LINES = 150
+# A failed test with the start of its output, as cargo or one of our suites prints it.
+FAILED_TEST = re.compile(r"^(?:---- .+ stdout ----|FAILED\b.*)(?:\n(?!---- |FAILED|failures:).*){0,6}", re.MULTILINE)
+# Failed tests of each stage that the report repeats.
+REPORTED_TESTS = 5
 VERSION_WIDTH = 14
 PASSED_BEFORE = "ok, not run again"
 
@@ -160,7 +165,16 @@ class Run:
     def log_of(self, stage: Stage) -> Path:
         return self.logs / f"{stage.name}.log"
 
+    def report_failed_tests(self) -> None:
+        """The tail of a stage's log can lack them, because `cargo test` continues after a failure."""
+        for stage in self.stages:
+            if self.outcomes[stage.name].counts.failed:
+                tests = FAILED_TEST.findall(self.log_of(stage).read_text(errors="replace"))
+                for line in "\n".join(tests[:REPORTED_TESTS]).splitlines():
+                    print(f"{stage.name} | {line}")
+
     def report(self, seconds: float) -> None:
+        self.report_failed_tests()
         width = max(len(stage.name) for stage in self.stages) + 5
         print(f"\n{'stage':{width}}  seconds  processor  {'last passed':{VERSION_WIDTH}}  result")
         for stage in self.stages:

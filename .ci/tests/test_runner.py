@@ -100,6 +100,12 @@ def test_a_failure_names_the_log_with_the_whole_output(run, tmp_path):
     assert (tmp_path / "logs/long.log").read_text().split() == [*map(str, range(1, 1001)), "why"]
 
 
+@pytest.mark.parametrize("heading", ["---- pace::is_kept stdout ----", "FAILED the pace is kept"])
+def test_the_report_names_a_test_that_failed_early_in_a_long_log(run, heading):
+    _, lines = run([gate("long", f"echo '{heading}'; echo why; seq 1000; false"), gate("next", "true")])
+    assert {f"long | {heading}", "long | why"} <= set(lines[-15:])
+
+
 def test_a_skip_is_printed_and_counted(run):
     status, lines = run([gate("fuzz", "echo 'SKIPPED: no compiler'")])
     assert (status, lines[-1]) == (0, "0 passed, 0 failed, 1 skipped")
