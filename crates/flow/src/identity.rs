@@ -174,7 +174,18 @@ impl Origin {
     /// Reads it. Changes nothing.
     pub async fn read<L: Ledger>(ledger: &L, partition: u32) -> Result<Origin, LedgerError> {
         let identities = ledger.identities().await?;
-        Ok(Origin { next_offset: ledger.next_offset(partition).await?.unwrap_or(0), identities, partition })
+        let next_offset = ledger.next_offset(partition).await?.unwrap_or(0);
+        let first = Origin { next_offset, identities, partition };
+        if first.is_current() {
+            return Ok(first);
+        }
+        // Another server may have committed between the two queries. Its identity then has the matching position.
+        // Example: a standby commits offset 14. Beside the old identity, that looks like an outdated log and hides the failover.
+        let second = Origin { next_offset, identities: ledger.identities().await?, partition };
+        Ok(match second.identity() {
+            Some(new) if Some(new) != first.identity() => Origin { next_offset: new.next_offset, ..second },
+            _ => first,
+        })
     }
 
     fn identity(&self) -> Option<&Identity> {
