@@ -32,7 +32,7 @@ async function load(asked) {
   if (!id) return { screen: List, ...(await readList(asked)) };
   const read = (part) => api(`${campaignPath(id)}${part}`);
   const [campaign, page, checks, { changes }] = await Promise.all(['', '/page', '/checks', '/changes'].map(read));
-  const [share, stores] = await Promise.all([readShare(page), campaign.choices && readStores(campaign)]);
+  const [share, stores] = await Promise.all([readShare(page), campaign.choices && readStores(campaign, { page })]);
   return { screen: One, campaign, page, checks, changes, share, stores };
 }
 

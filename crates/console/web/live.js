@@ -55,7 +55,7 @@ async function refresh(data) {
     data.film = hasWins ? filmOf(data.opening) : undefined;
     data.crowd = hasWins ? crowdOf(data.opening, campaign.won) : undefined;
   }
-  data.stores = await readStores(campaign, data.stores);
+  data.stores = await readStores(campaign, { known: data.stores });
   data.scene = sceneOf(data);
 }
 

@@ -13,15 +13,19 @@ import { storeChoice } from './stores.js';
 const BUSY_MS = 1000;
 const IDLE_MS = 10_000;
 
-/** @param {Campaign} campaign @param {Stores} [known] @returns {Promise<Stores | undefined>} */
-export async function readStores({ id, state, won, stock, round }, known) {
+/**
+ * @param {Campaign} campaign
+ * @param {{ known?: Stores, page?: Stores['page'] }} loaded The previous result, or a page that was just read.
+ * @returns {Promise<Stores | undefined>}
+ */
+export async function readStores({ id, state, won, stock, round }, { known, page }) {
   if (state === 'closed' || state === 'draft') return undefined;
   const stamp = [state, won, stock, round?.number, round?.remaining].join();
   const isBusy = known?.stamp !== stamp && known?.left.order.length;
   if (known && Date.now() - known.at < (isBusy ? BUSY_MS : IDLE_MS)) return known;
   const left = await api(`${campaignPath(id)}/choices`, { isFresh: true });
   const hasSameValues = JSON.stringify(left.choices) === JSON.stringify(known?.left.choices ?? {});
-  const page = hasSameValues ? known?.page : await optional(`${campaignPath(id)}/page`);
+  page ??= hasSameValues ? known?.page : await optional(`${campaignPath(id)}/page`);
   return { left, page, stamp, at: Date.now() };
 }
 
