@@ -63,7 +63,7 @@ impl Writer {
     /// Writes until `stop` is true and all attempts are written. `last_end` is the result of the previous process. Without it, a
     /// record says that earlier attempts may be missing.
     ///
-    /// Returns `None` if attempts are missing at the end, too.
+    /// Returns the `last_end` for the next process, or `None` if this process could not write all of its attempts.
     pub fn run(
         self,
         last_end: Option<Vec<u8>>,

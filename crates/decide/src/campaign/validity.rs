@@ -1,4 +1,4 @@
-//! When coupons expire, and `remind`.
+//! The expiry of coupons, and the command `remind`, which reports coupons that expire soon.
 
 use alloc::{collections::BTreeMap, vec::Vec};
 

@@ -1,6 +1,8 @@
 //! Ids from the sequence that the shop's application uses too.
 //!
-//! Hibernate takes one value, and uses the ids between it and the next or the previous one. So a value that Dibs takes is a free id.
+//! Each sequence value reserves a block of ids for its caller. With a step of 50, the value 101 gives Hibernate 52 to 101, or 101 to 150,
+//! depending on its optimizer. Either block contains the value itself, so Dibs can use a value that it takes as an id.
+//!
 //! MySQL and SQLite have no sequences, and Hibernate keeps the value in the column `next_val` of a table.
 
 use dibs_sql::Dialect;
