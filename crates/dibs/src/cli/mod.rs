@@ -80,8 +80,8 @@ enum Command {
     /// Show a server's health, running campaigns, backlog and problems
     ///
     /// Checks the ledger, event delivery, intake topics, draws, sagas, dead-letter topics, disk space, clock, TLS certificate,
-    /// logins, and the age of the latest backup if there is one. In a cluster, run it for each node. If the server has API keys,
-    /// use one with the role operator or admin.
+    /// logins, and the age of the latest backup if there is one. It also runs the pre-launch checks of the 10 campaigns that open next.
+    /// In a cluster, run it for each node. If the server has API keys, use one with the role operator or admin.
     ///
     /// The exit code is 0 only if the server is ready, every check has run, and nothing needs attention. It is 3 if the server
     /// is unreachable, and otherwise 1.

@@ -82,7 +82,7 @@ fn describe(restore: &TakeOver) -> String {
         return text + "No campaign is paused by the restore\n";
     }
     let row = |campaign: &UnsettledCampaign| {
-        let state = if campaign.waits { "paused" } else { "resumed" };
+        let state = if campaign.waits { "paused" } else { "not paused" };
         vec![
             campaign.id.clone(),
             state.into(),

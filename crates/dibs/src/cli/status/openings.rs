@@ -1,5 +1,7 @@
 //! Runs the pre-launch checks of the campaigns that open next.
 
+use std::collections::BTreeMap;
+
 use anyhow::Context;
 use dibs_api::campaigns::{Campaign, CampaignState};
 use serde_json::Value;
@@ -18,34 +20,54 @@ pub(super) struct Findings {
     pub(super) warnings: Vec<Item>,
 }
 
+/// One such check, without its campaign.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Finding {
+    name: String,
+    cause: String,
+    is_failure: bool,
+}
+
 pub(super) fn check(api: &ApiClient, campaigns: &[Campaign]) -> Findings {
     let mut scheduled = Vec::from_iter(campaigns.iter().filter(|one| one.state == CampaignState::Scheduled));
     scheduled.sort_by_key(|campaign| campaign.next_opening.as_ref().map(|opening| opening.at));
     let mut findings = Findings::default();
-    for Campaign { id, .. } in scheduled.into_iter().take(CAMPAIGNS) {
-        if let Err(error) = findings.add_checks_of(api, id) {
-            findings.failures.push(Item::new(SOURCE, &format!("Cannot check {id}: {error:#}")));
+    // A problem of the server appears in the checks of every campaign.
+    let mut affected = BTreeMap::<Finding, Vec<&str>>::new();
+    for Campaign { id, .. } in scheduled.iter().take(CAMPAIGNS) {
+        match fetch_findings(api, id) {
+            Ok(found) => found.into_iter().for_each(|finding| affected.entry(finding).or_default().push(id)),
+            Err(error) => findings.failures.push(Item::new(SOURCE, &format!("Cannot check {id}: {error:#}"))),
         }
+    }
+    for (Finding { name, cause, is_failure }, ids) in affected {
+        let (items, result) =
+            if is_failure { (&mut findings.failures, "fails") } else { (&mut findings.warnings, "warns") };
+        let message = format!("The pre-launch check `{name}` of {} {result}: {cause}", ids.join(", "));
+        items.push(Item::new(SOURCE, &message));
+    }
+    if scheduled.len() > CAMPAIGNS {
+        let message = format!(
+            "Only the next {CAMPAIGNS} of {} scheduled campaigns were checked. The console shows the checks of each campaign",
+            scheduled.len()
+        );
+        findings.warnings.push(Item::new(SOURCE, &message));
     }
     findings
 }
 
-impl Findings {
-    fn add_checks_of(&mut self, api: &ApiClient, id: &str) -> anyhow::Result<()> {
-        let body = api.get(&format!("/v1/campaigns/{}/checks", encode_segment(id)))?.into_body()?;
-        for check in body["checks"].as_array().context("the response lacks the checks")? {
-            if check["ok"] != true {
-                self.failures.push(describe(id, check, "fails"));
-            } else if check["warning"] == true {
-                self.warnings.push(describe(id, check, "warns"));
-            }
-        }
-        Ok(())
-    }
+fn fetch_findings(api: &ApiClient, id: &str) -> anyhow::Result<Vec<Finding>> {
+    let body = api.get(&format!("/v1/campaigns/{}/checks", encode_segment(id)))?.into_body()?;
+    let checks = body["checks"].as_array().context("the response lacks the checks")?;
+    Ok(checks.iter().filter(|check| check["ok"] != true || check["warning"] == true).map(describe).collect())
 }
 
-fn describe(id: &str, check: &Value, result: &str) -> Item {
+fn describe(check: &Value) -> Finding {
     let name = check["name"].as_str().unwrap_or_default();
-    let cause = check["value"]["error"].as_str().unwrap_or("the event's page in the console explains why");
-    Item::new(SOURCE, &format!("The pre-launch check `{name}` of {id} {result}: {cause}"))
+    let cause = check["value"]["error"].as_str().unwrap_or(match name {
+        "backup" => "there is no recent backup. See `dibs backup --help`",
+        "database" => "the ledger's database responds slowly",
+        _ => "the event's page in the console explains why",
+    });
+    Finding { name: name.to_owned(), cause: cause.to_owned(), is_failure: check["ok"] != true }
 }
