@@ -44,6 +44,7 @@ fn folder_with(sql: &str) -> tempfile::TempDir {
     let mut server = Server::start_in(folder.path(), &[]);
     create_campaign(&server);
     assert_eq!(wait_for_good_events(&server)["value"], json!({"refused": 0, "failing_seconds": 0}));
+    server.wait_for_ledger();
     assert!(server.stop().success());
     rusqlite::Connection::open(folder.path().join("ledger.db")).unwrap().execute_batch(sql).unwrap();
     folder
@@ -113,6 +114,8 @@ pub(crate) fn start_with_damaged_log(folder: &std::path::Path) -> Server {
         Api::new(&server.address).claim("summer", &format!("u-{user}")).expect_status(201);
     }
     assert_eq!(check(&server, "log")["ok"], true);
+    // The stop saves a snapshot at the ledger's position. Without one, the next start would replay the damaged record.
+    server.wait_for_ledger();
     assert!(server.stop().success());
     let segment = folder.join("dibs.claims-0/00000000000000000000.log");
     // The first record begins after the 61 bytes of the batch's header.

@@ -53,6 +53,7 @@ pub(crate) fn fill_data_folder(folder: &Path) -> Vec<Value> {
     let code = wins[0]["code"].as_str().unwrap();
     api.post(&format!("/v1/coupons/{code}/redeem"), &json!({"by": "till 7"})).expect_status(200);
     api.post("/v1/campaigns/c/claims/u-2/cancel", &Value::Null).expect_status(200);
+    server.wait_for_ledger();
     assert_eq!(server.stop().code(), Some(0));
     wins
 }

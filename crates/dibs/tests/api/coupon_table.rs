@@ -274,6 +274,7 @@ fn a_coupon_that_the_ledger_refuses_in_a_take_over_waits() {
     wait_for_rows(db, "member_id", "1, 2");
     // An erasure after the copy makes the row differ, so the take-over writes it again.
     erase(first.folder(), &["--user", "1"], 0);
+    first.wait_until_ready();
     db.execute_batch(
         "CREATE TRIGGER once BEFORE INSERT ON coupons WHEN new.rank_no = 1 BEGIN SELECT RAISE(ABORT, 'not again'); END",
     )

@@ -47,6 +47,7 @@ fn two_campaigns() -> tempfile::TempDir {
         api.claim(id, user).expect_status(201);
     }
     api.post("/v1/campaigns/over/close", &Value::Null).expect_status(200);
+    server.wait_for_ledger();
     assert!(server.stop().success());
     folder
 }
@@ -165,6 +166,7 @@ fn a_running_server_erases_and_continues_with_its_reloaded_settings() {
     server.wait_for_log("was reloaded");
     erase(server.folder(), &["--user", GONE], 0);
     assert!(erase(server.folder(), &["--user", GONE], 0).contains("No record"));
+    server.wait_until_ready();
     assert_eq!(files_with(server.folder(), GONE), [] as [PathBuf; 0]);
     let api = Api::new(&server.address);
     assert_eq!(api.post("/v1/campaigns/c/claims", &json!({"user": STAYS})).expect_status(201)["rank"], 2);
@@ -229,6 +231,7 @@ fn a_copy_that_follows_loses_the_erased_user_too() {
     wait_for_copy(copy.path());
     assert!(!files_with(&copy.path().join("ledger.db"), GONE).is_empty());
     erase(server.folder(), &["--user", GONE], 0);
+    server.wait_until_ready();
     Api::new(&server.address).claim("c", STAYS).expect_status(201);
     wait_for_copy(copy.path());
     follower.kill().unwrap();
@@ -295,6 +298,7 @@ fn request_keys_redemptions_and_remains_in_files_lose_the_id() {
         let data = folder.path();
         let mut server = Server::start_in(data, &["--events", events]);
         send_the_id_in_every_request(&Api::new(&server.address));
+        server.wait_for_ledger();
         assert!(server.stop().success());
         fs::write(data.join("dibs.claims-0/00000000000000000000.log.7.torn"), GONE).unwrap();
         let ledger = rusqlite::Connection::open(data.join("ledger.db")).unwrap();
@@ -365,6 +369,7 @@ fn another_spelling_is_pointed_out_and_an_equal_number_is_no_leftover() {
         api.post_with_key("/v1/campaigns/c/claims", key, &json!({"user": user})).expect_status(201);
     }
     let report = erase(server.folder(), &["--user", "1001"], 0);
+    server.wait_until_ready();
     assert!(
         report.contains(r#"Similar ids stay: "01001"."#)
             && report.contains("looks like an id in dibs.claims"),
@@ -396,7 +401,7 @@ fn the_place_and_the_reservation_of_an_erased_user_go_to_the_next_person() {
             server = Server::start_in(folder.path(), &[]);
         }
         let api = Api::new(&server.address);
-        wait_until("the server is ready", || (api.get("/readyz").status == 200).then_some(()));
+        server.wait_until_ready();
         api.post("/v1/campaigns/full/claims/winner/cancel", &Value::Null).expect_status(200);
         for campaign in ["held", "full"] {
             assert_eq!(api.claim(campaign, STAYS).expect_status(200)["rank"], 2);
@@ -415,6 +420,7 @@ fn the_retention_period_empties_a_waitlist() {
     api.post("/v1/campaigns/full/change", &json!({"closes_at": jiff::Timestamp::now().to_string()}))
         .expect_status(200);
     assert!(erase(server.folder(), &["--after-days", "0"], 0).contains("waitlists cancelled: 2."));
+    server.wait_until_ready();
     assert_eq!(api.get("/v1/campaigns/full").expect_status(200)["waitlisted"], 0);
     api.claim("held", STAYS).expect_status(202);
 }
@@ -429,6 +435,7 @@ fn a_reader_of_the_ledger_delays_only_the_removal_of_old_pages() {
         GONE
     );
     assert!(erase(server.folder(), &["--user", GONE], 1).contains("another program reads the file"));
+    server.wait_until_ready();
     Api::new(&server.address).claim("c", STAYS).expect_status(201);
     drop(reader);
     wait_until("the old pages are gone", || files_with(server.folder(), GONE).is_empty().then_some(()));
@@ -448,6 +455,7 @@ fn an_erasure_with_any_other_ledger_is_no_success() {
     let mut servers = [(); 2].map(|()| server_with_a_winner(&[]));
     Api::new(&servers[0].address).claim("c", "later").expect_status(201);
     for server in &mut servers {
+        server.wait_for_ledger();
         server.stop();
     }
     let ledger = servers[1].folder().join("ledger.db");

@@ -286,6 +286,7 @@ fn an_erasure_ends_a_link_that_a_restore_has_lost() {
         &["--links-only", "--admin-key", ADMIN_KEY, "--test-clock"],
     );
     let api = Api::new(&second.address);
+    second.wait_for_ledger();
     api.post("/v1/campaigns/c/resume", &json!({"missing_wins": 0})).expect_status(200);
     api.advance(0);
     crate::erase::erase(second.folder(), &["--user", "lee"], 0);

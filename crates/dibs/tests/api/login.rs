@@ -8,7 +8,7 @@ use dibs_log::{DiskStorage, Store, StoreConfig};
 use serde_json::{Value, json};
 
 use crate::{
-    contract::{Api, OPENAPI},
+    contract::{Api, Coverage, OPENAPI},
     endpoint::{Endpoint, Tls},
     server::{ADMIN_KEY, Server, fixture, wait_until},
     users::{claim, ed25519, hs256, read, rsa, secret, signed, start_with_args, token, valid_claims},
@@ -55,6 +55,13 @@ fn a_token_with_a_new_key_makes_the_server_fetch_the_keys_again() {
     claim(&api, &new).expect_status(201);
     assert!(provider.requests()[1].head.starts_with("GET /certs "));
     assert_ne!(claim(&api, &old).status, 200, "the old key is withdrawn");
+}
+
+/// Causes `not_ready` reliably. Elsewhere it depends on timing, as while the sagas start.
+pub(crate) fn check_unavailable_keys(coverage: &Coverage) {
+    let provider = Endpoint::start(Tls::Off, &[DOWN]);
+    let server = Server::start(&["--jwt-key", &provider.url]);
+    Api::with_coverage(&server.address, coverage).get("/readyz").expect_problem(503, "not_ready");
 }
 
 #[test]

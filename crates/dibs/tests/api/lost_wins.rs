@@ -20,6 +20,7 @@ fn recovered_reservations_that_end_keep_their_units_until_the_missing_wins_are_l
             ["kim", "park", "choi"].map(|user| api.claim("c", user).expect_status(201)["receipt"].take());
         let second = Server::start_in(&copy, &["--test-clock", "--missing-wins", &before.to_string()]);
         let api = Api::new(&second.address);
+        second.wait_for_ledger();
         api.post("/v1/take-over/receipts", &json!({ "receipts": receipts })).expect_status(200);
         api.advance(61);
         api.claim("c", "lee").expect_problem(409, "sold_out");
@@ -99,6 +100,7 @@ fn the_flag_for_missing_wins_keeps_no_units_of_a_campaign_whose_first_win_is_sti
     }
     back_up(&first, &copy);
     let second = Server::start_in(&copy, &["--missing-wins", "2"]);
+    second.wait_for_ledger();
     let api = Api::new(&second.address);
     assert_eq!(
         api.get("/v1/take-over").json()["campaigns"],
@@ -121,6 +123,7 @@ fn resume_with_missing_wins_warns_of_lost_payments_and_of_limits() {
     create_campaign(&first);
     back_up(&first, &copy);
     let second = Server::start_in(&copy, &["--missing-wins", "0"]);
+    second.wait_for_ledger();
     let resumed = run_dibs(&["campaign", "resume", "summer", "--missing-wins", "1", "--url", &second.url()]);
     let warning = String::from_utf8_lossy(&resumed.stderr);
     assert!(resumed.status.success(), "{warning}");

@@ -79,6 +79,7 @@ fn one_configuration_file_serves_every_command_that_needs_the_server_or_its_fold
     }
     let elsewhere = run_dibs(&["key", "list", "--config", &config, "--url", &server.url()]);
     assert!(!elsewhere.status.success(), "the key goes only to the address of the file");
+    server.wait_for_ledger();
     server.stop();
     assert!(run("audit").contains("exact: "));
     run("erase --user kim");

@@ -7,13 +7,12 @@ use serde_json::json;
 use crate::{
     checks::{check, create_campaign, verdict},
     cli::stdout,
-    contract::Api,
     coupon_table::shop,
     server::{ADMIN_KEY, Server, files_with, fixture, run_dibs, wait_until},
 };
 
 fn wait_until_ready(server: &Server) {
-    wait_until("the replay", || (Api::new(&server.address).get("/readyz").status == 200).then_some(()));
+    server.wait_until_ready();
 }
 
 #[test]

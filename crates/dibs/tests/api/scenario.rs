@@ -21,7 +21,7 @@ const EXCLUDED_RESPONSES: [(&str, u16, &str); 1] =
 /// Problems that occur only while the log is replayed or Kafka is away. `dibs-routes` tests them.
 const NOT_READY: [&str; 3] = ["not_ready", "unavailable", "kafka_failed"];
 /// Problem types that this test cannot cause.
-const EXCLUDED_PROBLEMS: [&str; 3] = ["erasure_running", "not_ready", "kafka_failed"];
+const EXCLUDED_PROBLEMS: [&str; 2] = ["erasure_running", "kafka_failed"];
 
 #[test]
 fn every_documented_response_occurs() {
@@ -96,6 +96,7 @@ fn call_special_servers(coverage: &Coverage) {
     test_clock::check_answers(coverage);
     crate::pace::check_responses(coverage);
     crate::links::check_answers(coverage);
+    crate::login::check_unavailable_keys(coverage);
     call_with_too_many_streams(coverage);
     call_with_invalid_paths(coverage);
     call_with_incomplete_bodies(coverage);

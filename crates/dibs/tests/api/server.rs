@@ -9,7 +9,7 @@ use std::{
 
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
 
-use crate::http::TIMEOUT;
+use crate::http::{Connection, TIMEOUT};
 
 pub(crate) const ADMIN_KEY: &str = "0123456789abcdef";
 
@@ -132,6 +132,28 @@ impl Server {
     #[track_caller]
     pub(crate) fn wait_for_log(&self, text: &str) {
         wait_until(text, || self.log().contains(text).then_some(()));
+    }
+
+    /// Waits until the server accepts claims, such as after the pause for an erasure.
+    #[track_caller]
+    pub(crate) fn wait_until_ready(&self) {
+        wait_until("the server is ready", || {
+            let mut connection = Connection::open(&self.address);
+            connection.try_send("GET /readyz HTTP/1.1\r\nhost: dibs\r\n\r\n");
+            (connection.read_response()?.status == 200).then_some(())
+        });
+    }
+
+    /// Waits until the ledger has processed the whole log. Its threads have a low priority, so a busy machine can delay them by
+    /// seconds. A stop, and a resume after a restore, do not wait that long.
+    #[track_caller]
+    pub(crate) fn wait_for_ledger(&self) {
+        self.wait_until_ready();
+        let headers = [("authorization", &*format!("Bearer {ADMIN_KEY}"))];
+        wait_until("the ledger has no backlog", || {
+            let ledger = Connection::open(&self.address).request("GET", "/v1/ledger", &headers, b"").json();
+            (ledger["records_behind"] == 0).then_some(())
+        });
     }
 
     pub(crate) fn send_sighup(&self) {

@@ -99,6 +99,7 @@ pub(crate) fn check_standby(coverage: &Coverage) {
         ["recovered", "known", "invalid"]
     );
     assert_eq!(api.claim("c", "kim").expect_status(200)["code"], lost[0]["code"]);
+    server.wait_for_ledger();
     assert_eq!(resume(json!({ "missing_wins": 1 })).expect_status(200)["remaining"], 1);
     let late = api.claim("c", "late").expect_status(201);
     assert!(lost.iter().all(|win| win["code"] != late["code"] && win["rank"] != late["rank"]), "{late}");
@@ -147,9 +148,7 @@ fn a_standby_takes_back_what_a_shared_ledger_knows() {
     let lost = ["c", "newer"].map(|campaign| api.claim(campaign, "kim").expect_status(201));
     let redeem = format!("/v1/coupons/{}/redeem", lost[0]["code"].as_str().unwrap());
     api.post(&redeem, &json!({ "by": "till 1" })).expect_status(200);
-    wait_until("the ledger has everything", || {
-        (api.get("/v1/ledger").json()["records_behind"] == 0).then_some(())
-    });
+    first.wait_for_ledger();
 
     // A drill with the settings of production.
     let before = epoch(&ledger);
@@ -170,7 +169,8 @@ fn a_standby_takes_back_what_a_shared_ledger_knows() {
     drop(second);
     let away = "postgres://dibs@127.0.0.1:1/shop";
     for ledger in [Path::new(away), &ledger, Path::new(away)] {
-        assert!(refusal(first.folder(), ledger).contains("another server has taken over"));
+        let refusal = refusal(first.folder(), ledger);
+        assert!(refusal.contains("another server has taken over"), "{refusal}\n{}", first.log());
     }
     let new = folder.path().join("new.db");
     for ledger in [text(&new), away] {
@@ -186,6 +186,7 @@ fn the_ledger_of_another_installation_is_refused_and_keeps_its_issuer() {
     Api::new(&staging.address).claim("c", "tester").expect_status(201);
     staging.stop();
     let mut production = start_first(&["--ledger", text(&ledger)], 9);
+    production.wait_for_ledger();
     production.stop();
     let before = epoch(&ledger);
     assert!(refusal(staging.folder(), &ledger).contains("belongs to another installation"));
@@ -203,6 +204,7 @@ fn a_snapshot_of_the_disk_continues_only_when_it_is_declared() {
     let folder = tempfile::tempdir().unwrap();
     let (snapshot, ledger) = (folder.path().join("snapshot"), folder.path().join("shared.db"));
     let mut first = start_first(&["--ledger", text(&ledger)], 3);
+    first.wait_for_ledger();
     first.stop();
     assert!(
         std::process::Command::new("cp")
@@ -214,6 +216,7 @@ fn a_snapshot_of_the_disk_continues_only_when_it_is_declared() {
     );
     let mut again = Server::start_in(first.folder(), &["--ledger", text(&ledger)]);
     let lost = Api::new(&again.address).claim("c", "kim").expect_status(201);
+    again.wait_for_ledger();
     again.stop();
 
     assert!(refusal(&snapshot, &ledger).contains("dibs take-over declare"));
@@ -233,6 +236,7 @@ fn an_empty_folder_does_not_adopt_the_ledger_of_an_earlier_release() {
     let mut production = Server::start(&["--ledger", text(&ledger), "--partitions", "2"]);
     let id = ["a", "b", "c", "d", "e"].into_iter().find(|id| dibs_flow::partition_of(id, 2) == 1).unwrap();
     Api::new(&production.address).post("/v1/campaigns", &json!({ "id": id, "stock": 1 })).expect_status(201);
+    production.wait_for_ledger();
     production.stop();
     rusqlite::Connection::open(&ledger).unwrap().execute_batch("DELETE FROM log_identity").unwrap();
     assert!(refusal(&folder.path().join("empty"), &ledger).contains("campaigns in partition 1"));

@@ -262,6 +262,7 @@ fn the_clock_survives_a_crash_an_erasure_and_a_restore() {
     let (server, api) = start(&data);
     api.get("/v1/campaigns/c/claims/kim").expect_problem(404, "no_claim");
     erase(server.folder(), &["--user", "lee"], 0);
+    server.wait_until_ready();
     assert!(api.now() >= reached);
     assert!(start(&copy).1.now() >= reached);
 }
@@ -276,6 +277,7 @@ fn the_clock_of_a_copy_stands_while_a_campaign_waits_for_a_decision() {
     let server = Server::start_in(&copy, &["--test-clock"]);
     let api = Api::new(&server.address);
     api.post("/v1/clock/advance", &json!({"seconds": HOUR})).expect_problem(409, "wins_may_be_missing");
+    server.wait_for_ledger();
     api.post("/v1/campaigns/c/resume", &json!({"missing_wins": 0})).expect_status(200);
     api.advance(HOUR);
     assert_eq!(api.get("/v1/campaigns/c/claims/kim").expect_status(200)["state"], "expired");

@@ -102,6 +102,7 @@ fn an_event_in_the_outbox_keeps_its_trace_through_a_restart() {
         br#"{"user":"kim"}"#,
     )
     .expect_status(201);
+    server.wait_for_ledger();
     assert!(server.stop().success());
     let audit = run_dibs(&["audit", "--data", folder.path().to_str().unwrap()]);
     assert!(audit.status.success(), "{audit:?}");

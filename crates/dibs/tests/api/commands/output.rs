@@ -17,6 +17,12 @@ fn failing_sources(args: &[&str]) -> Vec<Value> {
     status["attention"].as_array().unwrap().iter().map(|item| item["source"].clone()).collect()
 }
 
+/// On a busy machine, the status can also report a slow ledger for a moment.
+#[track_caller]
+fn wait_for_only_problem(args: &[&str], source: &str) {
+    wait_until(source, || (failing_sources(args) == [source]).then_some(()));
+}
+
 #[test]
 fn status_succeeds_only_if_every_check_has_run_and_passed() {
     let (shell, server) = (Shell::new(), Server::start(&["--admin-key", ADMIN_KEY]));
@@ -24,7 +30,7 @@ fn status_succeeds_only_if_every_check_has_run_and_passed() {
     let at = format!("--url {url} --admin-key {ADMIN_KEY}");
     shell.run(&format!("campaign create summer --stock 1 {at}"));
     shell.run(&format!("campaign create hidden --stock 1 --draft {at}"));
-    let text = shell.run(&format!("status {at}"));
+    let text = shell.retry(&format!("status {at}"));
     assert!(text.contains("summer") && !text.contains("hidden"), "{text}");
 
     expect_exit(&run_dibs(&["status", "--url", &url]), 1);
@@ -34,7 +40,20 @@ fn status_succeeds_only_if_every_check_has_run_and_passed() {
     shell.run(&format!(
         "campaign create lots --stock 1 --draw-seconds 1 --opens-at 2024-01-01T00:00:00Z {at}"
     ));
-    assert_eq!(failing_sources(&["--url", &url, "--admin-key", ADMIN_KEY]), ["draws"]);
+    wait_for_only_problem(&["--url", &url, "--admin-key", ADMIN_KEY], "draws");
+}
+
+#[test]
+fn status_merges_equal_findings_and_counts_the_campaigns_that_it_checks() {
+    let (shell, server) = (Shell::new(), Server::start(&[]));
+    let url = server.url();
+    for number in 1..=11 {
+        shell
+            .run(&format!("campaign create c{number} --stock 1 --opens-at 2099-01-01T00:00:00Z --url {url}"));
+    }
+    let text = stdout(&run_dibs(&["status", "--url", &url]));
+    assert!(text.contains("Only the next 10 of 11 scheduled campaigns were checked"), "{text}");
+    assert_eq!(text.matches("there is no recent backup").count(), 1, "{text}");
 }
 
 #[test]
@@ -46,12 +65,12 @@ fn status_reports_the_checks_of_a_scheduled_campaign() {
     let later = format!("--stock 1 --opens-at 2099-01-01T00:00:00Z --url {url}");
     shell.run(&format!(r#"campaign create rehearsal --data {{"policy_id":17}} --stock 1 --url {url}"#));
     shell.run(&format!(r#"campaign create sale --data {{"policy_id":17}} {later}"#));
-    let text = shell.run(&format!("status --url {url}"));
+    let text = shell.retry(&format!("status --url {url}"));
     assert!(text.contains("`coupon_table` of sale warns: a coupon of rehearsal"), "{text}");
     assert!(!text.contains("Nothing needs attention"), "{text}");
 
     shell.run(&format!("campaign create no-data {later}"));
-    assert_eq!(failing_sources(&["--url", &url]), ["checks"]);
+    wait_for_only_problem(&["--url", &url], "checks");
 }
 
 #[test]
@@ -59,9 +78,9 @@ fn status_reports_winners_who_wait_at_a_pace_of_zero() {
     let (shell, server) = (Shell::new(), Server::start(&[]));
     let url = server.url();
     shell.run(&format!("campaign create c --stock 1 --pace-per-minute 0 --url {url}"));
-    shell.expect(&format!("status --url {url}"), "Nothing needs attention");
+    assert!(shell.retry(&format!("status --url {url}")).contains("Nothing needs attention"));
     shell.run(&format!("claim c kim --url {url}"));
-    assert_eq!(failing_sources(&["--url", &url]), ["queue"]);
+    wait_for_only_problem(&["--url", &url], "queue");
 }
 
 #[test]
@@ -168,6 +187,7 @@ fn status_reports_a_campaign_whose_last_units_are_withheld() {
     shell.run(&format!("backup --data {} --to restored/", first.folder().display()));
     let second = Server::start_in(&shell.path("restored"), &[]);
     let url = second.url();
+    second.wait_for_ledger();
     shell.run(&format!("campaign resume c --missing-wins 1 --url {url}"));
     shell.run(&format!("claim c kim --url {url}"));
     assert!(stdout(&run_dibs(&["status", "--url", &url])).contains("withheld since a restore: 1"));

@@ -63,6 +63,15 @@ impl Shell {
         assert!(printed.contains(text), "dibs {line} printed no {text:?}: {printed}");
     }
 
+    /// Repeats a line until it succeeds. Returns its standard output.
+    #[track_caller]
+    pub(super) fn retry(&self, line: &str) -> String {
+        let output =
+            wait_until(line, || self.command(line).output().ok().filter(|output| output.status.success()));
+        self.succeeded.lock().unwrap().push(line.to_owned());
+        String::from_utf8(output.stdout).unwrap()
+    }
+
     #[track_caller]
     pub(super) fn json(&self, line: &str) -> Value {
         serde_json::from_str(&self.run(&format!("{line} --json"))).unwrap()

@@ -90,6 +90,7 @@ impl World {
                 .concat();
         let mut server = Server::start_in(&folder.path().join("data"), &args);
         create_letters(&server.kafka_address());
+        server.wait_for_ledger();
         let world = World { server, receipt, args: args.into_iter().map(str::to_owned).collect(), folder };
         world.post("/v1/campaigns/lost/resume", &json!({"missing_wins": 1}));
         world
