@@ -57,7 +57,7 @@ const words = {
       ledger_unavailable:
         '쇼핑몰 데이터베이스를 확인할 수 없어 지금은 발급할 수 없습니다. 잠시 뒤에 다시 시도해 주세요.',
       no_effect:
-        '지금은 발급할 수 없습니다. 이벤트가 임시 저장 상태이거나 복구 후 멈춰 있는지, 이 쿠폰이 취소 중인지 확인해 주세요.',
+        '지금은 발급할 수 없습니다. 이벤트가 임시 저장 상태이거나 복구 후 멈춰 있는지, 이 쿠폰이 취소 중인지 확인해 주세요. 복구 후에는 종료된 이벤트도 개발자가 재개해야 합니다.',
       unconfirmed: '아직 확정되지 않은 당첨이라 재발급할 수 없습니다.',
       stock_limit: '이 이벤트에서 만들 수 있는 쿠폰 번호를 모두 썼습니다. 새 이벤트를 만들어 주세요.',
       in_use: '이미 사용한 쿠폰이라 재발급할 수 없습니다.',
@@ -121,7 +121,7 @@ const words = {
         'The shop’s table cannot store this coupon, so none was issued. Check that the user id is the shop’s member id. If it is, ask a developer to check the table’s constraints.',
       ledger_unavailable: 'The shop’s database cannot be checked, so no coupon can be issued now. Try again later.',
       no_effect:
-        'No coupon can be issued now. Check whether the event is a draft or waits after a restore, or this coupon is being cancelled.',
+        'No coupon can be issued now. Check whether the event is a draft or waits after a restore, or this coupon is being cancelled. After a restore, a developer must resume an ended event too.',
       unconfirmed: 'This win is not confirmed yet, so it cannot be replaced.',
       stock_limit: 'This event has used all its possible codes. Create a new event.',
       in_use: 'This coupon has been used, so it cannot be replaced.',

@@ -27,7 +27,7 @@ pub use self::{
     ledger::take_back_ledger,
     receipts::{CheckedReceipt, ReceiptOutcome, sign_unissued_wins, take_back_receipts},
     records::{Fit, LedgerTail},
-    restore::{Unsettled, record_restore, settle_all, unsettled},
+    restore::{Unsettled, ranks_of_lost_grants, record_restore, settle_all, unsettled},
 };
 
 /// Why a step of a failover has not finished.

@@ -6,7 +6,7 @@ use crate::{
     checks::{check, create_campaign},
     contract::Api,
     server::{Server, run_dibs},
-    take_over::back_up,
+    take_over::{back_up, wait_for_exact_ledger},
 };
 
 #[test]
@@ -128,4 +128,44 @@ fn resume_with_missing_wins_warns_of_lost_payments_and_of_limits() {
     let warning = String::from_utf8_lossy(&resumed.stderr);
     assert!(resumed.status.success(), "{warning}");
     assert!(warning.contains("Repeat lost payments first") && warning.contains("in no limit"), "{warning}");
+}
+
+#[test]
+fn an_ended_campaign_grants_neither_the_code_nor_the_unit_of_a_lost_grant() {
+    let grant = |api: &Api<'_>, id: &str, user: &str| {
+        api.post(&format!("/v1/campaigns/{id}/grants"), &json!({ "user": user, "grant_reason": "complaint" }))
+    };
+    let (first, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    let (api, copy) = (Api::new(&first.address), folder.path().join("copy"));
+    let ids = ["closed", "over", "partner"];
+    api.call("POST", "/v1/campaigns/partner/codes", &[], b"CODE-1\nCODE-2\n").expect_status(200);
+    for id in ids {
+        let campaign = json!({ "id": id, "stock": 2, "imported_codes": id == "partner" });
+        api.post("/v1/campaigns", &campaign).expect_status(201);
+        let end = json!({ "closes_at": jiff::Timestamp::now().to_string() });
+        let (action, body) = if id == "over" { ("change", end) } else { ("close", Value::Null) };
+        api.post(&format!("/v1/campaigns/{id}/{action}"), &body).expect_status(200);
+    }
+    back_up(&first, &copy);
+    let lost = ids.map(|id| grant(&api, id, "kim").expect_status(200)["coupon"].take());
+
+    let second = Server::start_in(&copy, &[]);
+    second.wait_for_ledger();
+    let api = Api::new(&second.address);
+    for (id, lost) in ids.into_iter().zip(lost) {
+        let rejection = grant(&api, id, "lee").expect_problem(409, "no_effect");
+        assert!(rejection["detail"].as_str().unwrap().contains("--missing-wins"), "{rejection}");
+        let resumed = api.post(&format!("/v1/campaigns/{id}/resume"), &json!({ "missing_wins": 1 }));
+        assert_eq!(resumed.expect_status(200)["state"], "closed");
+        if id == "partner" {
+            assert_ne!(grant(&api, id, "lee").status, 200, "Kim can have either code");
+            api.call("POST", "/v1/campaigns/partner/codes", &[], b"CODE-3\n").expect_status(200);
+        }
+        assert_ne!(grant(&api, id, "lee").expect_status(200)["coupon"]["code"], lost["code"]);
+        grant(&api, id, "park").expect_problem(409, "sold_out");
+        api.post("/v1/take-over/receipts", &json!({ "receipts": [lost["receipt"]] })).expect_status(200);
+        let recovered = api.get(&format!("/v1/campaigns/{id}/claims/kim")).expect_status(200);
+        assert_eq!(recovered["code"], lost["code"]);
+    }
+    assert_eq!(wait_for_exact_ledger(&api)["rows"], 6);
 }

@@ -12,6 +12,7 @@ use dibs_flow::Work;
 use dibs_model::{
     CampaignId, CodeSource, Command, Keys, Verdict, allotment::text_of, campaign::Audience, limits::STOCK,
 };
+use dibs_takeover::ranks_of_lost_grants;
 use serde_json::Value;
 
 use super::{
@@ -178,9 +179,11 @@ pub(crate) async fn resume(write: Arc<Write>) -> Result<Plan, Problem> {
                     "this log was never restored, so no win is missing: omit missing_wins",
                 ));
             }
-            if let Some(uncertain) = uncertain {
-                check_ledger_is_compared(app, id, uncertain).await?;
+            let lost_ranks = ranks_of_lost_grants(&app.flow.partition(id).state(), id);
+            if uncertain.is_some() || lost_ranks.is_some() {
+                check_ledger_is_compared(app, id, write.campaign(id, Campaign::uncertain_units)?).await?;
             }
+            commands.extend(lost_ranks.map(Command::SetAside));
             commands.push(Command::Settle { units });
         }
         (None, Some(units)) => return Err(wins_may_be_missing(id, units)),

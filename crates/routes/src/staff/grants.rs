@@ -12,6 +12,7 @@ use dibs_flow::{
     rows::{Coupon, cancelled_row, granted_row},
 };
 use dibs_model::{ClaimParams, CodeSource, Command, Grant, Keys, Rank, Verdict, allotment::text_of};
+use dibs_takeover::ranks_of_lost_grants;
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -39,6 +40,7 @@ pub(crate) async fn grant(write: Arc<Write>) -> Result<Plan, Problem> {
     let is_new = !write.has_sent(&id, &command);
     if is_new {
         write.foresee(&id, &command)?.map_or(Ok(()), |refusal| Err(explain(refusal)))?;
+        check_no_grant_is_lost(&write)?;
         check_code_is_left(&write)?;
         check_key_is_free(&write, &user, &grant)?;
     }
@@ -139,6 +141,17 @@ fn describe(campaign: &Campaign, grant: &Grant) -> Work {
         changes,
         ..work("grant", Some(campaign.id().as_str()))
     }
+}
+
+fn check_no_grant_is_lost(write: &Write) -> Result<(), Problem> {
+    let id = &write.variable;
+    if ranks_of_lost_grants(&write.app.flow.partition(id).state(), id).is_none() {
+        return Ok(());
+    }
+    Err(no_effect(format!(
+        "a restore may have lost earlier grants of this campaign. Declare their number first: \
+         `dibs campaign resume {id} --missing-wins N`. The campaign stays ended"
+    )))
 }
 
 fn check_code_is_left(write: &Write) -> Result<(), Problem> {
