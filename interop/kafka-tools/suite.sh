@@ -33,8 +33,10 @@ check "groups reset, dry" "$t-g .* 0 " groups --reset-offsets --group "$t-g" --t
 check "groups reset" "$t-g .* 0 " groups --reset-offsets --group "$t-g" --topic "$t" --to-earliest --execute
 check "groups delete offsets" 'Successful' groups --delete-offsets --group "$t-g" --topic "$t"
 check "groups delete" 'Deletion' groups --delete --group "$t-g"
-kafka org.apache.kafka.tools.consumer.ConsoleConsumer --bootstrap-server "$b" --topic "$t" --group "$t-new" \
-  --consumer-property group.protocol=consumer --timeout-ms 40000 >/dev/null &
+# This consumer has no timeout, because its group needs a member until the checks are done.
+java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC org.apache.kafka.tools.consumer.ConsoleConsumer --bootstrap-server "$b" \
+  --topic "$t" --group "$t-new" --consumer-property group.protocol=consumer >/dev/null 2>&1 &
+consumer=$!
 described() { # PATTERN ARGUMENTS…: repeats the command until a line matches
   local out
   for _ in $(seq 15); do
@@ -49,7 +51,8 @@ check "consumer groups list, type" "$t-new *Consumer" groups --list --type consu
 check "consumer groups list, state" "$t-new *Stable" groups --list --state stable
 check "consumer group offsets" "$t-new .*$t" described "$t-new .*$t" --offsets
 check "consumer group delete, refused" 'not empty' groups --delete --group "$t-new"
-wait $!
+kill "$consumer"
+wait "$consumer" || true
 check "consumer group delete" 'successful' groups --delete --group "$t-new"
 check "configs alter" 'Completed' configs --alter --entity-type topics --entity-name "$t" --add-config max.message.bytes=5000
 check "configs describe" 'max.message.bytes=5000.*DYNAMIC_TOPIC_CONFIG' configs --describe --entity-type topics --entity-name "$t"
