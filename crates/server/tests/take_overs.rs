@@ -27,7 +27,7 @@ use dibs_sim::{
     commands::{BEGIN, random_command, random_params, random_spec},
 };
 use dibs_sql::DatabaseUrl;
-use dibs_takeover::{ranks_of_lost_grants, settle_all, unsettled};
+use dibs_takeover::{settle_all, unsettled};
 use fastrand::Rng;
 use rusqlite::Connection;
 use tempfile::TempDir;
@@ -355,7 +355,7 @@ impl World {
         let lacks_win = |id: &&str| {
             let (original, own) = (dead.partition(id).state(), flow.partition(id).state());
             let since = own.restores().next_back().unwrap().since;
-            let rejects_grants = ranks_of_lost_grants(&own, id).is_some();
+            let era = own.era();
             let Some((original, own)) = original.campaign(id).zip(own.campaign(id)) else { return false };
             // A backup is stamped with the real time, which counts once the clock of this world has reached it.
             let has_ended = own.is_closed()
@@ -364,9 +364,9 @@ impl World {
             let gives_out_nothing = own.summary().closes_at <= since && own.waiting() + own.reserved() == 0;
             let is_late_receipt =
                 |rank| gives_out_nothing && original.lost_offset(rank).is_some() && own.is_set_aside(rank);
-            // An ended campaign waits in another way: the API rejects its grants, and nothing else can win there.
+            // An ended campaign waits in another way: the rules reject its grants, and nothing else can win there.
             let is_guarded_grant =
-                |rank| gives_out_nothing && original.granted(rank).is_some() && rejects_grants;
+                |rank| gives_out_nothing && original.granted(rank).is_some() && own.may_reuse_lost_rank(era);
             // Before these rules, a change could open a campaign again that had ended.
             own.spec().has(Rule::Safeguards)
                 && !has_ended

@@ -102,7 +102,10 @@ async fn take_back(
         terms: win.terms.clone(),
     };
     let command = Command::Recover(Box::new(lost));
-    let foresee = || partition.state().campaign(&win.campaign)?.refusal(&command, dibs_flow::now());
+    let foresee = || {
+        let state = partition.state();
+        state.campaign(&win.campaign)?.refusal(&command, dibs_flow::now(), state.era())
+    };
     let verdict = match actor {
         Some(actor) => partition.command(&win.campaign, &command, actor).await?.verdict,
         None => foresee().unwrap_or(Verdict::Done),

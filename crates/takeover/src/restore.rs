@@ -3,7 +3,7 @@
 use std::{fmt::Display, sync::Arc};
 
 use dibs_coupon::CodeLists;
-use dibs_decide::{Campaign, ChangeKind, Listing, State};
+use dibs_decide::{Campaign, Listing, State};
 use dibs_flow::{
     ACTOR_HEADER, CLAIMS_TOPIC, CODES_TOPIC, CommandError, Flow, Place, latest_state, partition_of, places,
 };
@@ -97,16 +97,10 @@ fn may_have_lost_wins(campaign: &Listing, since: Timestamp) -> bool {
 /// Returns the ranks that an ended campaign must set aside before its next grant. `None` if it cannot lack a grant.
 ///
 /// [`record_restore`] skips ended campaigns, because a log can have thousands. But staff can still grant their coupons.
-/// Example: a campaign ended at rank 60, and a lost grant has rank 61. The next grant would get that rank and its code again.
 pub fn ranks_of_lost_grants(state: &State, id: &str) -> Option<LostRanks> {
     let (restore, campaign) = (state.restores().next_back()?, state.campaign(id)?);
-    let has_ended = campaign.is_closed() || campaign.summary().closes_at <= restore.since;
-    let mut later_changes = campaign.changes().filter(|change| change.offset > restore.offset);
-    let is_covered = campaign.created() > restore.offset
-        || later_changes
-            .any(|change| matches!(change.kind, ChangeKind::SetAside | ChangeKind::Settle { .. }));
     let to = last_lost_rank(campaign, campaign.last_used_rank(), restore.since, restore.at);
-    (has_ended && !is_covered).then_some(LostRanks { to, wait: true })
+    campaign.may_reuse_lost_rank(restore.era).then_some(LostRanks { to, wait: true })
 }
 
 /// Highest rank that the lost records can have used. New wins start above it, so that they never get the code of a lost win.

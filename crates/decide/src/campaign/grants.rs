@@ -89,11 +89,17 @@ impl Campaign {
     }
 
     /// The verdict with which the log rejects a new grant at this time.
-    pub(super) fn check_grant(&self, user: &str, grant: &Grant, now: Timestamp) -> Result<(), Verdict> {
+    pub(super) fn check_grant(
+        &self,
+        user: &str,
+        grant: &Grant,
+        now: Timestamp,
+        era: u32,
+    ) -> Result<(), Verdict> {
         match grant.replaces.map(|rank| (rank, self.winners.get(rank).map(|win| win.status))) {
-            None => self.check_new_units(user, grant, now),
+            None => self.check_new_units(user, grant, now, era),
             Some((rank, _)) if self.is_withdrawing_rank(rank) => Err(Verdict::Conflict),
-            Some((rank, Some(Status::Won))) => self.check_replacement(user, rank, now),
+            Some((rank, Some(Status::Won))) => self.check_replacement(user, rank, now, era),
             Some((_, Some(Status::Queued | Status::Reserved))) => Err(Verdict::Unconfirmed),
             Some((_, Some(Status::Redeemed))) => Err(Verdict::InUse),
             Some(_) => Err(Verdict::NoSuchWin),
@@ -101,7 +107,7 @@ impl Campaign {
     }
 
     /// Checks that the campaign can issue a usable coupon of this round, for a choice with these times.
-    fn check_issuing(&self, round: u32, times: Times, now: Timestamp) -> Result<(), Verdict> {
+    fn check_issuing(&self, round: u32, times: Times, now: Timestamp, era: u32) -> Result<(), Verdict> {
         let obstacles = [
             (self.recall_reason().is_some(), Verdict::Recalled),
             (self.spec().draft, Verdict::NotOpen),
@@ -112,13 +118,14 @@ impl Campaign {
                 Verdict::Closed,
             ),
             (self.unused_ranks() == 0, Verdict::StockLimit),
+            (self.may_reuse_lost_rank(era), Verdict::Paused),
         ];
         obstacles.into_iter().find(|(applies, _)| *applies).map_or(Ok(()), |(_, verdict)| Err(verdict))
     }
 
-    fn check_replacement(&self, user: &str, old: Rank, now: Timestamp) -> Result<(), Verdict> {
+    fn check_replacement(&self, user: &str, old: Rank, now: Timestamp, era: u32) -> Result<(), Verdict> {
         let win = self.winners.get(old).expect("the caller has found it");
-        self.check_issuing(self.round_of(&win), self.times_of(&win), now)?;
+        self.check_issuing(self.round_of(&win), self.times_of(&win), now, era)?;
         let demand = Demand {
             cell: self.share(&win).map_or(0, |share| share.cell),
             quantity: self.quantity(&win),
@@ -127,13 +134,14 @@ impl Campaign {
         self.check_user_limits(user, &demand, self.round_of(&win), old)
     }
 
-    fn check_new_units(&self, user: &str, grant: &Grant, now: Timestamp) -> Result<(), Verdict> {
+    fn check_new_units(&self, user: &str, grant: &Grant, now: Timestamp, era: u32) -> Result<(), Verdict> {
         let round = self.draw_number();
         let demand = self.demand_of_grant(grant);
         self.check_issuing(
             round,
             demand.map_or(Times::ALWAYS, |demand| self.spec().allotment.times_of(demand.cell)),
             now,
+            era,
         )?;
         let demand = demand?;
         self.check_user_limits(user, &demand, round, 0)?;
@@ -173,7 +181,7 @@ impl Campaign {
         if let Some(verdict) = self.earlier_grant(user, key, grant) {
             return verdict;
         }
-        if let Err(verdict) = self.check_grant(user, grant, context.now) {
+        if let Err(verdict) = self.check_grant(user, grant, context.now, context.era) {
             return verdict;
         }
         let Some(old) = grant.replaces else {
@@ -229,7 +237,7 @@ impl Campaign {
         emit: &mut impl FnMut(Event),
     ) -> bool {
         let Some((user, reason)) = self.grants.pending.remove(&old) else { return false };
-        if self.check_replacement(&user, old, context.now).is_err() {
+        if self.check_replacement(&user, old, context.now, context.era).is_err() {
             return false;
         }
         let win = self.winners.get(old).expect("it was checked");

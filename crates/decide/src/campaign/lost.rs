@@ -33,12 +33,14 @@ pub(super) struct Lost {
     settled_with: u64,
     /// The era in which `waits` was last set, so that a repeated `set_aside` counts as one restore.
     waited_in: u32,
+    /// The era in which ranks were last set aside.
+    set_aside_in: u32,
     codes: LostCodes,
     /// Offset that the claim of each recovered win had in the lost log.
     offsets: BTreeMap<Rank, Offset>,
 }
 
-encode_fields!(Lost { era, waits, missing, settled_with, waited_in, codes, offsets });
+encode_fields!(Lost { era, waits, missing, settled_with, waited_in, set_aside_in, codes, offsets });
 
 impl Lost {
     pub(super) fn new(era: u32) -> Lost {
@@ -56,6 +58,14 @@ impl Campaign {
     /// Whether the campaign gives out no unit until an operator declares how many wins are missing.
     pub fn awaits_settlement(&self) -> bool {
         self.lost.waits
+    }
+
+    /// Whether a lost win can already have the next rank, because none was set aside since the restore that began this era.
+    ///
+    /// Example: a campaign ended at rank 60, so the restore left it alone. But a lost grant has rank 61.
+    /// A new grant would get that rank and its code again.
+    pub fn may_reuse_lost_rank(&self, era: u32) -> bool {
+        self.lost.era.max(self.lost.set_aside_in) < era
     }
 
     /// Upper limit of the units that the lost records can have issued: the free ones, and those of reservations and queued wins.
@@ -103,6 +113,9 @@ impl Campaign {
                 self.note_lost_codes(last, ranks);
             }
             self.set_codes_aside(ranks);
+        }
+        if to > last {
+            self.lost.set_aside_in = context.era;
         }
         self.winners.skip(ranks);
         self.skip_in_round(context.now, ranks);

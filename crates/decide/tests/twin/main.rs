@@ -289,7 +289,7 @@ proptest! {
                 spec.rules = dibs_model::RULES;
             }
             let now = state.now().max(Timestamp(step.time));
-            let foreseen = state.campaign("c").and_then(|campaign| campaign.refusal(&step.command, now));
+            let foreseen = state.campaign("c").and_then(|campaign| campaign.refusal(&step.command, now, state.era()));
             let (verdict, _) = apply(&mut state, &step);
             let kinds = ["grant", "delete_draft", "brake", "restock", "change", "draw", "pause", "resume", "close", "settle", "recover", "unredeem", "unredeem_for"];
             if kinds.contains(&step.command.kind().name()) || matches!(step.command, Command::Cancel { rank: Some(_), .. }) {

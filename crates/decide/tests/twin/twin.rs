@@ -95,6 +95,7 @@ pub(crate) struct Twin {
     owed: u64,
     settled_with: u64,
     is_restored_anew: bool,
+    must_skip_ranks: bool,
     /// Rank of each lost win, and the number of its code.
     lost_codes: Vec<(usize, u64)>,
     /// Ranks of the recovered wins that have taken a kept unit.
@@ -310,6 +311,7 @@ impl Twin {
             Command::Remind => self.remind(),
             Command::Restore { .. } => {
                 self.is_restored_anew = true;
+                self.must_skip_ranks = true;
                 Verdict::Done
             }
             Command::SetAside(ranks) => self.set_aside(&spec, *ranks),

@@ -12,7 +12,6 @@ use dibs_flow::{
     rows::{Coupon, cancelled_row, granted_row},
 };
 use dibs_model::{ClaimParams, CodeSource, Command, Grant, Keys, Rank, Verdict, allotment::text_of};
-use dibs_takeover::ranks_of_lost_grants;
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -39,8 +38,7 @@ pub(crate) async fn grant(write: Arc<Write>) -> Result<Plan, Problem> {
     });
     let is_new = !write.has_sent(&id, &command);
     if is_new {
-        write.foresee(&id, &command)?.map_or(Ok(()), |refusal| Err(explain(refusal)))?;
-        check_no_grant_is_lost(&write)?;
+        write.foresee(&id, &command)?.map_or(Ok(()), |refusal| Err(explain(&id, refusal)))?;
         check_code_is_left(&write)?;
         check_key_is_free(&write, &user, &grant)?;
     }
@@ -77,7 +75,7 @@ async fn dry_run(write: Arc<Write>, replaced: Option<Rank>, preview: GrantResult
     if let Some(rank) = replaced
         && is_kept_by_shop(&write.app, &id, rank).await?
     {
-        return Err(explain(Verdict::InUse));
+        return Err(explain(id.as_str(), Verdict::InUse));
     }
     Ok(Done::new(preview))
 }
@@ -141,17 +139,6 @@ fn describe(campaign: &Campaign, grant: &Grant) -> Work {
         changes,
         ..work("grant", Some(campaign.id().as_str()))
     }
-}
-
-fn check_no_grant_is_lost(write: &Write) -> Result<(), Problem> {
-    let id = &write.variable;
-    if ranks_of_lost_grants(&write.app.flow.partition(id).state(), id).is_none() {
-        return Ok(());
-    }
-    Err(no_effect(format!(
-        "a restore may have lost earlier grants of this campaign. Declare their number first: \
-         `dibs campaign resume {id} --missing-wins N`. The campaign stays ended"
-    )))
 }
 
 fn check_code_is_left(write: &Write) -> Result<(), Problem> {
@@ -227,11 +214,11 @@ async fn issue(write: &Write, command: &Command<'_>) -> Result<Rank, Problem> {
     }
     match verdict {
         Verdict::Granted { rank } => Ok(rank),
-        refusal => Err(explain(refusal)),
+        refusal => Err(explain(id, refusal)),
     }
 }
 
-fn explain(refusal: Verdict) -> Problem {
+fn explain(id: &str, refusal: Verdict) -> Problem {
     let problem = Problem::verdict(refusal);
     match refusal {
         Verdict::SoldOut => problem.detail("no unit is free. Send add_unit to add one to the stock"),
@@ -242,7 +229,10 @@ fn explain(refusal: Verdict) -> Problem {
             "the user has as many coupons as the campaign allows. Replace one of them with replaces_rank",
         ),
         Verdict::NotOpen => no_effect("the campaign is a draft. Publish it first"),
-        Verdict::Paused => no_effect("the campaign waits after a restore. Resume it first"),
+        Verdict::Paused => no_effect(format!(
+            "a restore may have lost coupons of this campaign. First run `dibs campaign resume {id} --missing-wins N`, \
+             where N is the number of lost units. That does not reopen a campaign that has ended"
+        )),
         Verdict::Closed => {
             problem.detail("a coupon issued now would already have expired. Extend the validity first")
         }

@@ -94,7 +94,8 @@ impl Write {
         }
         self.expect_revision(self.revision(id))?;
         let now = dibs_flow::now().max(self.app.flow.partition(id).state().now());
-        self.campaign(id, |campaign| campaign.refusal(command, now))
+        let era = self.app.flow.partition(id).state().era();
+        self.campaign(id, |campaign| campaign.refusal(command, now, era))
     }
 
     /// Sends a command, which the log compares with `If-Match`. Returns its rejection.

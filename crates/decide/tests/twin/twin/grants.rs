@@ -42,6 +42,7 @@ impl Twin {
             () if self.waits => Verdict::Paused,
             () if is_list_fixed => Verdict::DrawPending,
             () if self.now >= spec.validity.until.0 => Verdict::Closed,
+            () if self.must_skip_ranks => Verdict::Paused,
             () if held >= max => {
                 Verdict::LimitReached(Shortage { counter: Counter::PerUser, max, left: 0, next_round: 0 })
             }

@@ -72,6 +72,7 @@ impl Twin {
             }
             self.removed.extend(unused);
         }
+        self.must_skip_ranks &= ranks == 0;
         let nobody = TwinWin { status: Status::Expired, ordinal: 0, ..self.new_win("", "") };
         self.wins.extend(std::iter::repeat_n(nobody, ranks));
         if wait && !self.waits && spec.rules >= 7 && std::mem::take(&mut self.is_restored_anew) {
