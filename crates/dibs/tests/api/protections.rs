@@ -11,10 +11,6 @@ use crate::{
     server::{ADMIN_KEY, Server, files_with, fixture, run_dibs, wait_until},
 };
 
-fn wait_until_ready(server: &Server) {
-    server.wait_until_ready();
-}
-
 #[test]
 fn a_lost_protection_is_reported_by_every_start_until_its_file_is_deleted() {
     let folder = tempfile::tempdir().unwrap();
@@ -28,13 +24,13 @@ fn a_lost_protection_is_reported_by_every_start_until_its_file_is_deleted() {
         server = Server::start_in(folder.path(), &["--backend-only"]);
         let log = server.log();
         assert!(log.contains("--admin-key") && log.contains(&format!("delete {}", file.display())), "{log}");
-        wait_until_ready(&server);
+        server.wait_until_ready();
         let found = check(&server, "protections");
         assert_eq!((verdict(&found), &found["value"]["lost"]), ((true, true), &json!(["admin_key"])));
         server.kill();
     }
     server = Server::start_in(folder.path(), &["--backend-only"]);
-    wait_until_ready(&server);
+    server.wait_until_ready();
     fs::remove_file(&file).unwrap();
     assert!(check(&server, "protections").is_null());
     server.stop();
@@ -67,7 +63,7 @@ fn no_audit_is_called_exact_without_the_coupon_table_of_its_folder() {
     server.stop();
     let verified = run_dibs(&["backup", "--verify", folder.path().to_str().unwrap()]);
     let server = Server::start_in(folder.path(), &["--coupon-table", "off"]);
-    wait_until_ready(&server);
+    server.wait_until_ready();
     assert_eq!(check(&server, "protections")["value"]["lost"], json!(["coupon_table"]));
     for output in [verified, run_dibs(&["audit", "--url", &server.url()])] {
         let report = stdout(&output);

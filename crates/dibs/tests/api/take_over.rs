@@ -622,9 +622,7 @@ fn a_replaced_server_leaves_receipts_of_the_wins_that_its_successor_lacks() {
     let second = Server::start_in(&pair.copy, &["--ledger", text(&pair.ledger)]);
     let api = Api::new(&second.address);
     wait_for_exact_ledger(&api);
-    wait_until("the successor writes", || {
-        (api.get("/v1/ledger").json()["records_behind"] == 0).then_some(())
-    });
+    second.wait_for_ledger();
     assert!(refusal(pair.first.folder(), &pair.ledger).contains("copy.receipts"));
     give_receipts(pair.first.folder(), &second);
     assert_eq!(api.claim("c", "kim").expect_status(200)["code"], lost["code"]);

@@ -59,3 +59,23 @@ async fn answer(stream: TcpStream, tls: Option<&Tls>, reason: &str) -> std::io::
     // Closing with unread bytes would reset the connection, and the client could lose the response.
     tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_waits_through_a_short_pause() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        listener.set_nonblocking(true).unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        client.write_all(b"POST /v1/campaigns/c/claims HTTP/1.1\r\n\r\n").await.unwrap();
+
+        let pause =
+            serve_pause(TcpListener::from_std(listener.try_clone().unwrap()).unwrap(), None, "erasing");
+        timeout(SHORT_PAUSE / 2, pause).await.unwrap_err();
+
+        let (_, waiting) = listener.accept().expect("the connection is still in the queue");
+        assert_eq!(waiting, client.local_addr().unwrap());
+    }
+}
