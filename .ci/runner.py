@@ -166,7 +166,7 @@ class Run:
         return self.logs / f"{stage.name}.log"
 
     def report_failed_tests(self) -> None:
-        """The tail of a stage's log can lack them, because `cargo test` continues after a failure."""
+        """Prints the failed tests. `cargo test` continues after a failure, so its last lines may not name them."""
         for stage in self.stages:
             if self.outcomes[stage.name].counts.failed:
                 tests = FAILED_TEST.findall(self.log_of(stage).read_text(errors="replace"))

@@ -20,7 +20,7 @@ pub(super) struct Findings {
     pub(super) warnings: Vec<Item>,
 }
 
-/// One such check, without its campaign.
+/// A failure or warning of one pre-launch check. Several campaigns can share it.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Finding {
     name: String,
