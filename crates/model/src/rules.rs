@@ -55,6 +55,8 @@ pub enum Rule {
     WaitlistOffers,
     /// Wins can wait in a queue, which admits them at `pace_per_minute`.
     PacedWins,
+    /// A reservation gets its whole time to confirm, even if a higher rank was reserved before it.
+    FullReservationTime,
     /// A value can have its own times. It is not open in a round that gives it no units, and a refusal names only a round with free units.
     ChoiceTimes,
 }
@@ -82,6 +84,7 @@ impl Rule {
             | Rule::CancelledReservationIsFree
             | Rule::WaitlistOffers
             | Rule::PacedWins
+            | Rule::FullReservationTime
             | Rule::ChoiceTimes => 8,
         }
     }

@@ -12,7 +12,7 @@ pub(super) struct Reservations {
     /// Deadlines of the reservations that have just `hold_seconds`. The order of ranks is also the order of deadlines: log time never
     /// decreases, and a later win never has an earlier deadline.
     deadlines: BTreeMap<Rank, Timestamp>,
-    /// Deadlines of the others: offers to the waitlist, and reservations that have got more time.
+    /// Deadlines of the others: offers to the waitlist, and reservations that have got more time or began out of order.
     extended: BTreeMap<Rank, Timestamp>,
     /// The deadline before any `extend`, for each reservation in `extended`. Sorted by the current deadline.
     first_deadlines: BTreeMap<(Timestamp, Rank), Timestamp>,
@@ -212,10 +212,14 @@ impl Campaign {
 
     /// Starts the time in which a new win must be confirmed.
     pub(super) fn reserve(&mut self, rank: Rank, now: Timestamp) {
-        // A recovered win can come after higher ranks, and must keep the order of deadlines.
+        // After a restore, ranks can be reserved out of order. Example: a receipt recovers rank 90 while rank 7 is still queued.
         let next = self.reservations.deadlines.range(rank..).next().map_or(Timestamp::NEVER, |(_, at)| *at);
         let deadline = self.spec().deadline(self.spec().round_at(now), now, self.spec().hold_seconds);
-        self.reservations.deadlines.insert(rank, deadline.min(next));
+        if deadline > next && self.spec().has(Rule::FullReservationTime) {
+            self.reservations.insert_extended(rank, deadline, deadline);
+        } else {
+            self.reservations.deadlines.insert(rank, deadline.min(next));
+        }
         self.reservations.units += self.units_of(rank);
     }
 

@@ -154,7 +154,9 @@ impl Twin {
         let later = self.wins[i..]
             .iter()
             .filter(|later| later.status == Status::Reserved && later.extended.is_none());
-        win.deadline = later.map(|later| later.deadline).fold(win.deadline, i64::min);
+        if self.rules() < 8 {
+            win.deadline = later.map(|later| later.deadline).fold(win.deadline, i64::min);
+        }
         self.wins[i] = win;
         self.claims.push((lost.user.to_string(), ClaimState::Won(i)));
     }
