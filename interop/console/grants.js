@@ -36,6 +36,21 @@ await test('support grants a coupon after the sell-out, and must agree to add a 
   await page.finish();
 });
 
+await test('an ended event accepts another partner code for a grant', async () => {
+  await fetch(`${server.url}/v1/campaigns/over/codes`, { method: 'POST', body: 'OVER-1001' });
+  await create(server, { id: 'over', title: '제휴', stock: 1, imported_codes: true });
+  await claim(server, 'over', 'kim');
+  await server.api('campaigns/over/close', {});
+  const page = await at('campaigns#campaign=over&tab=stock');
+  await page.getByLabel('붙여 넣기').fill('OVER-1002');
+  await press(page, '번호 확인');
+  await press(page.getByRole('dialog'), '번호 등록');
+  await see(page, '번호 1개를 등록했습니다.');
+  await server.api('campaigns/over/grants', { user: 'lee', grant_reason: 'complaint', add_unit: true });
+  equal((await winOf('over', 'lee')).code, 'OVER-1002');
+  await page.finish();
+});
+
 await test('support transfers a coupon to another customer', async () => {
   await create(server, { id: 'seat', title: '좌석', stock: 1, valid_until: '2099-03-15T12:34:00Z' });
   await claim(server, 'seat', 'kim');

@@ -133,7 +133,7 @@ function Stock(t, data) {
       ${data.stores && StoreSection(data.stores)}
       ${!c.draft && html`<p class="row actions">${runs && [ActionButton(t, 'restock', c.id), StockButtons(data)]}${Grant}</p>`}
       ${ChoiceTimes(data)}
-      ${c.imported_codes && runs && Codes(t, data)}
+      ${c.imported_codes && !c.recall && !c.grants_paused && Codes(t, data)}
     </div>`;
 }
 
