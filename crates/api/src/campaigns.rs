@@ -55,6 +55,8 @@ pub struct Campaign {
     pub waitlisted: u64,
     /// Only for staff, while the campaign waits after a restore: most wins that the log can lack.
     pub may_be_missing: Option<u64>,
+    /// Only for staff: true if the campaign had ended before a restore, and rejects grants until it is resumed with `missing_wins`.
+    pub grants_paused: Option<bool>,
     /// Coupons that stay unsold for wins that a restore has lost. Absent if there are none.
     pub withheld: Option<u64>,
     /// Number of redeemed units. Only with `max_redemptions`.
@@ -311,8 +313,8 @@ pub struct Resume {
 
 impl Resume {
     /// What an operator must know before a campaign continues after a restore.
-    pub const WARNING: &str = "Repeat lost payments first, because reservations expire after the resume and their units are sold \
-        again. Kept units count in the stock, but in no limit of a choice or a round, so add the receipts first too";
+    pub const WARNING: &str = "If the campaign has reservations, first confirm the paid ones again, or they expire after the \
+        resume. If it has limits per choice or round, first import the receipts, because withheld units protect only the total stock";
 }
 
 /// Has `signature`, `seed` or both.

@@ -56,15 +56,16 @@ const words = {
         '쇼핑몰 쿠폰 테이블에 저장할 수 없어 발급하지 않았습니다. 고객 ID가 쇼핑몰의 회원 ID와 같은지 확인해 주세요. ID가 맞다면 개발 담당자에게 테이블의 제약 조건을 확인해 달라고 요청해 주세요.',
       ledger_unavailable:
         '쇼핑몰 데이터베이스를 확인할 수 없어 지금은 발급할 수 없습니다. 잠시 뒤에 다시 시도해 주세요.',
-      no_effect:
-        '지금은 발급할 수 없습니다. 이벤트가 임시 저장 상태이거나 복구 후 멈춰 있는지, 이 쿠폰이 취소 중인지 확인해 주세요. 복구 후에는 종료된 이벤트도 개발자가 재개해야 합니다.',
+      no_effect: '지금은 발급할 수 없습니다. 이벤트가 임시 저장 상태인지, 이 쿠폰이 취소 중인지 확인해 주세요.',
+      wins_may_be_missing:
+        '서버를 백업에서 복원해 이 이벤트의 발급이 멈춰 있습니다. 개발자에게 ‘dibs campaign resume ID --missing-wins N’ 실행을 요청해 주세요.',
       unconfirmed: '아직 확정되지 않은 당첨이라 재발급할 수 없습니다.',
       stock_limit: '이 이벤트에서 만들 수 있는 쿠폰 번호를 모두 썼습니다. 새 이벤트를 만들어 주세요.',
       in_use: '이미 사용한 쿠폰이라 재발급할 수 없습니다.',
       no_such_win: '이미 취소된 쿠폰입니다. 화면을 새로고침해 주세요.',
       closed: '쿠폰 사용 기한이 지났습니다. 기한을 먼저 연장해 주세요.',
       recalled: '쿠폰을 회수한 이벤트에서는 발급할 수 없습니다.',
-      codes_missing: '등록한 쿠폰 번호를 모두 썼습니다. 번호를 먼저 등록해 주세요.',
+      codes_missing: '남은 쿠폰 번호가 없습니다. 번호를 먼저 등록해 주세요.',
       draw_pending: '추첨을 앞두고 있어 지금은 발급할 수 없습니다. 추첨이 끝난 뒤에 다시 시도해 주세요.',
       cancellation_pending: '쇼핑몰 데이터베이스에서 사용 여부를 확인하고 있습니다. 사용하지 않았다면 곧 재발급됩니다.',
       lost: '서버의 응답을 받지 못했습니다. 한 번 더 눌러 주세요. 두 번 발급되지 않습니다.',
@@ -120,15 +121,16 @@ const words = {
       row_refused:
         'The shop’s table cannot store this coupon, so none was issued. Check that the user id is the shop’s member id. If it is, ask a developer to check the table’s constraints.',
       ledger_unavailable: 'The shop’s database cannot be checked, so no coupon can be issued now. Try again later.',
-      no_effect:
-        'No coupon can be issued now. Check whether the event is a draft or waits after a restore, or this coupon is being cancelled. After a restore, a developer must resume an ended event too.',
+      no_effect: 'No coupon can be issued now. Check whether the event is a draft, or this coupon is being cancelled.',
+      wins_may_be_missing:
+        'This event issues no coupons since the server was restored from a backup. Ask a developer to run “dibs campaign resume ID --missing-wins N”.',
       unconfirmed: 'This win is not confirmed yet, so it cannot be replaced.',
       stock_limit: 'This event has used all its possible codes. Create a new event.',
       in_use: 'This coupon has been used, so it cannot be replaced.',
       no_such_win: 'This coupon is already cancelled. Reload the page.',
       closed: 'The coupons of this event have expired. Extend their validity first.',
       recalled: 'The coupons of this event were recalled, so none can be granted.',
-      codes_missing: 'All imported codes are given out. Import another one first.',
+      codes_missing: 'No imported code is left. Import another one first.',
       draw_pending: 'The draw is about to take place. Try again after it.',
       cancellation_pending: 'The shop’s database has not responded yet. If the coupon is unused, it will be replaced.',
       lost: 'The server has not responded. Press again: only one coupon is issued.',

@@ -59,7 +59,11 @@ pub fn campaign(app: &App, id: &str, detail: Detail) -> Result<api::Campaign, Pr
     let mut shown = {
         let state = partition.state();
         let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
-        described(campaign, partition.number, issuing, now().max(state.now()), detail)
+        let grants_paused = detail.audience == Audience::Staff && campaign.may_reuse_lost_rank(state.era());
+        api::Campaign {
+            grants_paused: grants_paused.then_some(true),
+            ..described(campaign, partition.number, issuing, now().max(state.now()), detail)
+        }
     };
     if let Some(draw) = shown.draw.as_mut().filter(|draw| draw.state == DrawState::Drawn) {
         draw.verification = app.verifications.verify(partition, id, detail.draw_of);
@@ -112,6 +116,7 @@ fn described(
         issuing: if is_stalled { Issuing::Stalled } else { Issuing::Running },
         waitlisted: campaign.waiting(),
         may_be_missing: waits.then(|| campaign.uncertain_units()),
+        grants_paused: None,
         withheld: Some(campaign.withheld()).filter(|units| *units > 0),
         redeemed: (spec.max_redemptions > 0).then(|| campaign.redeemed()),
         round: round(spec, campaign.round_to_show(now)).map(|round| Round {

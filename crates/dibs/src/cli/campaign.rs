@@ -8,6 +8,7 @@ mod emergency;
 mod grant;
 mod links;
 mod plan;
+mod resume;
 mod settings;
 mod show;
 mod winners;
@@ -17,7 +18,7 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::Subcommand;
 use dibs_api::{
-    campaigns::{self, Campaign, CampaignPage, CampaignState, DrawSeed, Restock, Resume},
+    campaigns::{self, Campaign, CampaignPage, CampaignState, DrawSeed, Restock},
     journal::{CampaignChange, CampaignChanges, Difference, Signature, WriteOutcome},
 };
 use dibs_model::Setting;
@@ -114,7 +115,7 @@ pub(crate) enum CampaignCommand {
         /// ID of the campaign
         id: String,
     },
-    /// Accept claims again after a pause
+    /// Continue after a pause or a restore. An ended campaign stays ended
     Resume {
         /// ID of the campaign
         id: String,
@@ -258,12 +259,7 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
         }
         CampaignCommand::Pause { id } => post_action(id, "pause")?,
         CampaignCommand::Resume { id, missing_wins, confirm } => {
-            if missing_wins.is_some() {
-                eprintln!("{}.", Resume::WARNING);
-                confirm.ask(|| Ok(format!("Resume {id} now?")))?;
-            }
-            let request = Resume { missing_wins: missing_wins.map(Into::into) };
-            api.post(&format!("/v1/campaigns/{}/resume", encode_segment(id)), None, &request)?
+            resume::run(api, id, *missing_wins, confirm)?
         }
         CampaignCommand::Close { id, confirm } => {
             ask(confirm, id, "Close", "It cannot be opened again.")?;

@@ -76,7 +76,8 @@ fn describe(restore: &TakeOver) -> String {
         "The ledger has not been compared yet, and may have more wins. If this lasts, the server's messages say why\n"
     };
     text += "If the old server kept running, it may have given out later wins too. Their receipts are in the file copy.receipts of its data folder\n";
-    text += "Unassigned imported codes count as removed, unless their campaign had ended\n";
+    text += "Unassigned imported codes are blocked, because a lost win may have one\n";
+    text += "A campaign that had ended is not listed here. Before staff grant its coupons, resume it with --missing-wins N\n";
     let campaigns = &restore.campaigns;
     if campaigns.is_empty() {
         return text + "No campaign is paused by the restore\n";

@@ -127,7 +127,10 @@ fn resume_with_missing_wins_warns_of_lost_payments_and_of_limits() {
     let resumed = run_dibs(&["campaign", "resume", "summer", "--missing-wins", "1", "--url", &second.url()]);
     let warning = String::from_utf8_lossy(&resumed.stderr);
     assert!(resumed.status.success(), "{warning}");
-    assert!(warning.contains("Repeat lost payments first") && warning.contains("in no limit"), "{warning}");
+    assert!(
+        warning.contains("confirm the paid ones") && warning.contains("only the total stock"),
+        "{warning}"
+    );
 }
 
 #[test]
@@ -153,7 +156,7 @@ fn an_ended_campaign_grants_neither_the_code_nor_the_unit_of_a_lost_grant() {
     second.wait_for_ledger();
     let api = Api::new(&second.address);
     for (id, lost) in ids.into_iter().zip(lost) {
-        let rejection = grant(&api, id, "lee").expect_problem(409, "no_effect");
+        let rejection = grant(&api, id, "lee").expect_problem(409, "wins_may_be_missing");
         assert!(rejection["detail"].as_str().unwrap().contains("--missing-wins"), "{rejection}");
         let resumed = api.post(&format!("/v1/campaigns/{id}/resume"), &json!({ "missing_wins": 1 }));
         assert_eq!(resumed.expect_status(200)["state"], "closed");
@@ -168,4 +171,44 @@ fn an_ended_campaign_grants_neither_the_code_nor_the_unit_of_a_lost_grant() {
         assert_eq!(recovered["code"], lost["code"]);
     }
     assert_eq!(wait_for_exact_ledger(&api)["rows"], 6);
+}
+
+#[test]
+fn commands_say_what_a_restore_means_for_an_ended_campaign() {
+    let (first, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    let (api, copy) = (Api::new(&first.address), folder.path().join("copy"));
+    api.call("POST", "/v1/campaigns/old/codes", &[], b"CODE-1\nCODE-2\nCODE-3\n").expect_status(200);
+    api.post("/v1/campaigns", &json!({ "id": "old", "stock": 2, "imported_codes": true })).expect_status(201);
+    api.post("/v1/campaigns/old/close", &Value::Null).expect_status(200);
+    back_up(&first, &copy);
+    let lost = api
+        .post("/v1/campaigns/old/grants", &json!({ "user": "kim", "grant_reason": "complaint" }))
+        .expect_status(200);
+
+    let second = Server::start_in(&copy, &[]);
+    second.wait_for_ledger();
+    let expect = |args: &[&str], text: &str| {
+        let output = run_dibs(&[args, &["--url", &second.url()]].concat());
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(printed.contains(text), "{args:?}: {printed}");
+        printed
+    };
+    let file = |name: &str, text: &str| {
+        let path = folder.path().join(name);
+        std::fs::write(&path, text).unwrap();
+        path.to_str().unwrap().to_owned()
+    };
+    let receipts = file("receipts", lost["coupon"]["receipt"].as_str().unwrap());
+    expect(&["campaign", "show", "old"], "grants_paused");
+    expect(&["campaign", "resume", "old"], "Grants are still paused");
+    expect(&["take-over", "receipts", &receipts], "dibs campaign resume old --missing-wins N");
+    let (granted, unused) = (file("granted", "CODE-1\n"), file("unused", "CODE-3\n"));
+    expect(&["campaign", "import-codes", "next", &granted], "dibs campaign remove-codes old FILE");
+    expect(&["campaign", "remove-codes", "old", &unused], "removed");
+    expect(&["campaign", "import-codes", "next", &unused], "1 codes imported, 1 in all");
+    let resumed =
+        expect(&["campaign", "resume", "old", "--missing-wins", "1"], "removes the unused imported codes");
+    assert!(!resumed.contains("paused"), "{resumed}");
+    expect(&["take-over", "receipts", &receipts], "1 wins recovered");
+    expect(&["campaign", "winners", "old"], "CODE-1");
 }

@@ -83,7 +83,9 @@ pub(crate) fn check_standby(coverage: &Coverage) {
     let resume = |body: Value| api.post("/v1/campaigns/c/resume", &body);
     let rejected = resume(Value::Null).expect_problem(409, "wins_may_be_missing");
     assert_eq!(rejected["may_be_missing"], 3);
-    assert!(rejected["detail"].as_str().unwrap().contains("Repeat lost payments first"), "{rejected}");
+    assert!(rejected["detail"].as_str().unwrap().contains("confirm the paid ones"), "{rejected}");
+    api.post("/v1/campaigns/c/grants", &json!({ "user": "cho", "grant_reason": "complaint" }))
+        .expect_problem(409, "wins_may_be_missing");
     resume(json!({ "missing_wins": -1 })).expect_problem(422, "invalid_request");
 
     api.post("/v1/take-over/receipts", &json!({})).expect_problem(422, "invalid_request");

@@ -149,7 +149,7 @@ fn check_code_is_left(write: &Write) -> Result<(), Problem> {
     match needed {
         Some((id, needed)) if codes::count(&write.app, &id) < needed => {
             Err(Problem::new(ProblemType::CodesMissing)
-                .detail("every imported code is given out. Import another one first"))
+                .detail("every imported code is given out or removed. Import another one first"))
         }
         _ => Ok(()),
     }
@@ -221,17 +221,17 @@ async fn issue(write: &Write, command: &Command<'_>) -> Result<Rank, Problem> {
 fn explain(id: &str, refusal: Verdict) -> Problem {
     let problem = Problem::verdict(refusal);
     match refusal {
-        Verdict::SoldOut => problem.detail("no unit is free. Send add_unit to add one to the stock"),
+        Verdict::SoldOut => problem.detail("no unit is free. To add one to the stock, use --add-unit (add_unit)"),
         Verdict::PassesWaitlist { people } => {
-            problem.detail(format!("people ahead on the waitlist: {people}. Send skip_waitlist to pass them"))
+            problem.detail(format!("people ahead on the waitlist: {people}. To pass them, use --skip-waitlist (skip_waitlist)"))
         }
         Verdict::LimitReached(_) => problem.detail(
-            "the user has as many coupons as the campaign allows. Replace one of them with replaces_rank",
+            "the user has as many coupons as the campaign allows. Replace one of them with --replaces (replaces_rank)",
         ),
         Verdict::NotOpen => no_effect("the campaign is a draft. Publish it first"),
-        Verdict::Paused => no_effect(format!(
+        Verdict::Paused => Problem::new(ProblemType::WinsMayBeMissing).detail(format!(
             "a restore may have lost coupons of this campaign. First run `dibs campaign resume {id} --missing-wins N`, \
-             where N is the number of lost units. That does not reopen a campaign that has ended"
+             where N is the number of lost units"
         )),
         Verdict::Closed => {
             problem.detail("a coupon issued now would already have expired. Extend the validity first")

@@ -100,6 +100,9 @@ pub(crate) async fn receipts(write: Arc<Write>) -> Result<Plan, Problem> {
                 if may_meet_limit && has_limits && shown.outcome == Recovery::Recovered {
                     shown.detail = Some("unless the earlier receipts fill one of its limits".into());
                 }
+                if shown.outcome == Recovery::NotLost {
+                    shown.detail = resume_advice(&write.app, &shown).or(shown.detail);
+                }
                 shown.detail =
                     shown.detail.take().or_else(|| reservation_advice(&write.app, &shown).map(Into::into));
                 shown
@@ -112,6 +115,16 @@ pub(crate) async fn receipts(write: Arc<Write>) -> Result<Plan, Problem> {
     Ok(Plan::new(work("recover", None), step(true), step(false)))
 }
 
+/// What to do if the receipt is of a campaign that had ended before the backup. It has set no rank aside yet.
+fn resume_advice(app: &RouteState, receipt: &api::ReceiptOutcome) -> Option<String> {
+    let id = receipt.campaign.as_deref()?;
+    let state = app.flow.partition(id).state();
+    let campaign = state.campaign(id)?;
+    (campaign.may_reuse_lost_rank(state.era()) && receipt.rank? > campaign.last_used_rank()).then(|| {
+        format!("the campaign had ended. Run `dibs campaign resume {id} --missing-wins N`, and count this win in N. Then import the receipt again")
+    })
+}
+
 /// What is left to do if the win of a receipt is a reservation. A receipt does not prove a payment.
 fn reservation_advice(app: &RouteState, receipt: &api::ReceiptOutcome) -> Option<&'static str> {
     let id = receipt.campaign.as_deref()?;
@@ -119,9 +132,9 @@ fn reservation_advice(app: &RouteState, receipt: &api::ReceiptOutcome) -> Option
     let campaign = state.campaign(id).filter(|campaign| campaign.spec().hold_seconds > 0)?;
     match campaign.win_by_rank(receipt.rank?).map(|win| (win.status, win.issued)) {
         // A dry run adds no win.
-        None | Some((Status::Queued | Status::Reserved, _)) => {
-            Some("the win is a reservation. If the customer has paid, confirm it again, or it will expire")
-        }
+        None | Some((Status::Queued | Status::Reserved, _)) => Some(
+            "the win is a reservation. If it was paid or granted by staff, confirm it again, or it will expire",
+        ),
         Some((Status::Expired, false)) => Some(
             "the reservation has expired. If the customer has paid, refund the payment or give another coupon",
         ),

@@ -141,7 +141,7 @@ fn running() -> Vec<Route> {
             .appends()
             .problems(&[SoldOut, PassesWaitlist, LimitReached, NoSuchWin, InUse, Unconfirmed, DrawPending, NoEffect])
             .problems(&[Closed, Recalled, CodesMissing, StockLimit, CancellationPending])
-            .problems(&[RowExists, RowRefused, LedgerUnavailable]),
+            .problems(&[RowExists, RowRefused, LedgerUnavailable, WinsMayBeMissing]),
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/pause", campaigns::pause)
             .named("campaigns", "pause", "Pause a campaign. Claims are refused until it is resumed")
             .answers::<Campaign>()

@@ -6,7 +6,7 @@ use crate::cli::fields::format_fields;
 
 /// The first paragraphs: state, stock and times. The remaining fields are settings.
 const SUMMARY: [&[&str]; 3] = [
-    &["id", "title", "state", "issuing", "redemptions_stopped", "stopped_parts", "recall"],
+    &["id", "title", "state", "issuing", "grants_paused", "redemptions_stopped", "stopped_parts", "recall"],
     &[
         "stock",
         "won",

@@ -67,6 +67,7 @@ fn describe(check: &Value) -> Finding {
     let cause = check["value"]["error"].as_str().unwrap_or(match name {
         "backup" => "there is no recent backup. See `dibs backup --help`",
         "database" => "the ledger's database responds slowly",
+        "withheld" => "stock is withheld since a restore. See `dibs take-over show`",
         _ => "the event's page in the console explains why",
     });
     Finding { name: name.to_owned(), cause: cause.to_owned(), is_failure: check["ok"] != true }
