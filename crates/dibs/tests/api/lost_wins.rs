@@ -203,6 +203,7 @@ fn commands_say_what_a_restore_means_for_an_ended_campaign() {
     expect(&["campaign", "resume", "old"], "Grants are still paused");
     expect(&["take-over", "receipts", &receipts], "dibs campaign resume old --missing-wins N");
     let (granted, unused) = (file("granted", "CODE-1\n"), file("unused", "CODE-3\n"));
+    expect(&["campaign", "remove-codes", "old", "--all"], "0 codes removed");
     expect(&["campaign", "import-codes", "next", &granted], "dibs campaign remove-codes old FILE");
     expect(&["campaign", "remove-codes", "old", &unused], "removed");
     expect(&["campaign", "import-codes", "next", &unused], "1 codes imported, 1 in all");

@@ -105,7 +105,7 @@ impl OtherLists {
     /// `found` has the index of each code in the file, and its number in the list of the campaign.
     fn add(&mut self, app: &RouteState, file: &CodeFile, id: CampaignId, found: &[(usize, u32)]) {
         // A copy, because the decider waits while the state is locked.
-        let (numbers, has_ended, may_lack_grants): (CodeNumbers, bool, bool) = {
+        let (numbers, has_ended): (CodeNumbers, bool) = {
             let state = app.flow.partition(id.as_str()).state();
             let campaign = state.campaign(id.as_str());
             if campaign.is_some_and(|campaign| campaign.spec().codes != CodeSource::Imported) {
@@ -114,7 +114,6 @@ impl OtherLists {
             (
                 state.code_numbers(id.as_str()).cloned().unwrap_or_default(),
                 campaign.is_some_and(needs_no_codes),
-                campaign.is_some_and(|campaign| campaign.may_reuse_lost_rank(state.era())),
             )
         };
         let (mut won, mut unused) = (Vec::new(), Vec::new());
@@ -124,9 +123,6 @@ impl OtherLists {
             } else if !numbers.is_removed(*number) {
                 unused.push(*index);
             }
-        }
-        if let Some(first) = unused.iter().min().filter(|_| may_lack_grants) {
-            self.set_aside = Some((id.clone(), file.codes[*first].clone()));
         }
         if has_ended && !unused.is_empty() {
             self.leftovers.push((id.clone(), std::mem::take(&mut unused)));
@@ -152,8 +148,8 @@ impl OtherLists {
     pub(super) fn refuse_codes_in_use(&self) -> Result<(), Problem> {
         if let Some((campaign, (line, code))) = &self.set_aside {
             let detail = format!(
-                "{code} of line {line} may belong to a win of {campaign} that was lost in a restore. If your partner confirms that \
-                 these codes are unused, take them out with `dibs campaign remove-codes {campaign} FILE` first"
+                "{code} of line {line} may belong to a win of {campaign} that was lost in a restore. Import your receipts first. \
+                 Then release only the codes that no customer was given, with `dibs campaign remove-codes {campaign} FILE`"
             );
             return Err(refusal(detail, *line, code)
                 .with(|members| members.campaigns = Some(vec![campaign.to_string()])));
