@@ -5,7 +5,7 @@ use std::{ops::Deref, time::Duration};
 use anyhow::{Context, anyhow};
 use dibs_api::{
     operations::{Audit, Clock},
-    problem::{FullLimit, Problem},
+    problem::{FullLimit, Problem, ProblemType},
 };
 use dibs_outbound::{CallError, Client, Headers, Options, Response};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -169,7 +169,10 @@ impl ApiResponse {
         });
         let round = problem.next_round.zip(problem.opens_at);
         let round = round.map(|(round, at)| format!("round {round} opens at {}", local_time(at)));
-        let detail = Vec::from_iter(limit.or(problem.detail).into_iter().chain(round)).join("; ");
+        let key_advice = (problem.kind == ProblemType::AdminKeyRequired.info().uri)
+            .then(|| "set DIBS_ADMIN_KEY or --admin-key".into());
+        let detail =
+            Vec::from_iter(limit.or(key_advice).or(problem.detail).into_iter().chain(round)).join("; ");
         let colon = if detail.is_empty() { "" } else { ": " };
         Refused(format!("{}{colon}{detail} ({})", problem.title, self.status)).into()
     }

@@ -13,7 +13,7 @@ use dibs_coupon::receipt::ReceiptSigner;
 use dibs_flow::load_codes;
 use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, Ledger, ServerOptions};
-use dibs_log::{Store, folder::LEDGER_FILE};
+use dibs_log::{OpenError, Store, folder::LEDGER_FILE};
 use dibs_server::{
     data::{self},
     memory, open_ledger,
@@ -125,7 +125,10 @@ pub(crate) fn summary(report: &operations::Audit) -> String {
 /// Audits a data folder that no server uses. A backup is not modified.
 fn audit_folder(command: &AuditCommand, folder: &Path) -> anyhow::Result<Audit> {
     raise_open_file_limit();
-    let (store, view) = data::open_to_read(folder)?;
+    let (store, view) = data::open_to_read(folder).map_err(|error| match error.downcast_ref() {
+        Some(OpenError::Locked { .. }) => error.context("to audit a running server, omit --data"),
+        _ => error,
+    })?;
     let secret = command.secret.load(&store)?;
     let own = folder.join(LEDGER_FILE);
     let mut url = command.ledger.clone().map_or_else(|| memory::default_ledger(folder), Ok)?;

@@ -70,6 +70,7 @@ fn a_data_folder_can_be_used_by_one_process_only() {
     ] {
         let stderr = expect_exit(&run_dibs(&args), 3);
         assert!(stderr.contains(folder) && stderr.contains("in use"), "{stderr}");
+        assert_eq!(stderr.contains("omit --data"), args[0] == "audit", "{stderr}");
     }
     assert!(!into.exists());
     assert_eq!(Api::new(&server.address).get("/healthz").status, 200);

@@ -222,7 +222,9 @@ impl App {
         headers: &HeaderMap,
     ) -> Result<Option<String>, Problem> {
         let refusal = || {
-            Problem::unauthorized("only the shop's backend may do this (--backend-only): send its API key")
+            Problem::unauthorized(
+                "only the shop's backend may do this (--backend-only), and its API key is missing, unknown, revoked or expired",
+            )
         };
         if self.is_backend_only && permitted == ACT_FOR_USER {
             return Err(refusal());

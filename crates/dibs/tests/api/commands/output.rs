@@ -33,7 +33,10 @@ fn status_succeeds_only_if_every_check_has_run_and_passed() {
     let text = shell.retry(&format!("status {at}"));
     assert!(text.contains("summer") && !text.contains("hidden"), "{text}");
 
-    expect_exit(&run_dibs(&["status", "--url", &url]), 1);
+    let without_key = run_dibs(&["status", "--url", &url]);
+    expect_exit(&without_key, 1);
+    let printed = String::from_utf8([without_key.stdout, without_key.stderr].concat()).unwrap();
+    assert!(printed.contains("DIBS_ADMIN_KEY"), "{printed}");
     let viewer = shell.run(&format!("key create eye --role viewer {at}"));
     assert!(failing_sources(&["--url", &url, "--admin-key", viewer.trim()]).contains(&json!("dead_letters")));
 
