@@ -234,7 +234,7 @@ impl Allotment {
         (keys(false), keys(true))
     }
 
-    /// The part that these keys name: a value of one choice, a round from `first_round` on, or both.
+    /// Parses which part of a campaign is meant, such as `store=gangnam`, `round=3`, or both. Rejects rounds before `first_round`.
     pub fn part(&self, per: &Keys, first_round: u32) -> Result<Part, String> {
         let mut part = Part::default();
         for (name, value) in per.iter() {

@@ -82,6 +82,6 @@ fn write(log: &PartitionLog, batches: impl Iterator<Item = Vec<u8>>) -> usize {
         // If this fails too, the relay meets the error and reports it.
         let _ = log.reset();
     }
-    // The broker commits this partition too, so only the log knows the fate of a batch.
+    // The built-in Kafka broker also commits this partition, so the result of our commit does not tell which batches are durable.
     appended.into_iter().take_while(|batch| matches!(log.durable(*batch).now_or_never(), Some(Ok(_)))).count()
 }

@@ -166,7 +166,7 @@ impl Settings {
         self.current().attachments.withdrawals.get(mark).copied().unwrap_or(0)
     }
 
-    /// Withdraws the personal links with these marks. A mark must not show its user.
+    /// Revokes personal links. Each mark is a keyed hash of campaign and user, so that the settings store no user id.
     pub fn withdraw_links(&self, marks: &[String]) -> Result<(), String> {
         let _change = self.change.lock().expect("no panic while locked");
         let at = self.clock.now().0.max(self.current().attachments.latest_withdrawal + 1).to_string();

@@ -20,7 +20,7 @@ impl Column {
         matches!(self.dialect, Dialect::Mysql | Dialect::Sqlite)
     }
 
-    /// The statement that takes ids for new rows, if their insert does not. It leaves room for those that the application takes next.
+    /// SQL that reserves ids in a sequence table, plus one block as a gap before the shop's next ids. `None` without such a table.
     pub(super) fn take_ids(&self, rows: usize) -> Option<String> {
         let (name, size) = self.sequence().filter(|_| self.has_sequence_table())?;
         Some(format!("UPDATE {name} SET next_val = next_val + {}", rows + size))

@@ -67,7 +67,7 @@ pub(super) fn is_like(text: &str, known: &str) -> bool {
     if signs(text) == signs(known) {
         is_random || kinds(text) == kinds(known) && text.len() * 2 >= known.len()
     } else {
-        // Somebody has typed it without its hyphens, or with them.
+        // Only one of the two codes has hyphens, such as `AB12CD34` beside `EF56-GH78`.
         signs(text).is_empty() != signs(known).is_empty()
             && text.is_ascii()
             && kinds(text) == kinds(known)
