@@ -9,8 +9,13 @@ use crate::{
 };
 
 fn wait_for_status(node: &Server, state: &str) -> Value {
+    let mut previous = Value::Null;
     wait_until(state, || {
         let status = call(node, "GET", "/v1/campaigns/c", "").json()["intake"].clone();
+        if status != previous {
+            println!("{}: {status}", node.address);
+            previous = status.clone();
+        }
         (status["state"] == state && status["lag"] == 0).then_some(status)
     })
 }
