@@ -84,7 +84,7 @@ fn messages_of_spring_win_for_their_user_or_are_visible_errors() {
         (usual(), message(r#"["shop.Request",{"couponId":1,"userId":11}]"#), Invalid("JSON object")),
         (format("long"), message(11_i64.to_be_bytes()), Wins),
         (format("string"), message(11_i64.to_be_bytes()), Invalid("intake_format long")),
-        (format("string"), message(11_i32.to_be_bytes()), Invalid("control")),
+        (format("string"), message(11_i32.to_be_bytes()), Invalid("not text")),
         (format("long"), message("20260011"), Invalid("intake_format string")),
         (declared("key=1", ""), keyed("1"), Wins),
         (declared("key=1", ""), keyed(1_i64.to_be_bytes()), Wins),
@@ -100,6 +100,11 @@ fn messages_of_nestjs_win_for_their_user_or_are_visible_errors() {
         (usual(), message(r#"{"couponId":"1","userId":"11"}"#), Wins),
         (declared("field:data.couponId=1", "data.user.id"), envelope(), Wins),
         (usual(), envelope(), Invalid("found: data, pattern")),
+        // Confluent's serializers: a zero byte, the schema id, and then Avro or JSON.
+        (format("string"), message(b"\0\0\0\0\x07\x02\xce\x49"), Invalid("cannot read Avro")),
+        (format("string"), message(b"\0\0\0\0\x07\x06kim"), Invalid("registry. Send a string")),
+        (format("long"), message(b"\0\0\0\0\x07\x06kim"), Invalid("cannot read Avro")),
+        (format("json"), message(b"\0\0\0\0\x07{\"user\":11}"), Invalid("schema registry")),
         (format("string"), message("[object Object]"), Invalid("not JSON")),
         (usual(), message(r#"{"couponId":1,"userId":1e+21}"#), Invalid("userId must be")),
         (declared("header:coupon=1", ""), with_header("1"), Wins),
@@ -119,7 +124,7 @@ fn messages_of_dotnet_win_for_their_user_or_are_visible_errors() {
         (format("string"), message("\u{feff}{\"userId\":11}"), Wins),
         (pascal(), message(utf16), Invalid("not JSON")),
         // The wire format of a schema registry.
-        (pascal(), message([b"\0\0\0\0\x01", json.as_bytes()].concat()), Invalid("not a JSON object")),
+        (pascal(), message([b"\0\0\0\0\x01", json.as_bytes()].concat()), Invalid("schema registry")),
         (declared("key=1", ""), keyed(1_i32.to_be_bytes()), Wins),
         (declared("key=1", ""), message("11"), Invalid("no key")),
     ]);

@@ -15,6 +15,8 @@ use crate::records::USER_MEMBERS;
 const BOM: &[u8] = b"\xef\xbb\xbf";
 /// Maximum number of field names that an error lists.
 const LISTED_FIELDS: usize = 12;
+/// A record of a schema registry can have 8 bytes too, and `long` would then read the wrong user from it.
+const UNSUPPORTED: &str = "Dibs cannot read Avro, Protobuf or the wire format of a schema registry";
 
 /// The decoded value of a record.
 pub(super) enum Body<'a> {
@@ -69,6 +71,15 @@ fn is_json(value: &[u8]) -> bool {
     matches!(value.trim_ascii_start().first(), Some(b'{' | b'[' | b'"'))
 }
 
+/// Explains a binary value. Only the operator knows which serializer wrote it.
+fn not_text(value: &[u8]) -> String {
+    let advice = match value.len() {
+        8 => "Use intake_format long only if the producer uses Java's LongSerializer",
+        _ => "Send a string or plain JSON",
+    };
+    format!("the value is not text. {UNSUPPORTED}. {advice}")
+}
+
 impl<'a> Body<'a> {
     fn decode(format: IntakeFormat, value: Option<&'a [u8]>) -> Result<Body<'a>, String> {
         let value = value.ok_or("the value must name a user, and is null")?;
@@ -79,14 +90,13 @@ impl<'a> Body<'a> {
                     Err("the value is a string of digits, so the campaign needs intake_format string".into())
                 }
                 Ok(long) => Ok(Body::Id(i64::from_be_bytes(long).to_string().into())),
-                Err(_) => Err(format!("a long has 8 bytes, this has {}", value.len())),
+                Err(_) => Err(format!("a long has 8 bytes, this has {}. {UNSUPPORTED}", value.len())),
             },
+            // The magic byte of a schema registry. The rest can be valid UTF-8.
+            _ if value.starts_with(&[0]) => Err(not_text(value)),
             IntakeFormat::String if !is_json(text) => match std::str::from_utf8(text) {
                 Ok(id) if !is_long(value) => Ok(Body::Id(id.into())),
-                _ => {
-                    Err("the value is not text; if it is a Java long, the campaign needs intake_format long"
-                        .into())
-                }
+                _ => Err(not_text(value)),
             },
             IntakeFormat::String | IntakeFormat::Json => Body::from_json(text.into()),
         }
