@@ -245,3 +245,14 @@ fn a_dry_run_names_the_failed_running_and_stopped_groups_of_the_topic() {
         .map(|(group, count)| json!({"topic": topic, "group": group, "dead_letters": count}));
     assert_eq!(kafka.run_json(&dry_run)["consumer_groups"], json!(expected));
 }
+
+#[test]
+fn a_time_without_a_zone_is_reported_as_utc() {
+    let kafka = Kafka::start();
+    for flag in ["--since", "--until"] {
+        let stderr = |time, code| kafka.run(&["dead-letter", "list", flag, time], code).1;
+        assert!(stderr("2026-07-01T12:00", 0).contains("read as UTC"));
+        assert_eq!(stderr("2026-07-01T12:00+09:00", 0), "");
+        assert!(stderr("noon", 2).contains(&dibs_api::Time::parse("noon").unwrap_err()));
+    }
+}

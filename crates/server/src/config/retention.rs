@@ -34,8 +34,7 @@ impl Retention {
 
 /// The offset is required, because 04:00 in a container is lunchtime in Seoul.
 fn time_of_day(text: &str) -> anyhow::Result<Timestamp> {
-    let time = format!("2000-01-01T{text}").parse::<jiff::Timestamp>();
-    time.map(|time| Timestamp(time.as_millisecond())).map_err(|_| {
+    dibs_api::Time::parse(&format!("2000-01-01T{text}")).map_err(|_| {
         anyhow!(
             "--erase-at must be a time of day with its offset from UTC, such as 04:00+09:00, and is {text:?}"
         )

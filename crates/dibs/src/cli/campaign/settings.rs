@@ -106,8 +106,8 @@ fn change_option(setting: Setting) -> Arg {
 
 /// Rejects past times, because a mistyped year would open the campaign irreversibly. The server validates the format.
 fn parse_new_opening(text: &str) -> Result<String, &'static str> {
-    match text.parse::<jiff::Timestamp>() {
-        Ok(time) if time < now() => {
+    match dibs_api::Time::parse(text) {
+        Ok(time) if has_passed(Some(time)) => {
             Err("it is in the past. To open the campaign at once, use --opens-at now")
         }
         _ => Ok(text.to_owned()),

@@ -77,18 +77,19 @@ pub(crate) struct Selection {
     /// Only records with this header. Can be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     header: Vec<String>,
-    /// Only records since this time, such as 2026-07-01T12:00:00.000 (UTC) or 2026-07-01T12:00:00+09:00
+    /// Only records since this time, such as 2026-07-01T12:00:00+09:00. A time without a zone is UTC
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
-    /// Only records before this time
+    /// Only records before this time. A time without a zone is UTC
     #[arg(long, value_name = "TIME")]
     until: Option<String>,
 }
 
 impl Selection {
     fn filter(&self) -> anyhow::Result<Filter> {
-        let time =
-            |text: &Option<String>| text.as_deref().map(parse_datetime).transpose().map_err(invalid_args);
+        let time = |flag, text: &Option<String>| {
+            text.as_deref().map(|text| parse_datetime(flag, text)).transpose().map_err(invalid_args)
+        };
         let header = |pair: &String| {
             split_pair(pair, "--header").map(|(name, value)| (name.to_owned(), value.to_owned()))
         };
@@ -97,8 +98,8 @@ impl Selection {
             cause: self.cause.clone(),
             key: self.key.clone(),
             headers: self.header.iter().map(header).collect::<Result<_, _>>()?,
-            from: time(&self.since)?,
-            to: time(&self.until)?,
+            from: time("--since", &self.since)?,
+            to: time("--until", &self.until)?,
         })
     }
 

@@ -45,8 +45,7 @@ pub(crate) struct ResetOffsets {
     /// Skip this number of records. A negative number goes back
     #[arg(long, group = "to", value_name = "N", allow_hyphen_values = true)]
     shift_by: Option<i64>,
-    /// Continue at the first record since this time, such as 2026-07-01T12:00:00.000 (UTC) or
-    /// 2026-07-01T12:00:00+09:00
+    /// Continue at the first record since this time, such as 2026-07-01T12:00:00+09:00. A time without a zone is UTC
     #[arg(long, group = "to", value_name = "TIME")]
     to_datetime: Option<String>,
     /// Continue at the first record of the last hours or days, such as PT1H30M or P7D
@@ -97,7 +96,9 @@ impl ResetOffsets {
         } else if let Some(shift) = self.shift_by {
             ResetTarget::Shift(shift)
         } else if let Some(time) = &self.to_datetime {
-            ResetTarget::Position(OffsetSpec::Time(parse_datetime(time).map_err(invalid_args)?))
+            ResetTarget::Position(OffsetSpec::Time(
+                parse_datetime("--to-datetime", time).map_err(invalid_args)?,
+            ))
         } else if let Some(duration) = &self.by_duration {
             ResetTarget::Position(OffsetSpec::Time(
                 now_ms() - parse_duration(duration).map_err(invalid_args)?,

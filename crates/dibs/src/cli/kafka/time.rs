@@ -2,25 +2,27 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use jiff::{Span, SpanRelativeTo, Timestamp, Unit, civil::DateTime};
+use dibs_api::Time;
+use jiff::{Span, SpanRelativeTo, Unit, civil::DateTime};
 
 /// Returns the current time in milliseconds since 1970.
 pub(super) fn now_ms() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_millis() as i64)
 }
 
-/// Parses a time such as `2026-07-01T12:00:00.000`. Returns milliseconds since 1970.
+/// Parses the time of a flag as the API does. Returns milliseconds since 1970.
 ///
-/// The time is in UTC unless it ends with a zone, such as `+09:00`.
-pub(super) fn parse_datetime(text: &str) -> Result<i64, String> {
-    if let Ok(time) = text.parse::<Timestamp>() {
-        return Ok(time.as_millisecond());
-    }
-    let time: DateTime = text.parse().map_err(|_| {
-        format!("{text} is not a time such as 2026-07-01T12:00:00.000 (UTC) or 2026-07-01T12:00:00+09:00")
-    })?;
-    let utc = time.to_zoned(jiff::tz::TimeZone::UTC).map_err(|e| e.to_string())?;
-    Ok(utc.timestamp().as_millisecond())
+/// A time without a zone is UTC, as in Kafka's tools. It causes a warning, because people usually mean their local time.
+pub(super) fn parse_datetime(flag: &str, text: &str) -> Result<i64, String> {
+    let as_utc = || {
+        let time = Time::parse(&format!("{}Z", text.parse::<DateTime>().ok()?)).ok()?;
+        eprintln!(
+            "dibs: warning: {flag} {text} has no zone, so it is read as UTC. Add Z, or an offset such as +09:00"
+        );
+        Some(time)
+    };
+    let time = Time::parse(text).or_else(|error| as_utc().ok_or_else(|| format!("{flag}: {error}")))?;
+    Ok(time.0)
 }
 
 /// Parses an ISO 8601 duration such as `P7D` or `PT1H30M`. Returns milliseconds.
@@ -37,6 +39,8 @@ mod tests {
 
     #[test]
     fn times_without_a_zone_are_utc() {
+        let parse_datetime = |text| parse_datetime("--since", text);
+        assert_eq!(parse_datetime("1970-01-02"), Ok(86_400_000));
         assert_eq!(parse_datetime("1970-01-01T00:00:01.500"), Ok(1_500));
         assert_eq!(parse_datetime("1970-01-01T09:00:00+09:00"), Ok(0));
         assert_eq!(parse_datetime("1970-01-01T00:00:02Z"), Ok(2_000));
