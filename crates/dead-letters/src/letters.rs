@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 
 use crate::{
     cursor::Cursor,
-    failure::is_dead_letter_topic,
+    failure::{is_dead_letter_topic, is_named_after},
     filter::Filter,
     handled::{HANDLED_TOPIC, Handled, topic_ids},
     letter::{Letter, LetterId},
@@ -29,6 +29,13 @@ pub fn dead_letter_topics(all: &[TopicDescription], name: Option<&str>) -> Vec<T
             && name.is_none_or(|name| topic.name.contains(name))
     };
     all.iter().filter(is_selected).cloned().collect()
+}
+
+/// Whether a topic has this name, or a dead-letter topic is named after it.
+///
+/// [`dead_letter_topics`] also finds `orders-dlt` for the misspelt `order`, and the filter then selects no record.
+pub fn is_known_topic(all: &[TopicDescription], name: &str) -> bool {
+    all.iter().any(|topic| topic.name == name || is_named_after(&topic.name, name))
 }
 
 /// The order in which records are read. Each partition keeps its own order.

@@ -32,7 +32,7 @@ pub use filter::Filter;
 pub use groups::{Group, Groups};
 pub use handled::{HANDLED_TOPIC, Handled, Outcome};
 pub use letter::{Letter, LetterId, format_time};
-pub use letters::{Letters, Order, dead_letter_topics};
+pub use letters::{Letters, Order, dead_letter_topics, is_known_topic};
 pub use original::Original;
 pub use replay::{Limits, Replay, ReplayError, Replayed};
 pub use transform::{FILTER_COMMAND, Transform, TransformError, run_filter_process};

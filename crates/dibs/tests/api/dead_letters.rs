@@ -122,6 +122,7 @@ fn check_invalid_calls(api: &Api<'_>) {
     for call in ["replay", "drop"] {
         api.post(&format!("/v1/dead-letters/none/{call}"), &json!({})).expect_problem(404, "unknown_topic");
     }
+    api.post("/v1/dead-letters/order/replay", &json!({})).expect_problem(404, "unknown_topic");
     let replay = |request: Value| api.post("/v1/dead-letters/orders/replay", &request);
     replay(json!({"rate": 0})).expect_problem(422, "invalid_request");
     let invalid = replay(json!({"transform": ".a |"}));

@@ -256,3 +256,13 @@ fn a_time_without_a_zone_is_reported_as_utc() {
         assert!(stderr("noon", 2).contains(&dibs_api::Time::parse("noon").unwrap_err()));
     }
 }
+
+#[test]
+fn a_replay_of_a_part_of_a_topic_name_fails() {
+    let kafka = Kafka::start();
+    let topic = start(&kafka);
+    for (command, code) in [("replay", 1), ("drop", 0)] {
+        let (_, error) = kafka.run(&["dead-letter", command, "--topic", &topic[2..], "--execute"], code);
+        assert!(error.contains(&format!("Did you mean {topic}?")), "{error}");
+    }
+}

@@ -20,7 +20,7 @@ use dibs_api::{
 use dibs_client::{ClientConfig, ClientError, Cluster, ResponseError};
 use dibs_dead_letters::{
     Cursor, DryRun, Filter, Group, Groups, Letter, Letters, Limits, Order, Outcome, Replay, ReplayError,
-    Transform, TransformError, dead_letter_topics,
+    Transform, TransformError, dead_letter_topics, is_known_topic,
 };
 use dibs_flow::Work;
 use tokio::{
@@ -80,7 +80,10 @@ impl DeadLetters {
         let all = within(cluster.topics(None, false)).await?.map_err(kafka_failed)?;
         let all: Vec<_> = all.into_iter().flatten().collect();
         let topics = dead_letter_topics(&all, topic);
-        if let Some(topic) = topic.filter(|_| topics.is_empty()) {
+        let is_replay = order == Order::OriginalTime;
+        if let Some(topic) =
+            topic.filter(|name| topics.is_empty() || is_replay && !is_known_topic(&all, name))
+        {
             return Err(unknown_topic(format!("there is no topic with dead-lettered records of {topic}")));
         }
         within(Letters::open(cluster, &topics, filter, order, after)).await?.map_err(kafka_failed)

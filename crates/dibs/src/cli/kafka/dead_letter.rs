@@ -5,7 +5,7 @@ use dibs_api::events::{ReceivingGroup, ReplayExample, Replayed};
 use dibs_client::{Cluster, TopicDescription};
 use dibs_dead_letters::{
     DryRun, Filter, Group, Groups, Letter, Letters, Limits, Order, Outcome as Handling, Replay, ReplayError,
-    Transform, TransformError, dead_letter_topics, format_time,
+    Transform, TransformError, dead_letter_topics, format_time, is_known_topic,
 };
 use serde_json::json;
 
@@ -13,7 +13,7 @@ use super::{
     connection::{ConnectionArgs, block_on, split_pair},
     error::{invalid_args, refused, with_exit_code},
     output::{print, print_execute_hint, print_json},
-    select::{all_topics, find_topic},
+    select::{all_topics, find_topic, unknown_topic},
     time::parse_datetime,
 };
 use crate::cli::table::format_table;
@@ -104,7 +104,7 @@ impl Selection {
     }
 
     /// Returns the dead-letter topics.
-    async fn topics(&self, cluster: &Cluster) -> anyhow::Result<Vec<TopicDescription>> {
+    async fn topics(&self, cluster: &Cluster, is_replay: bool) -> anyhow::Result<Vec<TopicDescription>> {
         let all = all_topics(cluster).await?;
         if self.topic.is_empty() {
             return Ok(dead_letter_topics(&all, None));
@@ -116,6 +116,14 @@ impl Selection {
                 // Reports a wrong name, with a similar one.
                 find_topic(cluster, name).await?;
                 return Err(refused(format!("topic {name} has no dead letters: there is no {name}-dlt")));
+            }
+            if !is_known_topic(&all, name) {
+                let error = unknown_topic(cluster, name).await;
+                if is_replay {
+                    return Err(error);
+                }
+                // The records of a deleted topic can still be shown and dropped.
+                eprintln!("dibs: warning: {error}");
             }
             found.extend(topics);
         }
@@ -139,8 +147,8 @@ pub(crate) fn run(
     let properties = connection.properties()?;
     block_on(async {
         let cluster = connection.connect(properties).await?;
-        let topics = selection.topics(&cluster).await?;
         let is_replay = matches!(command, DeadLetterCommand::Replay { .. });
+        let topics = selection.topics(&cluster, is_replay).await?;
         let order = if is_replay { Order::OriginalTime } else { Order::Partitions };
         let mut letters =
             Letters::open(&cluster, &topics, filter, order, None).await.map_err(with_exit_code)?;
