@@ -41,7 +41,7 @@ pub use commands::shared_flags;
 pub use coupon_table::read_coupon_table;
 pub(crate) use events::EventsConfig;
 pub use events::{is_webhook, webhook};
-pub use log::{LogPlace, LogSetting};
+pub use log::{LOG_LEVEL_ADVICE, LogPlace, LogSetting};
 use redacted::is_secret_name;
 pub use redacted::{KafkaSetting, LedgerSetting, Redacted};
 pub(crate) use retention::Retention;
@@ -80,6 +80,7 @@ impl ConfigSource {
     pub fn load(&self) -> anyhow::Result<Config> {
         let settings = self.read()?.with_defaults();
         let validated = ServerConfig::new(settings.clone())?;
+        validated.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         Ok(Config { source: self.clone(), settings, validated })
     }
 
@@ -180,6 +181,8 @@ pub(crate) struct ServerConfig {
     pub(crate) sagas: Vec<Definition>,
     /// How the shop presents its event pages.
     pub(crate) shop: Shop,
+    /// Valid settings that are probably mistakes.
+    warnings: Vec<String>,
 }
 
 impl ServerConfig {
@@ -209,6 +212,7 @@ impl ServerConfig {
         }
         // Before the ledger, whose default comes from it.
         cluster::check_places(&settings)?;
+        let warnings = Vec::from_iter(settings.log.as_ref().map_or(Ok(None), LogSetting::check_folder)?);
         let ledger = settings.ledger.as_ref().expect("has a default").url()?;
         let ledger_name =
             dibs_sql::without_password(settings.ledger.as_ref().expect("has a default").reveal());
@@ -258,6 +262,7 @@ impl ServerConfig {
             gate,
             secret,
             sagas,
+            warnings,
         })
     }
 }

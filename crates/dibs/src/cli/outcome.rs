@@ -2,8 +2,9 @@
 
 use std::fmt;
 
-use clap::error::{ContextKind, ContextValue};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 pub(crate) use dibs_server::InvalidConfig;
+use dibs_server::config::LOG_LEVEL_ADVICE;
 
 /// Result of a command that ran without an error.
 pub(crate) enum Outcome {
@@ -45,6 +46,20 @@ pub(crate) fn name_variable(mut error: clap::Error, args: &[String]) -> clap::Er
     if !is_argument && std::env::var_os(&variable).is_some_and(|value| !value.is_empty()) {
         let tip = format!("the variable {variable} sets {flag}. Unset it for this command").into();
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip]));
+    }
+    error
+}
+
+/// Replaces clap's tip for a flag such as `--log-level`. It would suggest `--log`, which is the location of the data.
+pub(crate) fn advise_on_logging(mut error: clap::Error) -> clap::Error {
+    let text = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
+    let (typed, suggested) = (text(ContextKind::InvalidArg), text(ContextKind::SuggestedArg));
+    if error.kind() == ErrorKind::UnknownArgument && typed.starts_with("--log") {
+        if suggested == "--log" {
+            error.remove(ContextKind::SuggestedArg);
+            error.remove(ContextKind::Usage);
+        }
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![LOG_LEVEL_ADVICE.into()]));
     }
     error
 }

@@ -598,3 +598,20 @@ fn a_server_outlives_the_reader_of_its_addresses() {
     let status = server.wait().unwrap();
     assert!(has_started, "{status}");
 }
+
+#[test]
+fn a_log_level_starts_no_empty_installation() {
+    let folder = tempfile::tempdir().unwrap();
+    let serve = |flag, value, code| {
+        let mut command = dibs_command(&["serve", "--print-config", flag, value]);
+        let output = command.current_dir(folder.path()).output().unwrap();
+        expect_exit(&output, code);
+        stderr(&output)
+    };
+    let tip = serve("--log-level", "debug", 2);
+    assert!(tip.contains("RUST_LOG") && !tip.contains("'--log'"), "{tip}");
+    assert!(serve("--log", "debug", 2).contains("RUST_LOG"));
+    assert!(serve("--log", "verbose", 0).contains("empty installation"));
+    Server::start_in(&folder.path().join("debug"), &[]).stop();
+    assert_eq!(serve("--log", "debug", 0), "");
+}

@@ -1,14 +1,18 @@
 //! Where the log is: in a folder, in Kafka or in a database.
 
-use std::fmt;
+use std::{fmt, path::Path};
 
-use anyhow::{anyhow, bail};
+use anyhow::{anyhow, bail, ensure};
+use dibs_log::folder::TOPICS_FILE;
 use dibs_sql::{DatabaseUrl, without_password};
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::redacted::LedgerSetting;
 
-const KAFKA_SCHEME: &str = "kafka://";
+pub(super) const KAFKA_SCHEME: &str = "kafka://";
+
+/// Advice for people who take `--log` for a setting of the log messages.
+pub const LOG_LEVEL_ADVICE: &str = "for more log messages, use -v, -vv or RUST_LOG=debug";
 
 /// The value of `--log`, or a side of `dibs migrate`. Its output omits a password.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
@@ -52,6 +56,20 @@ impl LogSetting {
             Ok(LogPlace::Folder(folder)) => Some(folder),
             _ => None,
         }
+    }
+
+    /// Rejects a log level that would start an empty installation. Returns a warning for any other new folder.
+    pub(super) fn check_folder(&self) -> anyhow::Result<Option<String>> {
+        let is_new = |folder: &&str| !Path::new(folder).join(TOPICS_FILE).exists();
+        let Some(folder) = self.folder().filter(is_new) else { return Ok(None) };
+        // `Level` also parses numbers, which are plausible names of folders.
+        let is_level =
+            folder.parse().is_ok_and(|level: tracing::Level| level.as_str().eq_ignore_ascii_case(folder));
+        ensure!(
+            !is_level,
+            "--log {folder} would start an empty installation in ./{folder}. If you want this, use --data {folder}; {LOG_LEVEL_ADVICE}"
+        );
+        Ok(Some(format!("--log {folder} starts an empty installation in that folder; {LOG_LEVEL_ADVICE}")))
     }
 
     /// Whether the value names a Kafka cluster.
