@@ -13,7 +13,7 @@ CRATES = {
     "coupon keys audit": "demo docs console examples",
     "ledger sql conformance": "databases crash ledger-faults relay-faults",
     "relay": "databases docs examples relay-faults",
-    "reconcile backup dead-letters trace outbound": "databases docs",
+    "reconcile backup dead-letters trace outbound setting-file": "databases docs",
     "takeover clock": "databases crash ledger-faults fresh-seeds",
     "erasure": "databases docs cluster-erasure",
     "api http routes": "docs reference console event-page openapi examples gateway",

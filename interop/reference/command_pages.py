@@ -127,7 +127,8 @@ def format_variables(commands: list[Command], shared: list[Option]) -> Iterator[
     yield "## Variables"
     yield (
         "A flag overrides its variable. An empty variable counts as not set. Dibs rejects an empty variable if the\n"
-        "default would weaken security or use another place for the data."
+        "default would weaken security or use another place for the data.\n"
+        "Each secret can come [from a variable or a file](configuration.md#secrets-from-variables-and-files)."
     )
     rows = [[f"`{name}`", f"`{flag}`", ", ".join(dict.fromkeys(links))] for (name, flag), links in places.items()]
     yield table(["variable", "flag", "described at"], sorted(rows))

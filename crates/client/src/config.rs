@@ -50,6 +50,12 @@ impl ClientConfig {
     pub fn new(bootstrap: Option<&str>, properties: &mut Properties) -> Result<ClientConfig, ClientError> {
         let from_file = properties.take("bootstrap.servers");
         let servers = bootstrap.map(str::to_owned).or(from_file).unwrap_or_default();
+        // Checked first, because later errors quote the address.
+        if servers.contains(['@', '?']) {
+            return Err(ClientError::Config(
+                "the address of a Kafka broker cannot contain a login or a query. Put sasl.jaas.config into the client settings".into(),
+            ));
+        }
         let bootstrap = servers.split(',').map(str::trim).filter(|s| !s.is_empty());
         let bootstrap = bootstrap.map(checked_address).collect::<Result<Vec<_>, _>>()?;
         if bootstrap.is_empty() {

@@ -1,7 +1,7 @@
 //! CAs and client certificates.
 
 use std::{
-    env, fs,
+    env, io,
     path::{Path, PathBuf},
 };
 
@@ -75,9 +75,9 @@ fn with_file(
     Ok(certificates)
 }
 
-/// Reads a file without the byte order marks that Windows' editors write. `cat` may have joined it from files without a last newline.
-fn read_pem(file: &Path) -> Result<Vec<u8>, CallError> {
-    let bytes = fs::read(file).map_err(|error| unreadable(file, error))?;
+/// Removes the byte order marks that Windows' editors write. `cat` may have joined the file from parts without a last newline.
+fn normalize_pem(read: io::Result<Vec<u8>>) -> Result<Vec<u8>, CallError> {
+    let bytes = read.map_err(|error| CallError::Config(error.to_string()))?;
     Ok(String::from_utf8_lossy(&bytes)
         .replace('\u{feff}', "")
         .replace("----------BEGIN", "-----\n-----BEGIN")
@@ -97,13 +97,17 @@ pub(crate) fn config(
 }
 
 impl Identity {
+    fn read_key(&self) -> Result<Vec<u8>, CallError> {
+        normalize_pem(dibs_setting_file::read_secret("the private key", &self.key))
+    }
+
     /// Reads both files.
     ///
     /// # Errors
     /// [`CallError::Config`] if a file cannot be read, or the key is not that of the certificate.
     pub fn read(&self) -> Result<CertifiedKey, CallError> {
         let chain = read_certificates(&self.certificate)?;
-        let key = PrivateKeyDer::from_pem_slice(&read_pem(&self.key)?).map_err(|_| no_key(&self.key))?;
+        let key = PrivateKeyDer::from_pem_slice(&self.read_key()?).map_err(|_| no_key(&self.key))?;
         CertifiedKey::from_der(chain, key, &ring::default_provider()).map_err(|error| {
             let (key, certificate) = (self.key.display(), self.certificate.display());
             let cause = match error {
@@ -123,7 +127,7 @@ impl Identity {
 fn read_identity(identity: &Identity) -> Result<ClientCert, CallError> {
     // With a key that does not fit, ureq would panic at the first connection.
     let chain: Vec<_> = identity.read()?.cert.iter().map(for_ureq).collect();
-    let key = PrivateKey::from_pem(&read_pem(&identity.key)?).map_err(|_| no_key(&identity.key))?;
+    let key = PrivateKey::from_pem(&identity.read_key()?).map_err(|_| no_key(&identity.key))?;
     Ok(ClientCert::new_with_certs(&chain, key))
 }
 
@@ -135,7 +139,7 @@ fn no_key(file: &Path) -> CallError {
 }
 
 fn read_certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, CallError> {
-    let pem = read_pem(file)?;
+    let pem = normalize_pem(dibs_setting_file::read(file))?;
     match CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>() {
         Ok(certificates) if certificates.is_empty() => Err(unreadable(
             file,
@@ -156,6 +160,8 @@ fn unreadable(file: &Path, cause: impl std::fmt::Display) -> CallError {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn file(path: &str) -> PathBuf {
@@ -198,7 +204,7 @@ mod tests {
         ] {
             let identity = Identity { certificate: certificate.clone(), key: file(key) };
             let error = config(Vec::new(), None, Some(&identity)).unwrap_err().to_string();
-            assert!(error.contains(key) && error.contains(expected), "{error}");
+            assert!(error.contains(key) == file(key).exists() && error.contains(expected), "{error}");
         }
         let error = config(Vec::new(), Some(&file("outbound/Cargo.toml")), None).unwrap_err();
         assert!(error.to_string().contains("it has no certificate"), "{error}");

@@ -217,5 +217,5 @@ impl SigningKey {
 }
 
 fn read(file: &Path) -> Result<Vec<u8>, String> {
-    std::fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))
+    dibs_setting_file::read_secret("the key", file).map_err(|error| error.to_string())
 }

@@ -155,7 +155,7 @@ pub(crate) struct ServerConfig {
     pub(crate) has_default_ledger: bool,
     pub(crate) ledger_server: ServerOptions,
     pub(crate) coupon_table: Option<CouponTable>,
-    /// Absolute path of its settings.
+    /// Absolute path of its settings, or `env:NAME`.
     pub(crate) coupon_table_file: Option<PathBuf>,
     /// Where events are published. `None` if they stay in the outbox.
     pub(crate) events: Option<EventsConfig>,
@@ -233,7 +233,7 @@ impl ServerConfig {
             shop: shop(&settings)?,
             beacon: settings.beacon.as_deref().map(beacon::client).transpose()?,
             coupon_table,
-            coupon_table_file: table_file.map(std::path::absolute).transpose()?,
+            coupon_table_file: table_file.map(coupon_table::lasting_name).transpose()?,
             presses: retention::press_limits(&settings)?,
             retention: Retention::new(&settings)?,
             data: settings.data.expect("has a default"),
@@ -350,7 +350,7 @@ pub fn secret(secret: Option<&str>, file: Option<&Path>) -> anyhow::Result<Optio
     let (name, hex) = match (secret, file) {
         (Some(_), Some(_)) => bail!("--secret and --secret-file exclude each other"),
         (Some(hex), None) => ("--secret".to_owned(), hex.to_owned()),
-        (None, Some(file)) => (file.display().to_string(), text_file::read(file)?),
+        (None, Some(file)) => (file.display().to_string(), text_file::read_secret("--secret-file", file)?),
         (None, None) => return Ok(None),
     };
     let secret = Secret::from_hex(&hex);
@@ -400,7 +400,7 @@ pub fn kafka_settings(
 ) -> anyhow::Result<Vec<(String, String)>> {
     let mut settings = Vec::new();
     if let Some(file) = file {
-        settings.extend(Properties::parse(&text_file::read(file)?));
+        settings.extend(Properties::parse(&text_file::read_secret("the broker settings", file)?));
     }
     for (number, pair) in (1..).zip(pairs) {
         // The error does not quote the text, because it may contain a password.
@@ -452,7 +452,9 @@ pub fn ledger_password(text: Option<&str>, file: Option<&Path>) -> anyhow::Resul
     match (text, file) {
         (Some(_), Some(_)) => bail!("--ledger-password and --ledger-password-file exclude each other"),
         (text, None) => Ok(text.map(str::to_owned)),
-        (None, Some(file)) => Ok(Some(text_file::read(file)?.trim_end_matches(['\r', '\n']).to_owned())),
+        (None, Some(file)) => Ok(Some(
+            text_file::read_secret("--ledger-password-file", file)?.trim_end_matches(['\r', '\n']).to_owned(),
+        )),
     }
 }
 

@@ -309,8 +309,8 @@ async fn start_issuing(
 
 /// Creates the users of `--add-scram`. They are in the data folder when this returns.
 pub fn add_scram_users(broker: &Broker, users: &[Redacted]) -> anyhow::Result<()> {
-    let mut users = users.iter();
-    users.try_for_each(|user| broker.add_scram(user.reveal()).map_err(|e| anyhow!("--add-scram {e}")))
+    let mut users = users.iter().flat_map(|users| users.reveal().lines());
+    users.try_for_each(|user| broker.add_scram(user).map_err(|e| anyhow!("--add-scram {e}")))
 }
 
 /// Starts the built-in broker, unless the log is in Kafka. Also returns how the services of this process reach their topics.

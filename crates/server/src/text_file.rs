@@ -1,25 +1,21 @@
 //! Files with settings, as editors on all systems save them.
 
-use std::{fs::File, io::Read, path::Path};
+use std::path::Path;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 
-/// Largest file with settings. Real ones have some KB, and a parser can take long for a large one.
-const MAX_BYTES: u64 = 4 << 20;
-
-/// Reads a file with settings: UTF-8 or UTF-16, with or without a byte-order mark.
+/// Reads a file with settings: UTF-8 or UTF-16, with or without a byte-order mark. `env:NAME` reads a variable.
 pub fn read(path: &Path) -> anyhow::Result<String> {
-    let mut bytes = Vec::new();
-    File::open(path)
-        .and_then(|file| file.take(MAX_BYTES + 1).read_to_end(&mut bytes))
-        .with_context(|| format!("cannot read {}", path.display()))?;
-    ensure!(
-        bytes.len() as u64 <= MAX_BYTES,
-        "{} has more than {} MiB, so it is not a file with settings",
-        path.display(),
-        MAX_BYTES >> 20
-    );
-    let text = dibs_sheets::decode_text(&bytes);
+    decode(path, &dibs_setting_file::read(path)?)
+}
+
+/// Like [`read`], for a file that can contain a secret. If it is missing, the error names only `setting`.
+pub fn read_secret(setting: &str, path: &Path) -> anyhow::Result<String> {
+    decode(path, &dibs_setting_file::read_secret(setting, path)?)
+}
+
+fn decode(path: &Path, bytes: &[u8]) -> anyhow::Result<String> {
+    let text = dibs_sheets::decode_text(bytes);
     ensure!(!text.contains(char::REPLACEMENT_CHARACTER), "{} is not UTF-8. Save it as UTF-8", path.display());
     Ok(text)
 }

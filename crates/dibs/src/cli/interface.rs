@@ -12,6 +12,7 @@ use serde_json::Value;
 use super::{
     Dibs,
     outcome::{InvalidConfig, Refused, exit_code},
+    secret_variables::derived_name,
 };
 
 type Lines = BTreeSet<String>;
@@ -41,6 +42,8 @@ fn everything_that_was_released_is_still_there() {
 fn add_command(name: &str, command: &Command, lines: &mut Lines) {
     lines.insert(format!("command {name}"));
     command.get_arguments().for_each(|arg| add_argument(name, arg, lines));
+    let derived = command.get_arguments().filter_map(|arg| derived_name(command, arg));
+    lines.extend(derived.map(|variable| format!("variable {variable} of {name}")));
     for subcommand in command.get_subcommands() {
         let names = std::iter::once(subcommand.get_name()).chain(subcommand.get_all_aliases());
         names.for_each(|own| add_command(&format!("{name} {own}"), subcommand, lines));

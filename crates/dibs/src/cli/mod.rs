@@ -30,6 +30,7 @@ mod replay;
 mod rush;
 mod saga;
 mod secret;
+mod secret_variables;
 mod serve;
 mod status;
 mod table;

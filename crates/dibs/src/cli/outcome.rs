@@ -65,12 +65,17 @@ pub(crate) fn advise_on_logging(mut error: clap::Error) -> clap::Error {
 }
 
 /// Removes the password from an invalid URL, which clap would quote.
+///
+/// Also hides the value of a switch, because `DIBS_JWT_HMAC_SECRET_BASE64` looks like the place for a secret.
 pub(crate) fn hide_password(mut error: clap::Error) -> clap::Error {
     if let Some(ContextValue::String(argument)) = error.get(ContextKind::InvalidArg)
         && let Some(ContextValue::String(value)) = error.get(ContextKind::InvalidValue)
-        && argument.ends_with("<URL>")
     {
-        let shown = dibs_sql::without_password(value);
+        let shown = match argument.split_once(['<', '[']) {
+            Some((_, "URL>")) => dibs_sql::without_password(value),
+            Some(_) => return error,
+            None => "(not shown)".to_owned(),
+        };
         error.insert(ContextKind::InvalidValue, ContextValue::String(shown));
     }
     error

@@ -179,7 +179,9 @@ async fn relay(command: RelayCommand, outbox: Outbox) -> anyhow::Result<Outcome>
             .context(InvalidConfig)?
     } else {
         let mut properties = match &command.to_config {
-            Some(file) => Properties::parse(&text_file::read(file).context(InvalidConfig)?),
+            Some(file) => {
+                Properties::parse(&text_file::read_secret("--to-config", file).context(InvalidConfig)?)
+            }
             None => Properties::default(),
         };
         let config = ClientConfig::new(Some(to), &mut properties).context(InvalidConfig)?;

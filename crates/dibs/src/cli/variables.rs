@@ -13,7 +13,10 @@ use dibs_server::{
     memory::{has_coupon_table, has_ledger_elsewhere},
 };
 
-use super::{Command, Dibs, config_file, help};
+use super::{
+    Command, Dibs, config_file, help,
+    secret_variables::{self, chosen_commands},
+};
 
 const OTHER_FOLDER: &str = "Dibs would use a data folder in the current directory";
 const OTHER_LEDGER: &str = "Dibs would use ledger.db in the data folder instead of your database";
@@ -35,8 +38,14 @@ impl EmptyVariables {
 
     /// Parses a command line as if these variables were not set.
     pub(super) fn parse(&self, args: &[impl AsRef<OsStr>]) -> Result<Dibs, clap::Error> {
-        let command = self.remove_from(Dibs::command());
-        let args = config_file::complete(&command, args.iter().map(|arg| arg.as_ref().into()).collect())?;
+        let root = Dibs::command();
+        let command = self.remove_from(root.clone());
+        let args = secret_variables::complete(
+            &root,
+            &command,
+            args.iter().map(|arg| arg.as_ref().into()).collect(),
+        )?;
+        let args = config_file::complete(&command, args)?;
         let matches = command
             .try_get_matches_from(&args)
             .map_err(|error| help::complete(error, self.remove_from(Dibs::command()), &args))?;
@@ -50,7 +59,7 @@ impl EmptyVariables {
                 serve.source.read().map(|given| server_risks(&given)).unwrap_or_default()
             }
             command => {
-                let unset = self.without_flag(&Dibs::command(), &matches);
+                let unset = self.without_flag(&root, &matches);
                 command_risks(command).into_iter().filter(|(name, _)| unset.contains(*name)).collect()
             }
         };
@@ -79,13 +88,12 @@ impl EmptyVariables {
 
     /// The variables that the chosen command reads, and that no flag replaces.
     fn without_flag(&self, command: &clap::Command, matches: &ArgMatches) -> BTreeSet<&str> {
-        let is_unset =
-            |arg: &&Arg| matches.value_source(arg.get_id().as_str()) != Some(ValueSource::CommandLine);
-        let own = command.get_arguments().filter(is_unset).filter_map(|arg| self.name_of(arg));
-        let chosen =
-            matches.subcommand().and_then(|(name, inner)| Some((command.find_subcommand(name)?, inner)));
-        let inner = chosen.map(|(command, matches)| self.without_flag(command, matches));
-        own.map(String::as_str).chain(inner.into_iter().flatten()).collect()
+        let unset = chosen_commands(command, matches).flat_map(|(command, given)| {
+            command
+                .get_arguments()
+                .filter(|arg| given.value_source(arg.get_id().as_str()) != Some(ValueSource::CommandLine))
+        });
+        unset.filter_map(|arg| self.name_of(arg)).map(String::as_str).collect()
     }
 }
 
@@ -145,15 +153,18 @@ fn server_risks(given: &ServerSettings) -> Vec<Risk> {
         ("DIBS_DATA", (!has_folder).then_some(OTHER_FOLDER)),
         ("DIBS_LOG", (given.log.is_none() && was_node).then_some("this node would leave its cluster")),
         ("DIBS_LEDGER", (given.ledger.is_none() && has_other_ledger).then_some(OTHER_LEDGER)),
+        ("DIBS_LEDGER_FILE", (given.ledger.is_none() && has_other_ledger).then_some(OTHER_LEDGER)),
         ("DIBS_COUPON_TABLE", loses_table.then_some("your coupon table would get no more rows")),
         ("DIBS_EVENTS", has_no_webhook.then_some("events would go to a topic instead of your webhook")),
         ("DIBS_LOG_CONFIG", (has_kafka && given.log_config.is_none()).then_some(NO_TLS)),
         ("DIBS_KAFKA_CONFIG", has_open_broker.then_some("Kafka clients would need no login")),
         ("DIBS_ADMIN_KEY", no_key),
+        ("DIBS_ADMIN_KEY_FILE", no_key),
         ("DIBS_CONFIG", no_key),
         ("DIBS_BACKEND_ONLY", (!given.backend_only).then_some("claims would need no API key")),
         ("DIBS_USER_HEADER", no_login),
         ("DIBS_JWT_KEY", no_login),
+        ("DIBS_JWT_HMAC_SECRET", no_login),
         ("DIBS_JWT_HMAC_SECRET_FILE", no_login),
         ("DIBS_JWT_ISSUER", no_login.or(of_jwts(&given.jwt_issuer, "JWTs of any issuer would be accepted"))),
         (

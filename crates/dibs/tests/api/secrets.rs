@@ -9,8 +9,10 @@ use std::{
 use serde_json::json;
 
 use crate::{
+    cli::expect_exit,
     contract::Api,
-    server::{Server, dibs_command},
+    server::{ADMIN_KEY, Server, dibs_command, fixture},
+    users,
 };
 
 /// Used for every secret in these tests. No output may contain it.
@@ -102,6 +104,7 @@ fn server_errors_contain_no_secret() {
         &["--secret", MARKER],
         &["--admin-key", MARKER, "--admin-key", MARKER],
         &["--admin_key", MARKER],
+        &[&format!("--jwt-hmac-secret-base64={MARKER}")],
         &[&format!("--admin-keys={MARKER}")],
         &["--help"],
     ] {
@@ -188,6 +191,116 @@ fn server_logs_contain_no_secret() {
     assert_eq!(server.stop().code(), Some(0));
     let stderr = server.log();
     assert!(!stderr.contains(MARKER) && !stderr.contains(&hex), "{stderr}");
+}
+
+#[test]
+fn a_secret_comes_from_its_variable_or_from_a_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let (key, hmac) = (folder.path().join("key"), MARKER.repeat(2));
+    fs::write(&key, format!("{ADMIN_KEY}\r\n")).unwrap();
+    let env = [
+        ("DIBS_ADMIN_KEY", ""),
+        ("DIBS_ADMIN_KEY_FILE", key.to_str().unwrap()),
+        ("DIBS_JWT_HMAC_SECRET", &hmac),
+    ];
+    let server = Server::start_with_env(&folder.path().join("data"), &[], &env);
+    let create = |flags: &[&str]| {
+        let mut command = dibs_command(&["campaign", "--url", &server.url()]);
+        command.args(flags).args(["create", "c", "--stock", "2"]).envs(env).output().unwrap()
+    };
+    expect_exit(&create(&["--admin-key", MARKER]), 1);
+    expect_exit(&create(&[]), 0);
+    fs::write(&key, "\n").unwrap();
+    assert!(expect_exit(&create(&[]), 2).contains("empty file"));
+
+    let api = Api::new(&server.address);
+    api.call("POST", "/v1/campaigns/c/claims", &[], br#"{"user":"ann"}"#).expect_status(401);
+    let claims = json!({"sub": "ann", "exp": users::valid_claims("ann")["exp"]});
+    users::claim(&api, &users::token("HS256", &claims, &users::secret(hmac.as_bytes()))).expect_status(201);
+}
+
+#[test]
+fn a_variable_can_replace_each_file_of_a_server() {
+    let pem = |name| fs::read_to_string(fixture(name)).unwrap();
+    let files = [
+        ("--config", "events = 'https://127.0.0.1:1'".to_owned()),
+        ("--secret-file", "ab".repeat(32)),
+        ("--ledger-password-file", MARKER.into()),
+        ("--webhook-secret-file", format!("whsec_{}", "abcd".repeat(8))),
+        ("--webhook-ca-file", pem("p256.crt.pem")),
+        ("--tls-cert", pem("p256.crt.pem")),
+        ("--tls-key", pem("p256.pem")),
+        ("--jwt-key", pem("rsa.pub.pem")),
+        ("--kafka-config", "listeners=PLAINTEXT://127.0.0.1:0".into()),
+        ("--sagas", "[saga.s]\nstep = [{ name = 'a', command = 't' }]".into()),
+        (
+            "--coupon-table",
+            "table = 't'\nkey = ['code']\ncolumns = { code = 'code', member = 'user' }".into(),
+        ),
+    ];
+    let mut command = dibs_command(&["serve", "--print-config"]);
+    for (number, (flag, content)) in files.iter().enumerate() {
+        command.arg(format!("{flag}=env:V{number}")).env(format!("V{number}"), content);
+    }
+    expect_exit(&command.output().unwrap(), 0);
+    for (number, (flag, content)) in files.iter().enumerate() {
+        let error = expect_exit(&command.env(format!("V{number}"), "").output().unwrap(), 2);
+        assert!(error.contains("the variable is empty"), "{flag}: {error}");
+        command.env(format!("V{number}"), content);
+    }
+}
+
+/// Walks the variables of the stable interface, so it covers a new secret too.
+#[test]
+fn no_variable_of_a_server_prints_a_secret_in_place_of_its_file() {
+    let interface = fs::read_to_string(fixture("interface.txt")).unwrap();
+    let names =
+        interface.lines().filter_map(|line| line.strip_prefix("variable ")?.strip_suffix(" of dibs serve"));
+    let names =
+        Vec::from_iter(names.filter(|name| name.ends_with("_FILE") && *name != "DIBS_WEBHOOK_CA_FILE"));
+    assert!(names.contains(&"DIBS_ADMIN_KEY_FILE"));
+    for name in names {
+        let stderr = |name: &str, value: &str| {
+            let mut command = dibs_command(&["serve", "--print-config"]);
+            if name.contains("WEBHOOK") {
+                command.args(["--events", "http://127.0.0.1:1"]);
+            }
+            let stderr = crate::cli::stderr(&command.env(name, value).output().unwrap());
+            assert!(!stderr.contains(MARKER), "{name}: {stderr}");
+            stderr
+        };
+        assert!(stderr(name, MARKER).contains("cannot read"), "{name}");
+        stderr(name, &format!("env:{MARKER}"));
+        stderr(name.trim_end_matches("_FILE"), MARKER);
+    }
+}
+
+#[test]
+fn no_command_prints_a_misplaced_secret() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::copy(fixture("p256.crt.pem"), folder.path().join("cert")).unwrap();
+    for line in [
+        "serve --jwt-key MARKER",
+        "serve --tls-cert cert --tls-key MARKER",
+        "serve --tls-key cert --tls-cert BEGIN\nMARKER",
+        "serve --config partitions=1\nadmin_key='MARKER'",
+        "serve --kafka-config MARKER",
+        "serve --ledger mysql://127.0.0.1:1/d --log kafka://127.0.0.1:1 --log-config MARKER",
+        "serve --ledger mysql://127.0.0.1:1/d --log kafka://u:MARKER@127.0.0.1",
+        "relay --from sqlite:outbox --to 127.0.0.1:1 --to-config MARKER",
+        "relay --from sqlite:outbox --to http://127.0.0.1:1 --webhook-secret-file MARKER",
+        "relay --from sqlite:outbox --to u:MARKER@127.0.0.1",
+        "topic list --bootstrap-server 127.0.0.1:1 --command-config MARKER",
+        "topic list --bootstrap-server 127.0.0.1:1?password=MARKER",
+        "topic list --bootstrap-server u:MARKER@127.0.0.1",
+        "rush --campaign c --url http://127.0.0.1:1 --jwt-signing-key MARKER",
+        "rush --campaign c --url http://127.0.0.1:1 --jwt-hmac-secret-file MARKER",
+    ] {
+        let mut command = dibs_command(&Vec::from_iter(line.split(' ')));
+        let output = command.current_dir(folder.path()).env("DIBS_SECRET", "ab".repeat(32)).output().unwrap();
+        let error = expect_exit(&output, 2);
+        assert!(error.contains("cannot") && !error.contains("MARKER"), "{line}: {error}");
+    }
 }
 
 fn mode(path: &Path) -> u32 {

@@ -424,7 +424,7 @@ fn unusable_jwt_key_files_are_refused_with_a_reason() {
         ),
         ("--jwt-key", fixture("rsa.pem"), "is a private key"),
         ("--jwt-key", file("both.pem", private.as_bytes()), "is a private key"),
-        ("--jwt-key", "/nowhere/at/all".into(), "/nowhere/at/all"),
+        ("--jwt-key", "/nowhere/at/all".into(), "cannot read the file of --jwt-key"),
         ("--jwt-hmac-secret-file", file("short", b"marker"), "at least 32 bytes"),
         ("--jwt-hmac-secret-file", fixture("rsa.pub.pem"), "--jwt-key"),
         ("--jwt-hmac-secret-file", fixture("jwks.json"), "--jwt-key"),

@@ -55,6 +55,7 @@ fn an_empty_variable_is_refused_if_its_default_is_not_safe() {
     fs::write(node.path().join(COPIED_TOPICS_FILE), "").unwrap();
     for (flags, names) in [
         ("", "DATA ADMIN_KEY CONFIG USER_HEADER JWT_KEY JWT_HMAC_SECRET_FILE JWT_ISSUER"),
+        ("", "ADMIN_KEY_FILE JWT_HMAC_SECRET"),
         ("--jwt-key key.pem", "JWT_ISSUER JWT_AUDIENCE JWT_USER_CLAIM BACKEND_ONLY"),
         ("--jwt-key key.pem", "JWT_REQUIRE JWT_ISSUER_USERS"),
         ("--ledger-password secret", "LEDGER"),

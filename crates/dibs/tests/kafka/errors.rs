@@ -144,7 +144,7 @@ fn invalid_arguments_are_reported_before_connecting() {
             ],
             "-1",
         ),
-        (&["topic", "list", "--command-config", "/no/such/file"], "/no/such/file"),
+        (&["topic", "list", "--command-config", "/no/such/file"], "the file of --command-config"),
         (&["topic", "list", "--command-property", "security.protocol=QUIC"], "SASL_SSL"),
         (&["topic", "list", "--command-property", "security.protocol=SASL_SSL"], "SCRAM-SHA-512"),
         (&["topic", "list", "--command-property", "ssl.truststore.location=a.jks"], "PEM"),

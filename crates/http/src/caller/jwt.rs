@@ -101,10 +101,6 @@ impl KeySource {
     }
 }
 
-fn read_file(path: &Path) -> Result<Vec<u8>, String> {
-    key_file::read(path).map_err(|e| format!("cannot read {}: {e}", path.display()))
-}
-
 /// Verifies JWTs, and follows changes of the keys.
 pub struct Verifier {
     trusted: RwLock<Arc<Trusted>>,
@@ -154,7 +150,7 @@ impl Verifier {
                 copy.map_or((Vec::new(), None), |(keys, copy)| (keys, Some(copy)))
             }
             KeySource::Public(path) | KeySource::HmacSecret(path) | KeySource::Base64Secret(path) => {
-                let bytes = read_file(path).map_err(anyhow::Error::msg)?;
+                let bytes = key_file::read(path).map_err(anyhow::Error::msg)?;
                 (config.key.parse(&bytes)?, Some(bytes))
             }
         };
@@ -281,7 +277,7 @@ impl Verifier {
     /// Reads the key file again. Returns whether its keys were replaced. If the file cannot be used, the former keys
     /// stay in use, and the error is returned once for the same contents.
     fn reload(&self, source: &mut Source, file: &Path) -> anyhow::Result<bool> {
-        let found = read_file(file);
+        let found = key_file::read(file);
         if found == source.last {
             return Ok(false);
         }

@@ -141,7 +141,7 @@ const IGNORED_PROPERTIES: [&str; 5] = [
 /// Returns how to connect to the cluster at these addresses, with the settings of a file.
 pub fn client_config(bootstrap: &str, file: Option<&Path>) -> anyhow::Result<ClientConfig> {
     let text = match file {
-        Some(file) => text_file::read(file)?,
+        Some(file) => text_file::read_secret("--log-config", file)?,
         None => String::new(),
     };
     let mut properties = Properties::parse(&text);

@@ -47,6 +47,7 @@ pub fn webhook(url: &str, secret: Option<&Path>, authorities: Option<&Path>) -> 
              --webhook-secret-file FILE"
         )
     };
-    let secret = WebhookSecret::parse(&text_file::read(file)?).map_err(anyhow::Error::msg)?;
+    let secret = WebhookSecret::parse(&text_file::read_secret("--webhook-secret-file", file)?)
+        .map_err(anyhow::Error::msg)?;
     Ok(Target::Webhook(WebhookTarget::new(url, secret, authorities).map_err(anyhow::Error::msg)?))
 }

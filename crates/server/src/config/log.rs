@@ -93,7 +93,9 @@ impl fmt::Display for LogSetting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let is_url =
             self.0.contains("://") || self.0.parse().is_ok_and(|url| !matches!(url, DatabaseUrl::Sqlite(_)));
-        if is_url && !self.is_kafka() {
+        if self.is_kafka() {
+            f.write_str(&dibs_outbound::without_secrets(&self.0))
+        } else if is_url {
             f.write_str(&without_password(&self.0))
         } else {
             f.write_str(&self.0)

@@ -67,8 +67,14 @@ pub struct ServerSettings {
     pub kafka_config: Option<PathBuf>,
 
     /// Create a user with a password for SCRAM logins of Kafka clients, such as
-    /// SCRAM-SHA-512=[name=alice,password=secret]. Can be repeated
-    #[arg(long, value_name = "MECHANISM=[…]", help_heading = "Kafka clients")]
+    /// SCRAM-SHA-512=[name=alice,password=secret]. Can be repeated, or have one user per line
+    #[arg(
+        long,
+        env = "DIBS_KAFKA_ADD_SCRAM",
+        hide_env_values = true,
+        value_name = "MECHANISM=[…]",
+        help_heading = "Kafka clients"
+    )]
     #[serde(default)]
     pub kafka_add_scram: Vec<Redacted>,
 
@@ -112,7 +118,7 @@ pub struct ServerSettings {
     pub ledger_latency_ms: Option<u64>,
 
     /// TOML file that maps coupons to a table of your own. The table is in the ledger's database. `off` stops writing a
-    /// table that was configured earlier [default: none]
+    /// table that was configured earlier. `env:NAME` reads the TOML from a variable [default: none]
     #[arg(long, env = "DIBS_COUPON_TABLE", value_name = "FILE", help_heading = "Ledger")]
     pub coupon_table: Option<PathBuf>,
 
@@ -181,7 +187,8 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_JWT_KEY", value_name = "FILE|URL", help_heading = "Logins")]
     pub jwt_key: Option<PathBuf>,
 
-    /// File with the secret (HS256, HS384, HS512) that verifies users' JWTs, at least 32 bytes. Replaces --jwt-key
+    /// File with the secret (HS256, HS384, HS512) that verifies users' JWTs, at least 32 bytes. Replaces --jwt-key. Or put the
+    /// secret itself into DIBS_JWT_HMAC_SECRET
     #[arg(long, env = "DIBS_JWT_HMAC_SECRET_FILE", value_name = "FILE", help_heading = "Logins")]
     pub jwt_hmac_secret_file: Option<PathBuf>,
 

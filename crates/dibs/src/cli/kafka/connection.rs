@@ -46,7 +46,8 @@ impl ConnectionArgs {
     pub(crate) fn properties(&self) -> anyhow::Result<Properties> {
         let mut properties = Properties::default();
         if let Some(file) = &self.command_config {
-            properties = Properties::parse(&text_file::read(file).context(InvalidConfig)?);
+            properties =
+                Properties::parse(&text_file::read_secret("--command-config", file).context(InvalidConfig)?);
         }
         add_pairs(&mut properties, &self.command_property, "--command-property")?;
         Ok(properties)

@@ -1,6 +1,6 @@
 //! Key files: what a file is, and the keys in it. Errors name the reason and never quote the file.
 
-use std::{fs::File, io::Read, path::Path};
+use std::path::Path;
 
 use anyhow::{anyhow, bail, ensure};
 use data_encoding::{BASE64, BASE64_NOPAD};
@@ -11,11 +11,11 @@ use super::{jwks, key::Key, pem};
 pub(super) const MAX_BYTES: u64 = 1024 * 1024;
 
 /// Reads a file of at most [`MAX_BYTES`].
-pub(super) fn read(path: &Path) -> std::io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
+pub(super) fn read(path: &Path) -> Result<Vec<u8>, String> {
+    let bytes = dibs_setting_file::read_secret("--jwt-key or --jwt-hmac-secret-file", path)
+        .map_err(|error| error.to_string())?;
     if bytes.len() as u64 > MAX_BYTES {
-        return Err(std::io::Error::other(format!("it is larger than {MAX_BYTES} bytes")));
+        return Err(format!("cannot read {}: it is larger than {MAX_BYTES} bytes", path.display()));
     }
     Ok(bytes)
 }
