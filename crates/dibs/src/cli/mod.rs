@@ -35,6 +35,7 @@ mod serve;
 mod status;
 mod table;
 mod take_over;
+mod unknown_variables;
 mod variables;
 
 use std::process::ExitCode;
@@ -67,6 +68,10 @@ pub(crate) struct Dibs {
     /// Format of the log messages on stderr. json writes one object per line
     #[arg(long, env = "DIBS_LOG_FORMAT", value_name = "FORMAT", default_value = "text", global = true)]
     log_format: LogFormat,
+
+    /// Found by the parser, before logging is set up.
+    #[arg(skip)]
+    warnings: Vec<String>,
 }
 
 #[derive(Subcommand)]
@@ -232,9 +237,7 @@ pub(crate) fn run(dibs: Dibs) -> ExitCode {
     let is_server = matches!(dibs.command, Command::Serve(_) | Command::Broker(_));
     log_lines::write_to_stderr(dibs.verbose, is_server, dibs.log_format);
     process::exit_on_closed_output();
-    if is_server {
-        variables::warn_of_misspellings();
-    }
+    dibs.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     match dispatch(dibs.command, dibs.verbose > 0) {
         Ok(Outcome::Success) => ExitCode::SUCCESS,
         Ok(Outcome::Failure) => ExitCode::from(1),

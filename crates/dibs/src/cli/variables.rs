@@ -1,4 +1,4 @@
-//! Environment variables that are misspelt, or empty as compose files and Helm charts produce them.
+//! Environment variables that are empty, as compose files and Helm charts produce them.
 //!
 //! An empty variable counts as not set. It is rejected if nothing else sets the same, and if the default would weaken security or
 //! use another place for the data.
@@ -6,7 +6,6 @@
 use std::{collections::BTreeSet, ffi::OsStr};
 
 use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches, error::ErrorKind, parser::ValueSource};
-use dibs_client::similar::closest;
 use dibs_log::folder::COPIED_TOPICS_FILE;
 use dibs_server::{
     config::{LogSetting, ServerSettings},
@@ -16,6 +15,7 @@ use dibs_server::{
 use super::{
     Command, Dibs, config_file, help,
     secret_variables::{self, chosen_commands},
+    unknown_variables,
 };
 
 const OTHER_FOLDER: &str = "Dibs would use a data folder in the current directory";
@@ -49,7 +49,9 @@ impl EmptyVariables {
         let matches = command
             .try_get_matches_from(&args)
             .map_err(|error| help::complete(error, self.remove_from(Dibs::command()), &args))?;
-        let dibs = Dibs::from_arg_matches(&matches)?;
+        let mut dibs = Dibs::from_arg_matches(&matches)?;
+        let is_service = matches!(dibs.command, Command::Serve(_) | Command::Broker(_) | Command::Relay(_));
+        dibs.warnings = unknown_variables::warnings(&root, &matches, is_service);
         if self.0.is_empty() {
             return Ok(dibs);
         }
@@ -95,29 +97,6 @@ impl EmptyVariables {
         });
         unset.filter_map(|arg| self.name_of(arg)).map(String::as_str).collect()
     }
-}
-
-/// Warns of unknown variables that resemble a known one. Others, such as the `DIBS_PORT` that Kubernetes sets, are harmless.
-pub(super) fn warn_of_misspellings() {
-    let known = known_names(&Dibs::command());
-    for (variable, _) in std::env::vars_os() {
-        if let Some(name) = without_prefix(&variable)
-            && !known.contains(name)
-            && let Some(meant) = closest(name, known.iter().map(String::as_str))
-        {
-            tracing::warn!("the unknown variable DIBS_{name} is ignored. Did you mean DIBS_{meant}?");
-        }
-    }
-}
-
-/// The variables of a command and its subcommands, without their prefix.
-fn known_names(command: &clap::Command) -> BTreeSet<String> {
-    let own = command.get_arguments().filter_map(|arg| without_prefix(arg.get_env()?));
-    own.map(str::to_owned).chain(command.get_subcommands().flat_map(known_names)).collect()
-}
-
-fn without_prefix(variable: &OsStr) -> Option<&str> {
-    variable.to_str()?.strip_prefix("DIBS_")
 }
 
 fn command_risks(command: &Command) -> Vec<Risk> {

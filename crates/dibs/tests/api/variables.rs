@@ -1,11 +1,11 @@
-//! Variables that are empty.
+//! Variables that are empty or unknown.
 
 use std::{fs, process::Output};
 
 use dibs_log::folder::COPIED_TOPICS_FILE;
 
 use crate::{
-    cli::{expect_exit, stdout},
+    cli::{expect_exit, stderr, stdout},
     server::{ADMIN_KEY, Server, dibs_command, fixture},
 };
 
@@ -92,4 +92,25 @@ fn an_empty_ledger_is_refused_while_the_folder_is_used_with_another_one() {
     expect_refusal(&format!("erase --user kim --data {}", data.display()), "DIBS_LEDGER");
     use_own();
     expect_exit(&run(&serve, &["DIBS_LEDGER"]), 0);
+}
+
+#[test]
+fn a_variable_without_effect_causes_a_warning_without_its_value() {
+    let warnings = |line: &str, names: &str| {
+        let mut command = dibs_command(&Vec::from_iter(line.split(' ')));
+        command.envs(names.split(' ').map(|name| (format!("DIBS_{name}"), ADMIN_KEY)));
+        let output = command.output().unwrap();
+        assert!(!expect_exit(&output, 0).contains(ADMIN_KEY));
+        stderr(&output)
+    };
+    let serve = |names| warnings("serve --print-config", names);
+    assert!(serve("JWT_SECRET").contains("Did you mean DIBS_JWT_HMAC_SECRET?"));
+    assert!(serve("ADMIN_KEY ADMIN_KEY_FILE").contains("DIBS_ADMIN_KEY_FILE is ignored"));
+    for name in ["BANANA", "PORT", "LOG_FILE"] {
+        assert!(serve(name).contains(&format!("DIBS_{name} is not a setting")));
+    }
+    assert_eq!(serve("SERVICE_HOST SERVICE_PORT_HTTP PORT PORT_80_TCP_ADDR LOG_SERVICE_HOST LOG_PORT"), "");
+    assert_eq!(warnings("serve --print-config --ledger-password-file env:DIBS_OWN", "OWN"), "");
+    assert!(warnings("completions bash", "LOG_FROMAT").contains("Did you mean DIBS_LOG_FORMAT?"));
+    assert_eq!(warnings("completions bash", "TILL_KEY"), "");
 }

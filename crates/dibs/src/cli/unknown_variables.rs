@@ -1,0 +1,72 @@
+//! Warnings about `DIBS_…` variables that have no effect. They never stop a command.
+
+use std::{collections::BTreeSet, env, ffi::OsStr};
+
+use clap::{ArgMatches, Command};
+use dibs_client::similar::closest;
+use dibs_setting_file::VARIABLE_PREFIX;
+
+use super::secret_variables::{chosen_commands, derived_name};
+
+const PREFIX: &str = "DIBS_";
+
+/// Returns the warnings for a command line.
+///
+/// A service reports every unknown variable. Other commands share a shell with scripts that have `DIBS_…` variables of their
+/// own, so they report only misspellings of those that they read.
+pub(super) fn warnings(root: &Command, matches: &ArgMatches, is_service: bool) -> Vec<String> {
+    let names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    let given: BTreeSet<String> = names.filter(|name| name.starts_with(PREFIX)).collect();
+    let known = all_names(root);
+    let chosen = || chosen_commands(root, matches).map(|(command, _)| command);
+    let own = BTreeSet::from_iter(chosen().flat_map(names_of));
+    let own = || own.iter().filter_map(|name| name.strip_prefix(PREFIX));
+    let mut warnings = Vec::from_iter(chosen().flat_map(overridden));
+    for name in given.difference(&known).filter(|name| !is_service_link(name, &given) && !replaces_file(name))
+    {
+        let typed = &name[PREFIX.len()..];
+        let has_all_words = |name: &&str| typed.split('_').all(|word| name.split('_').any(|own| own == word));
+        let advice = match closest(typed, own()).or_else(|| own().find(has_all_words).filter(|_| is_service))
+        {
+            Some(meant) => format!("Did you mean {PREFIX}{meant}?"),
+            None if is_service => "--help lists the variables".to_owned(),
+            None => continue,
+        };
+        warnings.push(format!("the variable {name} is not a setting of Dibs. {advice}"));
+    }
+    warnings
+}
+
+/// Reports the secrets of a command that have both of their variables.
+fn overridden(command: &Command) -> impl Iterator<Item = String> {
+    command.get_arguments().filter_map(|arg| {
+        let is_set = |name: &OsStr| env::var_os(name).is_some_and(|value| !value.is_empty());
+        let (declared, derived) = (arg.get_env()?, derived_name(command, arg)?);
+        (is_set(declared) && is_set(derived.as_ref())).then(|| {
+            format!("{derived} is ignored, because {} is set. Remove one of them", declared.display())
+        })
+    })
+}
+
+fn names_of(command: &Command) -> impl Iterator<Item = String> {
+    let declared = command.get_arguments().filter_map(|arg| Some(arg.get_env()?.to_str()?.to_owned()));
+    declared.chain(command.get_arguments().filter_map(|arg| derived_name(command, arg)))
+}
+
+fn all_names(command: &Command) -> BTreeSet<String> {
+    names_of(command).chain(command.get_subcommands().flat_map(all_names)).collect()
+}
+
+/// Whether Kubernetes has set a variable for a Service, such as `dibs` or `dibs-public`. It always sets `…_SERVICE_HOST` too.
+fn is_service_link(name: &str, given: &BTreeSet<String>) -> bool {
+    let mut suffixes = given.iter().filter_map(|host| name.strip_prefix(host.strip_suffix("SERVICE_HOST")?));
+    suffixes
+        .any(|suffix| suffix == "SERVICE_HOST" || suffix.trim_start_matches("SERVICE_").starts_with("PORT"))
+}
+
+/// Whether an argument or another variable refers to this one as `env:NAME`.
+fn replaces_file(name: &str) -> bool {
+    let reference = format!("{VARIABLE_PREFIX}{name}");
+    let mut values = env::args_os().chain(env::vars_os().map(|(_, value)| value));
+    values.any(|value| value.as_encoded_bytes().ends_with(reference.as_bytes()))
+}
