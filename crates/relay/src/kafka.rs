@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// Stands for the type of the aggregate in the name of a topic.
-const AGGREGATE_TYPE: &str = "{aggregatetype}";
+pub const AGGREGATE_TYPE: &str = "{aggregatetype}";
 /// Size in bytes at which a batch is full. Larger batches cost less per event.
 const BATCH_BYTES: usize = 256 << 10;
 /// Time between two checks whether the topics of a slow delivery still exist.

@@ -39,7 +39,7 @@ mod zone;
 
 pub use errors::{BlockedEvent, Errors, RefusalCause};
 pub use event::Event;
-pub use kafka::{Envelope, KafkaTarget, RecordKey};
+pub use kafka::{AGGREGATE_TYPE, Envelope, KafkaTarget, RecordKey};
 pub use layout::is_marker;
 pub use refused_events::{RefusedEvents, RetriedEvent, Retry};
 pub use relay::{MAX_DUPLICATES, Relay, Target};

@@ -27,7 +27,7 @@ impl ErasedLog {
     pub(crate) fn of(config: &ServerConfig) -> Option<ErasedLog> {
         Some(match config.cluster.as_ref()? {
             ClusterConfig::Kafka(log) => {
-                let events = config.events.as_ref().map(|events| events.to.clone());
+                let events = config.events.as_ref().and_then(|events| events.own_topic()).map(str::to_owned);
                 ErasedLog::Kafka(Box::new(ClusterSettings { client: log.client.clone(), events }))
             }
             ClusterConfig::Database(log) => ErasedLog::Database(Box::new(log.database.clone())),

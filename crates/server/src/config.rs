@@ -8,6 +8,7 @@ mod commands;
 mod coupon_table;
 mod events;
 mod file;
+mod kafka_client;
 mod log;
 mod ports;
 mod redacted;
@@ -41,6 +42,7 @@ pub use commands::shared_flags;
 pub use coupon_table::read_coupon_table;
 pub(crate) use events::EventsConfig;
 pub use events::{is_webhook, webhook};
+pub use kafka_client::read_properties;
 pub use log::{LOG_LEVEL_ADVICE, LogPlace, LogSetting};
 use redacted::is_secret_name;
 pub use redacted::{KafkaSetting, LedgerSetting, Redacted};
@@ -114,6 +116,7 @@ impl ConfigSource {
             settings.tls_key.as_deref(),
             settings.webhook_secret_file.as_deref(),
             settings.log_config.as_deref().filter(|path| has_secret_properties(path)),
+            settings.events_config.as_deref().filter(|path| has_secret_properties(path)),
             self.config.as_deref().filter(|path| has_secret_settings(path)),
             settings.kafka_config.as_deref().filter(|path| has_secret_properties(path)),
         ];

@@ -3,22 +3,17 @@
 use std::{thread::JoinHandle, time::Duration};
 
 use anyhow::Context;
-use dibs_client::{ClientConfig, Cluster, Properties};
+use dibs_client::{ClientConfig, Cluster};
 use dibs_flow::{CLAIMS_TOPIC, Flow};
 use dibs_ledger::{
     lower_thread_priority,
     outbox::{normalize_payload, record_of},
 };
-use dibs_relay::{KafkaTarget, Outbox, Relay, Target};
+use dibs_relay::{Outbox, Relay, Target};
 use dibs_sql::DatabaseUrl as LedgerUrl;
 use tokio::sync::watch;
 
-use crate::{
-    config::{ServerConfig, is_webhook, webhook},
-    error::InvalidConfig,
-    event_topic::event_source,
-    ledger::outbox_of,
-};
+use crate::{config::ServerConfig, error::InvalidConfig, event_topic::event_source, ledger::outbox_of};
 
 /// Publishes the events of this server, on a thread with a low priority. The thread ends when `stop` is true.
 ///
@@ -32,14 +27,7 @@ pub(crate) fn publish_events(
 ) -> anyhow::Result<Option<JoinHandle<()>>> {
     let Some(config) = &server.events else { return Ok(None) };
     let (ledger, password) = (&server.ledger, server.ledger_server.password.clone());
-    let target = if is_webhook(&config.to) {
-        webhook(&config.to, config.webhook_secret_file.as_deref(), config.webhook_ca_file.as_deref())
-            .context(InvalidConfig)?
-    } else {
-        let mut properties = Properties::default();
-        let key = config.key.clone();
-        Target::Kafka(Box::new(KafkaTarget::new(kafka.clone(), &mut properties, &config.to, key)?))
-    };
+    let target = config.target(kafka.clone()).context(InvalidConfig)?;
     let written = matches!(ledger, LedgerUrl::Sqlite(_)).then(|| report_written(flow));
     let mut outbox = Outbox { written, ..outbox_of(ledger, password) };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

@@ -9,10 +9,7 @@ use dibs_relay::{Envelope, RecordKey};
 use dibs_trace::Trace;
 use futures_util::FutureExt;
 
-use crate::{
-    config::{EventsConfig, is_webhook},
-    data,
-};
+use crate::{config::EventsConfig, data};
 
 /// Events in a batch: about 256 KB.
 const BATCH_EVENTS: usize = 512;
@@ -27,10 +24,10 @@ pub(crate) fn publisher(store: &Arc<Store>, config: Option<&EventsConfig>) -> Op
     // The broker decides what may be written to the topics of Dibs and of Kafka.
     let is_guarded =
         |name: &str| name.starts_with("__") || data::own_topics(true).iter().any(|own| own.topic == name);
-    let config = config
-        .filter(|config| !is_webhook(&config.to) && !config.to.contains('{') && !is_guarded(&config.to))?;
+    let config = config?;
+    let name = config.own_topic().filter(|name| !name.contains('{') && !is_guarded(name))?.to_owned();
     let source = event_source(uuid::Uuid::from_bytes(store.topic(CLAIMS_TOPIC)?.id().0));
-    let topic = EventTopic { store: store.clone(), name: config.to.clone(), key: config.key.clone(), source };
+    let topic = EventTopic { store: store.clone(), name, key: config.key.clone(), source };
     Some(Arc::new(move |traces, events| topic.publish(traces, events)))
 }
 

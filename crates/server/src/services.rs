@@ -25,7 +25,7 @@ use tokio::{sync::watch, task::JoinHandle};
 use crate::{
     beacon,
     clock::{check_start, note_time, watch_clock},
-    config::{Redacted, ServerConfig, ServerSettings, is_webhook},
+    config::{Redacted, ServerConfig, ServerSettings},
     data,
     erasures::eraser_of,
     error::InvalidConfig,
@@ -129,7 +129,7 @@ impl Services {
             intake: local_topics,
             sagas: sagas.as_ref().map(|(_, sagas, _)| sagas.clone()),
             presses: presses.as_ref().map(|presses| presses.recorder.clone()),
-            has_event_topic: config.events.as_ref().is_some_and(|events| !is_webhook(&events.to)),
+            has_event_topic: config.events.as_ref().is_some_and(|events| events.own_topic().is_some()),
         });
         let test_clock = timed_parts.map(TimedParts::into_test_clock);
         let (has_kafka, count_nodes) = (in_database.is_none(), in_database.map(DatabaseLog::node_counter));

@@ -11,7 +11,7 @@ use dibs_takeover::{TakeOverError, settle_all, sign_unissued_wins, take_back_led
 use tokio::{sync::watch, task::JoinHandle};
 
 use crate::{
-    config::{ServerConfig, is_webhook},
+    config::ServerConfig,
     data,
     ledger::open_ledger,
     memory,
@@ -72,7 +72,7 @@ async fn take_over_copy(config: &ServerConfig, heartbeat: &Heartbeat) -> anyhow:
         ledger: &ledger,
         secret: config.secret.clone(),
         heartbeat,
-        has_event_topic: config.events.as_ref().is_some_and(|events| !is_webhook(&events.to)),
+        has_event_topic: config.events.as_ref().is_some_and(|events| events.own_topic().is_some()),
         accepts_gap: config.missing_wins.is_some(),
         // A drill may use a new SQLite file.
         refuses_empty_ledger: data::needs_tail(folder)

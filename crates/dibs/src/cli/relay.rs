@@ -3,12 +3,9 @@
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use anyhow::Context;
-use dibs_client::{ClientConfig, Properties};
+use dibs_client::ClientConfig;
 use dibs_relay::{Columns, Errors, KafkaTarget, Outbox, RecordKey, Relay, RelayError, Target};
-use dibs_server::{
-    config::{is_webhook, webhook},
-    text_file,
-};
+use dibs_server::config::{is_webhook, read_properties, webhook};
 use dibs_sql::{Connection, DatabaseUrl as LedgerUrl};
 use jiff::tz::TimeZone;
 use metrics::{counter, gauge};
@@ -178,12 +175,8 @@ async fn relay(command: RelayCommand, outbox: Outbox) -> anyhow::Result<Outcome>
         webhook(to, command.webhook_secret_file.as_deref(), command.webhook_ca_file.as_deref())
             .context(InvalidConfig)?
     } else {
-        let mut properties = match &command.to_config {
-            Some(file) => {
-                Properties::parse(&text_file::read_secret("--to-config", file).context(InvalidConfig)?)
-            }
-            None => Properties::default(),
-        };
+        let mut properties =
+            read_properties("--to-config", command.to_config.as_deref()).context(InvalidConfig)?;
         let config = ClientConfig::new(Some(to), &mut properties).context(InvalidConfig)?;
         let key = command.key_field.map_or(RecordKey::Aggregate, RecordKey::Field);
         let target = KafkaTarget::new(config, &mut properties, &command.topic, key);

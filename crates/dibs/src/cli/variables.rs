@@ -128,6 +128,7 @@ fn server_risks(given: &ServerSettings) -> Vec<Risk> {
     let has_open_broker = given.kafka_listen.is_some() && given.kafka_config.is_none();
     let loses_table = given.coupon_table.is_none() && has_coupon_table(&folder);
     let has_no_webhook = given.events.is_none() && given.webhook_secret_file.is_some();
+    let has_brokers = given.events.as_ref().is_some_and(|to| to.starts_with("kafka://"));
     vec![
         ("DIBS_DATA", (!has_folder).then_some(OTHER_FOLDER)),
         ("DIBS_LOG", (given.log.is_none() && was_node).then_some("this node would leave its cluster")),
@@ -136,6 +137,7 @@ fn server_risks(given: &ServerSettings) -> Vec<Risk> {
         ("DIBS_COUPON_TABLE", loses_table.then_some("your coupon table would get no more rows")),
         ("DIBS_EVENTS", has_no_webhook.then_some("events would go to a topic instead of your webhook")),
         ("DIBS_LOG_CONFIG", (has_kafka && given.log_config.is_none()).then_some(NO_TLS)),
+        ("DIBS_EVENTS_CONFIG", (has_brokers && given.events_config.is_none()).then_some(NO_TLS)),
         ("DIBS_KAFKA_CONFIG", has_open_broker.then_some("Kafka clients would need no login")),
         ("DIBS_ADMIN_KEY", no_key),
         ("DIBS_ADMIN_KEY_FILE", no_key),

@@ -11,9 +11,9 @@ use std::{
 use serde_json::{Value, json};
 
 use crate::{
-    cli::stdout,
+    cli::{expect_exit, stdout},
     contract::{Api, OPENAPI, validate},
-    server::{Server, run_dibs, wait_until},
+    server::{Server, dibs_command, run_dibs, wait_until},
 };
 
 /// The schemas that docs/events.md links to: coupons and campaigns.
@@ -115,6 +115,57 @@ fn a_campaign_that_opens_later_announces_its_opening() {
     api.claim("later", "ann").expect_status(201);
     let events = read_events(&kafka, 4);
     assert!(events.iter().all(|event| event["key"] == "later"), "{events:?}");
+}
+
+#[test]
+fn events_reach_the_brokers_of_the_shop_with_a_login() {
+    let folder = tempfile::tempdir().unwrap();
+    let listener = [
+        "--kafka-set=listeners=SASL_PLAINTEXT://127.0.0.1:0",
+        "--kafka-set=sasl.enabled.mechanisms=SCRAM-SHA-256",
+    ];
+    let users = "SCRAM-SHA-256=[name=other,password=o]\nSCRAM-SHA-256=[name=dibs,password=p]\n";
+    let mut broker =
+        Server::start_with_env(&folder.path().join("broker"), &listener, &[("DIBS_KAFKA_ADD_SCRAM", users)]);
+    let kafka = broker.kafka_address();
+    let login = [(
+        "LOGIN",
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\nsasl.username=dibs\nsasl.password=p",
+    )];
+    let flags = ["--events", &format!("kafka://{kafka}/wins"), "--events-config", "env:LOGIN"];
+    let mut server = Server::start_with_env(&folder.path().join("data"), &flags, &login);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "e", "stock": 5})).expect_status(201);
+    api.claim("e", "ann").expect_status(201);
+    let mut consume =
+        dibs_command(&["consume", "--bootstrap-server", &kafka, "--command-config=env:LOGIN", "--json"]);
+    consume.args(["--topic=wins", "--from-beginning", "--max-messages=3", "--timeout-ms=1000"]).envs(login);
+    let event: Value = wait_until("the third event", || {
+        serde_json::from_str(stdout(&consume.output().unwrap()).lines().nth(2)?).ok()
+    });
+    assert_eq!((header(&event, "ce_type"), &event["key"]), ("issued", &json!("ann")));
+    assert!(server.stop().success());
+}
+
+#[test]
+fn a_destination_that_cannot_get_events_is_rejected() {
+    for (flags, expected) in [
+        ("--events 127.0.0.1:1", "kafka://HOST:PORT/TOPIC"),
+        ("--events amqp://u:MARKER@127.0.0.1:1", "must be a topic"),
+        ("--events kafka://127.0.0.1:1/a/b", "must be a topic"),
+        ("--events kafka:///wins", "needs a broker"),
+        ("--events kafka://u:MARKER@127.0.0.1:1", "cannot contain a login"),
+        ("--events kafka://127.0.0.1:1 --events-config MARKER", "cannot read"),
+        ("--events kafka://127.0.0.1:1 --events-config env:TYPO", "sasl.pasword is not a setting"),
+        ("--events-config env:TYPO", "needs --events kafka://"),
+        ("--events kafka://127.0.0.1:1,shop.invalid:1 --test-clock", "another machine"),
+    ] {
+        let mut command = dibs_command(&["serve", "--print-config"]);
+        let output = command.args(flags.split(' ')).env("TYPO", "sasl.pasword=MARKER").output().unwrap();
+        let error = expect_exit(&output, 2);
+        assert!(error.contains(expected) && !error.contains("MARKER"), "{flags}: {error}");
+    }
+    expect_exit(&run_dibs(&["serve", "--print-config", "--test-clock", "--events=kafka://127.0.0.1:1"]), 0);
 }
 
 /// Receives one request, and answers it with a status.

@@ -61,6 +61,7 @@ fn an_empty_variable_is_refused_if_its_default_is_not_safe() {
         ("--ledger-password secret", "LEDGER"),
         ("--webhook-secret-file secret", "EVENTS"),
         ("--log kafka://127.0.0.1:1", "LOG_CONFIG"),
+        ("--events kafka://127.0.0.1:1", "EVENTS_CONFIG"),
         ("--kafka-listen 127.0.0.1:0", "KAFKA_CONFIG"),
         (&format!("--data {}", node.path().display()), "LOG"),
     ] {

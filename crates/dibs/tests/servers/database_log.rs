@@ -400,3 +400,17 @@ fn the_demo_kills_a_node_and_leaves_no_tables() {
         .sql("SELECT nspname::text FROM pg_namespace WHERE nspname LIKE 'demo%'");
     assert_eq!(left, [] as [String; 0]);
 }
+
+#[test]
+fn a_node_publishes_events_to_the_brokers_of_the_shop() {
+    let mut broker = Server::start(&["--kafka-listen", "127.0.0.1:0"]);
+    let (cluster, kafka) = (Installation::new("DIBS_TEST_POSTGRES"), broker.kafka_address());
+    let node = cluster.start("node", &["--events", &format!("kafka://{kafka}/wins")]);
+    create(&node, &json!({"id": "c", "stock": 3}));
+    claim(&node, "c", "ann");
+    wait_until("the event of the coupon", || {
+        let consume = ["consume", "--bootstrap-server", &kafka, "--topic=wins", "--from-beginning"];
+        let output = run_dibs(&[&consume[..], &["--max-messages=3", "--timeout-ms=1000"]].concat());
+        String::from_utf8_lossy(&output.stdout).contains(r#""user":"ann""#).then_some(())
+    });
+}

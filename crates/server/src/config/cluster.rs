@@ -3,18 +3,18 @@
 use std::path::Path;
 
 use anyhow::{Context, anyhow, bail, ensure};
-use dibs_client::{ClientConfig, Properties};
+use dibs_client::ClientConfig;
 use dibs_cluster::{Database, DatabaseLogConfig, KafkaLogConfig, SharedGate};
 use dibs_keys::Secret;
 use dibs_sql::DatabaseUrl as LedgerUrl;
 
 use super::{
-    events::is_webhook,
+    events::Destination,
+    kafka_client::{read_properties, reject_unused},
     log::{LogPlace, LogSetting},
     retention::press_limits,
     settings::ServerSettings,
 };
-use crate::text_file;
 
 /// How a node reaches the shared log.
 pub(crate) enum ClusterConfig {
@@ -110,8 +110,8 @@ fn check_without_kafka(settings: &ServerSettings) -> anyhow::Result<()> {
     ensure!(settings.sagas.is_none(), "--sagas needs Kafka. {ADVICE}");
     ensure!(settings.log_config.is_none(), "--log-config needs --log kafka://HOST:PORT");
     ensure!(
-        settings.events.as_deref().is_none_or(|to| to == "off" || is_webhook(to)),
-        "--events names a topic, and the log is in a database. Give it a webhook, or publish the outbox to Kafka with `dibs relay`"
+        !matches!(settings.events.as_deref().map(Destination::of), Some(Destination::OwnTopic(_))),
+        "--events names a topic, and the log is in a database. Give it your brokers as kafka://HOST:PORT/TOPIC, or a webhook"
     );
     Ok(())
 }
@@ -128,31 +128,15 @@ pub(super) fn gate(settings: &ServerSettings) -> anyhow::Result<Option<SharedGat
     Ok(Some(gate))
 }
 
-/// The settings in Confluent Cloud's client templates that do not apply to Dibs. It sets its own session timeout, tries every address
-/// of a host, and uses no schema registry.
-const IGNORED_PROPERTIES: [&str; 5] = [
-    "basic.auth.credentials.source",
-    "basic.auth.user.info",
-    "client.dns.lookup",
-    "schema.registry.url",
-    "session.timeout.ms",
-];
-
 /// Returns how to connect to the cluster at these addresses, with the settings of a file.
 pub fn client_config(bootstrap: &str, file: Option<&Path>) -> anyhow::Result<ClientConfig> {
-    let text = match file {
-        Some(file) => text_file::read_secret("--log-config", file)?,
-        None => String::new(),
-    };
-    let mut properties = Properties::parse(&text);
+    let mut properties = read_properties("--log-config", file)?;
     let client = ClientConfig::new(Some(bootstrap.trim_end_matches('/')), &mut properties)?;
     if let Some(acks) = properties.take("acks").filter(|acks| !matches!(acks.as_str(), "all" | "-1")) {
         bail!("--log-config: acks={acks} could lose wins. Dibs always uses acks=all, so remove this line");
     }
-    match properties.names().find(|name| !IGNORED_PROPERTIES.contains(name)) {
-        Some(name) => bail!("--log-config: {name} is not a setting that Dibs uses"),
-        None => Ok(client),
-    }
+    reject_unused("--log-config", &properties)?;
+    Ok(client)
 }
 
 #[cfg(test)]

@@ -13,6 +13,9 @@ use super::{
     redacted::{KafkaSetting, LedgerSetting, Redacted},
 };
 
+/// Default topic of coupon events.
+pub const EVENTS_TOPIC: &str = "dibs.coupons";
+
 /// Settings of a server, not validated. `None` if a setting is not given.
 #[derive(clap::Args, Deserialize, Serialize, Default, Clone, Debug)]
 #[serde(deny_unknown_fields)]
@@ -122,10 +125,14 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_COUPON_TABLE", value_name = "FILE", help_heading = "Ledger")]
     pub coupon_table: Option<PathBuf>,
 
-    /// Topic or webhook URL for events such as "issued" and "sold_out". With "off" they stay in the ledger's outbox table,
-    /// for your own relay [default: dibs.coupons, or off if the log is in a database]
+    /// Destination of events such as "issued" and "sold_out". A topic of Dibs, kafka://HOST:PORT/TOPIC for your own brokers, or a
+    /// webhook URL. With "off" they stay in the ledger's outbox table, for your own relay [default: dibs.coupons, or off if the log is in a database]
     #[arg(long, env = "DIBS_EVENTS", value_name = "TOPIC|URL|off", help_heading = "Events and pages")]
     pub events: Option<String>,
+
+    /// File with settings for the brokers of --events, such as TLS and SASL, in the format of Kafka's client.properties
+    #[arg(long, env = "DIBS_EVENTS_CONFIG", value_name = "FILE", help_heading = "Events and pages")]
+    pub events_config: Option<PathBuf>,
 
     /// Record key of events: user or campaign. Events with the same key stay in order [default: user]
     #[arg(long, env = "DIBS_EVENT_KEY", value_name = "user|campaign", help_heading = "Events and pages")]
@@ -363,6 +370,7 @@ impl ServerSettings {
             ledger_latency_ms: self.ledger_latency_ms.or(fallback.ledger_latency_ms),
             coupon_table: self.coupon_table.or(fallback.coupon_table),
             events: self.events.or(fallback.events),
+            events_config: self.events_config.or(fallback.events_config),
             event_key: self.event_key.or(fallback.event_key),
             webhook_secret_file: self.webhook_secret_file.or(fallback.webhook_secret_file),
             webhook_ca_file: self.webhook_ca_file.or(fallback.webhook_ca_file),
@@ -426,7 +434,7 @@ impl ServerSettings {
         self.ledger.get_or_insert_with(|| data.join(LEDGER_FILE).to_string_lossy().into_owned().into());
         self.ledger_connections.get_or_insert(ServerOptions::default().connections);
         self.ledger_latency_ms.get_or_insert(25);
-        self.events.get_or_insert_with(|| "dibs.coupons".into());
+        self.events.get_or_insert_with(|| EVENTS_TOPIC.into());
         self.event_key.get_or_insert_with(|| "user".into());
         self.partitions.get_or_insert(flow.partitions);
         self.issue_rate.get_or_insert_with(|| "unlimited".into());

@@ -5,8 +5,9 @@ use std::net::SocketAddr;
 use anyhow::{bail, ensure};
 use dibs_broker::BrokerConfig;
 use dibs_http::Port;
+use dibs_outbound::is_on_this_machine;
 
-use super::{ServerSettings, events::is_webhook};
+use super::{ServerSettings, events::Destination};
 
 /// The first Kafka setting of a server with a test clock. Producers do not know that clock, so the records of an intake topic would
 /// seem older than their campaign.
@@ -32,10 +33,17 @@ pub(super) fn check(
         settings.log.as_ref().is_none_or(|log| log.folder().is_some()),
         "--test-clock cannot move the time of a Kafka cluster or a database. Remove --log"
     );
-    ensure!(
-        settings.events.as_deref().is_none_or(|to| !is_webhook(to) || dibs_outbound::is_on_this_machine(to)),
-        "--test-clock sends no webhook to another machine, which could take it for real. Give --events a URL on 127.0.0.1"
-    );
+    match settings.events.as_deref().map(Destination::of) {
+        Some(Destination::Webhook(url)) => ensure!(
+            is_on_this_machine(url),
+            "--test-clock sends no webhook to another machine, which could take it for real. Give --events a URL on 127.0.0.1"
+        ),
+        Some(Destination::Brokers { bootstrap, .. }) => ensure!(
+            bootstrap.split(',').map(str::trim).all(is_on_this_machine),
+            "--test-clock sends no events to another machine, which could take them for real. Give --events a broker on 127.0.0.1"
+        ),
+        _ => {}
+    }
     // A production secret would let the test write to the production ledger, and create valid codes and receipts.
     ensure!(
         settings.secret.is_none() && settings.secret_file.is_none(),

@@ -4,7 +4,7 @@ use std::{future::Future, path::PathBuf};
 
 use anyhow::Context;
 use dibs_client::{ClientConfig, Cluster, Properties};
-use dibs_server::text_file;
+use dibs_server::config::read_properties;
 
 use super::error::with_exit_code;
 use crate::cli::outcome::InvalidConfig;
@@ -44,11 +44,8 @@ pub(crate) struct ConnectionArgs {
 impl ConnectionArgs {
     /// Returns the client settings from the file and from flags. Flags override the file.
     pub(crate) fn properties(&self) -> anyhow::Result<Properties> {
-        let mut properties = Properties::default();
-        if let Some(file) = &self.command_config {
-            properties =
-                Properties::parse(&text_file::read_secret("--command-config", file).context(InvalidConfig)?);
-        }
+        let mut properties =
+            read_properties("--command-config", self.command_config.as_deref()).context(InvalidConfig)?;
         add_pairs(&mut properties, &self.command_property, "--command-property")?;
         Ok(properties)
     }
