@@ -171,6 +171,27 @@ pub enum EventKind {
 }
 
 impl EventKind {
+    /// Every kind.
+    pub const ALL: [EventKind; 17] = [
+        EventKind::Created,
+        EventKind::Changed,
+        EventKind::Opened,
+        EventKind::Cancelled,
+        EventKind::Expired,
+        EventKind::Promoted,
+        EventKind::Reserved,
+        EventKind::Confirmed,
+        EventKind::Issued,
+        EventKind::CodeAssigned,
+        EventKind::Redeemed,
+        EventKind::Unredeemed,
+        EventKind::SoldOut,
+        EventKind::Closed,
+        EventKind::Expiring,
+        EventKind::RoundClosed,
+        EventKind::RoundOpened,
+    ];
+
     /// Stable name, as stored in the column `type`.
     pub fn name(self) -> &'static str {
         match self {

@@ -13,6 +13,7 @@ mod log;
 mod ports;
 mod redacted;
 mod retention;
+mod saga_start;
 mod settings;
 mod spelling;
 mod test_clock;
@@ -47,7 +48,8 @@ pub use log::{LOG_LEVEL_ADVICE, LogPlace, LogSetting};
 use redacted::is_secret_name;
 pub use redacted::{KafkaSetting, LedgerSetting, Redacted};
 pub(crate) use retention::Retention;
-pub use settings::ServerSettings;
+pub use saga_start::check_saga_starts;
+pub use settings::{EVENTS_TOPIC, ServerSettings};
 use spelling::suggest_field;
 
 use crate::{beacon, clock::ConfirmedTime, text_file};
@@ -215,7 +217,7 @@ impl ServerConfig {
         }
         // Before the ledger, whose default comes from it.
         cluster::check_places(&settings)?;
-        let warnings = Vec::from_iter(settings.log.as_ref().map_or(Ok(None), LogSetting::check_folder)?);
+        let mut warnings = Vec::from_iter(settings.log.as_ref().map_or(Ok(None), LogSetting::check_folder)?);
         let ledger = settings.ledger.as_ref().expect("has a default").url()?;
         let ledger_name =
             dibs_sql::without_password(settings.ledger.as_ref().expect("has a default").reveal());
@@ -232,6 +234,7 @@ impl ServerConfig {
             cluster::config(&settings, &ledger, ledger_server.password.as_deref(), secret.as_ref())?;
         let gate = cluster::gate(&settings)?;
         let sagas = settings.sagas.as_deref().map(read_sagas).transpose()?.unwrap_or_default();
+        warnings.extend(check_saga_starts(&sagas, settings.events.as_deref().expect("has a default"))?);
         Ok(ServerConfig {
             shop: shop(&settings)?,
             beacon: settings.beacon.as_deref().map(beacon::client).transpose()?,

@@ -6,7 +6,7 @@ use anyhow::Context;
 use clap::{Subcommand, builder::PossibleValuesParser};
 use dibs_api::sagas::{self as api, PausedTopic, Saga, SagaAction, SagaPage, SagaSelection, SagaStep};
 use dibs_saga::SagaState;
-use dibs_server::config::read_sagas;
+use dibs_server::config::{EVENTS_TOPIC, check_saga_starts, read_sagas};
 use serde_json::{Value, json};
 
 use super::{
@@ -24,6 +24,9 @@ pub(crate) enum SagaCommand {
     Check {
         /// The file for `dibs serve --sagas`
         file: PathBuf,
+        /// Destination of coupon events, as for `dibs serve`
+        #[arg(long, env = "DIBS_EVENTS", value_name = "TOPIC|URL|off", default_value = EVENTS_TOPIC)]
+        events: String,
     },
     /// Print the definitions of a file as Mermaid diagrams
     Draw {
@@ -124,7 +127,7 @@ impl FilterArgs {
 
 pub(crate) fn run(command: &SagaCommand, api: &ApiClient) -> anyhow::Result<()> {
     match command {
-        SagaCommand::Check { file } => check(file)?,
+        SagaCommand::Check { file, events } => check(file, events)?,
         SagaCommand::Draw { file, saga } => draw(file, saga.as_deref())?,
         SagaCommand::Start { saga, input, key } => {
             let input: Value =
@@ -153,8 +156,12 @@ fn print<T>(api: &ApiClient, answer: &Answer<T>, as_text: impl FnOnce(&T)) {
     if api.json { println!("{}", answer.json) } else { as_text(answer) }
 }
 
-fn check(file: &std::path::Path) -> anyhow::Result<()> {
-    for definition in read_sagas(file).context(InvalidConfig)? {
+fn check(file: &std::path::Path, events: &str) -> anyhow::Result<()> {
+    let definitions = read_sagas(file).context(InvalidConfig)?;
+    for warning in check_saga_starts(&definitions, events).context(InvalidConfig)? {
+        eprintln!("warning: {warning}");
+    }
+    for definition in definitions {
         println!("{} version {}: {} steps", definition.name, definition.version, definition.steps.len());
         definition.notes().iter().for_each(|note| println!("note: {note}"));
         if let Some(warning) = definition.warning() {

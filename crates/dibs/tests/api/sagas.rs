@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use serde_json::{Value, json};
 
 use crate::{
+    cli::expect_exit,
     contract::{Api, Coverage},
     server::{ADMIN_KEY, Server, run_dibs, wait_until},
 };
@@ -139,5 +140,30 @@ fn invalid_definitions_stop_the_server_with_line_and_reason() {
         let error = String::from_utf8(out.stderr).unwrap();
         assert_eq!(out.status.code(), Some(2), "{error}");
         assert!(error.contains("line 4: \"soon\" is not a duration"), "{error}");
+    }
+}
+
+#[test]
+fn the_check_and_the_server_report_a_start_that_cannot_occur() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let path = file.path().to_str().unwrap();
+    for (topic, kind, events, code, expected) in [
+        ("dibs.coupons", "won", "dibs.coupons", 2, Some("The types are created")),
+        ("dibs.coupons", "isued", "dibs.coupons", 2, Some(r#"Did you mean "issued"?"#)),
+        ("dibs.coupon", "issued", "dibs.coupons", 2, Some("Did you mean dibs.coupons?")),
+        ("dibs.orders", "paid", "dibs.coupons", 0, Some("no events to dibs.orders")),
+        ("dibs.coupons", "issued", "off", 0, Some("needs --events dibs.coupons")),
+        ("wins", "issued", "kafka://127.0.0.1:1/wins", 0, Some("needs --events wins")),
+        ("shop", "paid", "shop", 0, Some("no coupon event has the type")),
+        ("dibs.coupon", "issued", "dibs.{aggregatetype}", 0, None),
+        ("dibs.coupons", "round_opened", "dibs.coupons", 0, None),
+        ("orders", "won", "dibs.coupons", 0, None),
+    ] {
+        std::fs::write(&file, DEFINITIONS.replace("dibs.coupons", topic).replace("issued", kind)).unwrap();
+        for command in [&["saga", "check"][..], &["serve", "--print-config", "--sagas"]] {
+            let message = expect_exit(&run_dibs(&[command, &[path, "--events", events]].concat()), code);
+            let is_expected = expected.map_or(!message.contains("start"), |text| message.contains(text));
+            assert!(is_expected, "{command:?} {topic} {kind}: {message}");
+        }
     }
 }
