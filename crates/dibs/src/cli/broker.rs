@@ -12,7 +12,7 @@ use dibs_server::{
 
 use super::{
     outcome::InvalidConfig,
-    process::{StopSignals, announce, server_runtime},
+    process::{StopSignals, announce, limit_stop_time, server_runtime},
 };
 
 /// `dibs broker`
@@ -45,6 +45,7 @@ pub(crate) fn run(command: &BrokerCommand) -> anyhow::Result<()> {
     let (runtime, _hangup) = server_runtime()?;
     let settings = kafka_settings(command.config.as_deref(), &command.settings, command.listen.as_deref());
     let config = settings.and_then(|settings| Ok(BrokerConfig::new(settings)?)).context(InvalidConfig)?;
+    limit_stop_time()?;
     runtime.block_on(serve(command, config))
 }
 

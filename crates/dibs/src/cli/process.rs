@@ -6,12 +6,16 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
+    time::Duration,
 };
 
 use tokio::{
     runtime::Runtime,
     signal::unix::{Signal, SignalKind, signal},
 };
+
+/// Longest time from a stop signal to the end of a server. Kubernetes and ECS kill a process after 30 s.
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Creates the async runtime of a server.
 ///
@@ -49,15 +53,36 @@ impl StopSignals {
 
 /// Returns a flag that SIGINT or SIGTERM sets, for commands without async code. These signals do not end the process.
 pub(crate) fn on_stop_signal() -> io::Result<Arc<AtomicBool>> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let mut signals = runtime.block_on(async { StopSignals::new() })?;
     let stopped = Arc::new(AtomicBool::new(false));
     let flag = stopped.clone();
-    std::thread::spawn(move || {
-        runtime.block_on(signals.recv());
-        flag.store(true, Ordering::Relaxed);
-    });
+    after_stop_signal(move || flag.store(true, Ordering::Relaxed))?;
     Ok(stopped)
+}
+
+/// Ends the process within [`STOP_TIMEOUT`] of SIGINT or SIGTERM, whatever hangs. That is as safe as a crash.
+pub(crate) fn limit_stop_time() -> io::Result<()> {
+    const LOGGING: Duration = Duration::from_millis(500);
+    after_stop_signal(|| {
+        std::thread::sleep(STOP_TIMEOUT.saturating_sub(2 * LOGGING));
+        // On a thread of its own, because a full pipe blocks the output.
+        std::thread::spawn(|| {
+            tracing::error!(
+                "the stop takes too long, so the process exits now. The next start recovers as after a crash"
+            )
+        });
+        std::thread::sleep(LOGGING);
+        std::process::exit(3);
+    })
+}
+
+fn after_stop_signal(act: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let mut signals = runtime.block_on(async { StopSignals::new() })?;
+    std::thread::Builder::new().name("dibs-stop".into()).spawn(move || {
+        runtime.block_on(signals.recv());
+        act();
+    })?;
+    Ok(())
 }
 
 /// Ends the process without a message when the reader of its output is gone, as `head` is after its lines.

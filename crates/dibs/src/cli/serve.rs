@@ -9,7 +9,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::{
     outcome::InvalidConfig,
-    process::{StopSignals, announce},
+    process::{StopSignals, announce, limit_stop_time},
 };
 
 /// `dibs serve`
@@ -37,6 +37,7 @@ pub(crate) fn run(command: &ServeCommand) -> anyhow::Result<()> {
     let config = command.source.load().context(InvalidConfig)?;
     // Created first, so that Ctrl-C during the start also leads to a clean shutdown.
     let mut stop_signals = runtime.block_on(async { StopSignals::new() })?;
+    limit_stop_time()?;
     let _tracing = dibs_trace::start_from_env().context("cannot send traces")?;
     let metrics = Metrics::install().context("cannot set up the metrics")?;
     let server = Server::start(config, metrics)?;
