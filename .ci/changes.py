@@ -9,7 +9,7 @@ RUST = "format clippy tests"
 CRATES = {
     "model decide sim": "crash docs reference fresh-seeds fuzz",
     "log": "crash broker-crash crash-long disk-full power-cut fresh-seeds fuzz",
-    "flow presses": "demo crash databases failover crash-long stall cluster-faults fresh-seeds",
+    "flow presses health": "demo crash databases failover crash-long stall cluster-faults fresh-seeds",
     "coupon keys audit": "demo docs console examples",
     "ledger sql conformance": "databases crash ledger-faults relay-faults",
     "relay": "databases docs examples relay-faults",

@@ -115,7 +115,7 @@ STAGES = (
         35 * MINUTE,
         is_gate=True,
         needs=("system", "mysql"),
-        packages=(*DATABASES, "pgbouncer"),
+        packages=(*DATABASES, "pgbouncer", "redis"),
     ),
     experiment("crash", "crash --rounds 10", 10, is_gate=True),
     experiment("broker-crash", "kill-broker --rounds 3", 10, is_gate=True),

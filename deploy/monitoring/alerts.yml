@@ -7,6 +7,11 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} does not respond."
+      - alert: DibsTaskFailing
+        expr: dibs_task_failing == 1
+        for: 1m
+        annotations:
+          summary: "The background task {{ $labels.task }} of {{ $labels.instance }} is failing. `dibs status` names the cause."
       - alert: DibsNodeNotReady
         expr: haproxy_server_status{proxy="repeatable", state="UP"} == 0
         for: 1m

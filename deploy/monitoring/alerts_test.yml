@@ -208,6 +208,20 @@ tests:
           - labels: '{alertname="DibsIntakeStalled", campaign="stuck"}'
             value: 1
 
+  - name: A task that keeps failing raises an alert, and one that recovers at once does not.
+    interval: 15s
+    input_series:
+      - series: dibs_task_failing{job="dibs", instance="a", task="sagas"}
+        values: 0x4 1x8
+      - series: dibs_task_failing{job="dibs", instance="a", task="issuer"}
+        values: 0x10 1 1
+    promql_expr_test:
+      - expr: count by (alertname, task) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - labels: '{alertname="DibsTaskFailing", task="sagas"}'
+            value: 1
+
   - name: 500 of 500 tokens are rejected between two scrapes.
     interval: 15s
     input_series:

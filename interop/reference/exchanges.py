@@ -14,7 +14,7 @@ CUT = "…"
 # Members whose values are compared too.
 EXACT = {"verdict", "state", "type", "role", "stock", "rank"}
 # Members whose presence or content depends on the speed or the state of the machine.
-VOLATILE = {"issuance", "answers", "ledger", "reason", "crowd", "presses", "last_coupon"}
+VOLATILE = {"issuance", "answers", "ledger", "reason", "crowd", "presses", "last_coupon", "tasks"}
 # Every campaign has this long map.
 LONG_MAP = "can_change"
 

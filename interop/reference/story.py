@@ -124,7 +124,7 @@ def operate(server: Server) -> None:
     server.record("POST", "/v1/session", {"key": ADMIN_KEY})
     server.record("GET", "/v1/session")
     server.record("DELETE", "/v1/session")
-    for target in ("healthz", "readyz", "metrics", "v1/clock", "v1/keys", "v1/ledger", "v1/openapi.json"):
+    for target in ("healthz", "readyz", "metrics", "v1/clock", "v1/health", "v1/keys", "v1/ledger", "v1/openapi.json"):
         server.record("GET", f"/{target}")
     server.prepare("/v1/campaigns", {"id": "autumn", "stock": 10, "draft": True})
     server.record("POST", "/v1/campaigns/autumn/rehearsal", {"users": 50})

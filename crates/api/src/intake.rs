@@ -50,3 +50,13 @@ impl IntakeStatus {
         ) || self.similar_topic.is_some()
     }
 }
+
+/// Why a request from an intake topic has lost.
+#[skip_serializing_none]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Rejection {
+    /// `sold_out`, `not_open`, `closed`, `limit_reached`, `not_eligible`, or `invalid_wish` for a wrong choice or quantity.
+    pub verdict: String,
+    /// When Dibs processed the request. Absent with `closed` if the campaign has ended, and reads no more requests.
+    pub at: Option<crate::Time>,
+}

@@ -38,6 +38,7 @@ pub mod codes;
 pub mod coupons;
 pub mod events;
 pub mod grants;
+pub mod health;
 pub mod intake;
 pub mod journal;
 pub mod keys;

@@ -33,7 +33,7 @@ names! {
         Log = "log", Events = "events", Page = "page", Certificate = "certificate", CouponTable = "coupon_table",
         Cancellation = "cancellation", Login = "login", Beacon = "beacon", Issuing = "issuing", Backup = "backup",
         Protections = "protections", Link = "link", SignIn = "sign_in", Confirmation = "confirmation", Intake = "intake",
-        Withheld = "withheld", Nodes = "nodes", Pace = "pace", TokenLifetime = "token_lifetime",
+        Withheld = "withheld", Nodes = "nodes", Pace = "pace", TokenLifetime = "token_lifetime", Tasks = "tasks",
     }
 }
 

@@ -237,6 +237,8 @@ pub struct Problem {
     pub refused_token: Option<String>,
     /// With `not_eligible`: the fact that is missing or not allowed.
     pub fact: Option<String>,
+    /// With `no_claim`, in a campaign with an intake topic: why the user's latest request has lost. Absent while the result is unknown.
+    pub rejection: Option<crate::intake::Rejection>,
     /// With `no_claim`: the line of a user who took part in the draw.
     pub draw_entry: Option<String>,
     /// With `no_claim`: when the claim of a user who came too late arrived.

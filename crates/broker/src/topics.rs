@@ -289,8 +289,8 @@ impl Partition {
     }
 
     /// Waits until there are durable records after an offset.
-    pub(crate) async fn wait_for_records(self, after: u64) {
-        self.0.committed(after).await;
+    pub(crate) async fn wait_for_records(self, after: u64) -> Result<(), dibs_log::Closed> {
+        self.0.committed(after).await
     }
 
     /// Reads whole batches into `out`, starting with the batch that contains `from`. Stops before the first batch with

@@ -6,6 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use dibs_flow::Flow;
+use dibs_health::TaskKind;
 use futures_util::future::BoxFuture;
 use redis::{Cmd, Value, cmd};
 use tokio::{
@@ -66,12 +67,15 @@ async fn share_limit(client: &Client, name: &str, flow: &Flow, mut stop: watch::
     command.arg(COUNT).arg(1).arg(format!("dibs:nodes:{name}")).arg(node).arg(EXPIRY_MS);
     // Each reason is logged once. The servers of a cluster are tried in turn, and may have different ones.
     let (mut answered, mut logged) = (Instant::now(), Vec::new());
+    let task = flow.health().register(TaskKind::Gate, "");
+    let _running = task.running();
     while !*stop.borrow() {
         let nodes = timeout(TIMEOUT, count(client, &command)).await.ok().flatten();
         flow.share_limit(nodes.unwrap_or(1));
         match nodes {
             Some(nodes) => {
                 answered = Instant::now();
+                task.progress();
                 if !std::mem::take(&mut logged).is_empty() {
                     tracing::info!(
                         nodes,
@@ -79,10 +83,14 @@ async fn share_limit(client: &Client, name: &str, flow: &Flow, mut stop: watch::
                     );
                 }
             }
-            None if answered.elapsed() > SILENCE && logged.len() < MAX_WARNINGS => {
+            None if answered.elapsed() > SILENCE => {
                 let failure =
                     client.failure().unwrap_or_else(|| Failure::Silent("it is too slow".to_owned()));
-                if let Some(failure) = remember_if_new(&mut logged, failure) {
+                let (Failure::Silent(reason) | Failure::Refused(reason)) = &failure;
+                task.fail(format!("Redis cannot be used: {reason}"));
+                if logged.len() < MAX_WARNINGS
+                    && let Some(failure) = remember_if_new(&mut logged, failure)
+                {
                     warn(failure);
                 }
             }

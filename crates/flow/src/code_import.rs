@@ -101,7 +101,7 @@ impl CodeImport {
     pub(crate) async fn reach_end(&self) -> Result<(), RecordError> {
         let Some(cluster) = &self.cluster else { return Ok(()) };
         if let Some(last) = end_offset(&**cluster, CODES_TOPIC, 0).await.checked_sub(1) {
-            self.log.committed(last).await;
+            self.log.committed(last).await?;
         }
         self.catch_up()
     }

@@ -50,6 +50,7 @@ const IDLE: Duration = Duration::from_millis(250);
 /// Runs until [`Partition::stop`]. Returns when everything that was appended is durable and answered, or with an
 /// error after which the process must end.
 pub(crate) fn run(partition: &Arc<Partition>) -> Result<(), StepError> {
+    let _running = partition.task.running();
     let mut decider = Decider::new(partition.clone());
     decider.catch_up()?;
     loop {
@@ -168,7 +169,8 @@ impl Decider {
     /// Commits what is pending, decides it, answers the callers, and sends due commands. Waits for nothing but
     /// the disk.
     pub fn step(&mut self) -> Result<Option<Committed>, StepError> {
-        match self.partition.log.commit(self.partition.clock.now().0) {
+        self.partition.task.begin();
+        let stepped = match self.partition.log.commit(self.partition.clock.now().0) {
             Ok(committed) => {
                 self.catch_up()?;
                 self.note_working();
@@ -183,7 +185,9 @@ impl Decider {
                 self.abandon(&error);
                 Err(error.into())
             }
-        }
+        };
+        self.partition.task.idle();
+        stepped
     }
 
     /// Decides every committed record. The partition is ready when all records from before the start are decided.
@@ -191,6 +195,7 @@ impl Decider {
         while !self.reader.is_at_end() {
             self.reader.fill(CHUNK_BYTES)?;
             self.apply()?;
+            self.partition.task.progress();
             self.answer();
         }
         if self.reader.next_offset() >= self.partition.required.load(Ordering::Acquire) {
@@ -312,8 +317,8 @@ impl Decider {
         }
     }
 
-    /// After abandoned commands, sends one without effect now and then. Its answer shows that the cluster takes commands
-    /// again. Without it, a node that gets no claims because it is not ready would never become ready.
+    /// After abandoned commands, sends one without effect now and then. Its answer shows that the log takes commands
+    /// again. Without it, a node that gets no claims would never become ready or healthy.
     fn probe(&mut self) {
         let partition = &self.partition;
         let is_due = self.probed.is_none_or(|at| at.elapsed() > COMMAND_TIMEOUT);
@@ -321,7 +326,9 @@ impl Decider {
             let intake = partition.intake();
             intake.silent_since().is_some() && intake.len() == 0
         };
-        if partition.cluster.is_none() || !is_due || !is_silent() {
+        let is_doubted =
+            || if partition.cluster.is_some() { is_silent() } else { partition.task.failing_for().is_some() };
+        if !is_due || !is_doubted() {
             return;
         }
         self.probed = Some(Instant::now());
@@ -357,6 +364,8 @@ impl Decider {
     /// possible.
     fn abandon(&mut self, error: &CommitError) {
         tracing::error!(partition = self.partition.number, %error, "cannot write the log");
+        self.partition.task.fail(error);
+        self.probed = Some(Instant::now());
         self.partition.counters.failed_commits.increment(1);
         {
             // Locked across both calls. Otherwise a command that is appended between them would never be answered.

@@ -13,6 +13,7 @@ use std::{
 };
 
 use dibs_coupon::{Codes, receipt::ReceiptSigner};
+use dibs_health::{Health, Task, TaskKind};
 use dibs_keys::Secret;
 use dibs_ledger::Ledger;
 use dibs_log::{
@@ -40,7 +41,7 @@ use crate::{
     settings::Settings,
     snapshot::{self, initial_state},
     tail::Tail,
-    throttle::Throttle,
+    throttle::{IssueLimit, Throttle},
     topics::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC, create_topic, partition_of, places},
     transit::Publish,
 };
@@ -78,6 +79,7 @@ pub struct Flow {
     issue_grace: Duration,
     publish: Option<Publish>,
     sharing: Option<Arc<Sharing>>,
+    health: Health,
 }
 
 impl Flow {
@@ -166,7 +168,14 @@ impl Flow {
         import.catch_up_without(&|campaign| archived.contains(campaign))?;
         let assigned =
             if cluster.is_none() { partitions.iter().map(|p| p.number).collect() } else { BTreeSet::new() };
+        let health = Health::default();
+        for partition in &partitions {
+            let subject = format!("partition {}", partition.number);
+            health.add(TaskKind::Decider, &subject, &partition.task);
+            health.add(TaskKind::Issuer, &subject, &partition.issuance.task);
+        }
         Ok(Flow {
+            health,
             partitions,
             secret: secret.clone(),
             settings,
@@ -285,6 +294,7 @@ impl Flow {
                 clock,
                 publish: self.publish.clone(),
                 known_end: None,
+                task: Task::default(),
                 sharing: self.sharing.clone(),
             },
             failed: self.failed.clone(),
@@ -402,17 +412,36 @@ impl Flow {
 
     /// Whether claims can be answered: the log is replayed, writable and undamaged.
     pub fn is_ready(&self) -> bool {
-        self.is_replayed() && self.is_answering() && !self.is_broken() && self.store.damage().is_none()
+        self.was_replayed() && self.claim_failure().is_none()
+    }
+
+    /// Why claims cannot be answered, apart from a replay. Customers can read it, so [`Flow::health`] has the details.
+    pub fn claim_failure(&self) -> Option<String> {
+        if let Some(damage) = self.damage() {
+            return Some(format!("restore the data folder from a backup: {damage}"));
+        }
+        let cause = if self.is_broken() {
+            "the log cannot be written any more: restart the server, which verifies it"
+        } else if self.partitions.iter().any(|partition| partition.task.is_stuck()) {
+            "writing the log makes no progress: check the disk"
+        } else if !self.partitions.iter().all(|partition| partition.is_answering()) {
+            "the shared log accepts no claims"
+        } else if self.was_replayed() && !self.is_replayed() {
+            "the shared log does not respond: ask another node"
+        } else {
+            return None;
+        };
+        Some(cause.to_owned())
+    }
+
+    /// The registry of this server's background tasks.
+    pub fn health(&self) -> &Health {
+        &self.health
     }
 
     /// Whether this node was down, and the log does not know it yet.
     pub fn has_unrecorded_outage(&self) -> bool {
         self.partitions.iter().any(|partition| partition.outages.is_pending())
-    }
-
-    /// Whether the cluster, if there is one, answers commands.
-    pub fn is_answering(&self) -> bool {
-        self.partitions.iter().all(|partition| partition.is_answering())
     }
 
     /// Damage that was found in the log. The data folder must be restored from a backup.
@@ -506,6 +535,11 @@ impl Flow {
             Some(measured) => Some(measured.min(limit.unwrap_or(u64::MAX))),
             None => limit,
         }
+    }
+
+    /// What limits the writing of coupons at present.
+    pub fn issue_limit(&self) -> IssueLimit {
+        self.throttle.strongest_limit()
     }
 
     /// Changes the limit of coupons a second; `None` for no limit.

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use dibs_health::Task;
 use dibs_ledger::{Ledger, LedgerError, Piece, TailChange, Track};
 use dibs_model::Timestamp;
 use tokio::{
@@ -31,6 +32,8 @@ pub struct Heartbeat {
     watching: Mutex<()>,
     /// Held while a beat is written, so that no beat overwrites the clean stop.
     has_ended: Mutex<bool>,
+    /// The health of [`Heartbeat::run`].
+    pub task: Task,
 }
 
 fn track() -> Track {
@@ -59,6 +62,7 @@ impl Heartbeat {
             is_free: watch::Sender::new(may_displace),
             watching: Mutex::new(()),
             has_ended: Mutex::new(false),
+            task: Task::default(),
         }
     }
 
@@ -114,14 +118,14 @@ impl Heartbeat {
     ///
     /// The beats continue during a stop, because open requests can take longer than the heartbeat timeout.
     pub async fn run<L: Ledger>(&self, ledger: &L) {
+        let _running = self.task.running();
         drop(self.is_free.subscribe().wait_for(|is_free| *is_free).await);
         loop {
             let has_ended = self.has_ended.lock().await;
             if *has_ended {
                 return;
             }
-            // The issuer reports a ledger that is not available.
-            let _ = self.beat(ledger).await;
+            let _ = self.task.track(self.beat(ledger)).await;
             drop(has_ended);
             sleep(INTERVAL).await;
         }

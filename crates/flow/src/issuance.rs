@@ -9,14 +9,13 @@ use std::{
     time::Duration,
 };
 
+use dibs_health::{STALL, Task};
 use dibs_ledger::{Change, Waiting};
 use dibs_model::{CampaignId, Offset, Rank, Timestamp};
-use tokio::{sync::Notify, time::Instant};
+use tokio::sync::Notify;
 
 use crate::now;
 
-/// Time without progress after which issuing counts as stalled. Longer than a failover of most databases.
-const STALL: Duration = Duration::from_secs(10);
 /// The measured rate is an average over about this time.
 const RATE_SECONDS: f64 = 5.0;
 
@@ -35,8 +34,8 @@ pub struct Issuance {
     moved: Notify,
     fenced: AtomicBool,
     has_started: AtomicBool,
-    /// Since when the ledger should be written, and is not.
-    waiting_since: Mutex<Option<Instant>>,
+    /// The health of the issuer, which may run on another node.
+    pub(crate) task: Task,
 }
 
 /// The coupons of a campaign in the ledger.
@@ -144,18 +143,7 @@ impl Issuance {
 
     /// Whether no coupons reach the ledger, for whatever reason.
     pub fn is_stalled(&self) -> bool {
-        let since = *self.waiting_since.lock().expect("no panic while locked");
-        since.is_some_and(|since| since.elapsed() > STALL)
-    }
-
-    /// Notes that the ledger has to be written. Ends with the next progress.
-    pub(crate) fn wait_for_ledger(&self) {
-        self.waiting_since.lock().expect("no panic while locked").get_or_insert_with(Instant::now);
-    }
-
-    /// Notes that the ledger works, and that nothing waits for it.
-    pub(crate) fn ledger_answers(&self) {
-        *self.waiting_since.lock().expect("no panic while locked") = None;
+        self.task.failing_for().is_some_and(|duration| duration > STALL)
     }
 
     /// Waits until an issuer has started, and everything below `offset` is in the ledger.
@@ -204,7 +192,7 @@ impl Issuance {
     pub(crate) fn publish(&self, next: Offset) {
         self.next.store(next, Ordering::Release);
         self.has_started.store(true, Ordering::Release);
-        self.ledger_answers();
+        self.task.progress();
         self.moved.notify_waiters();
     }
 }

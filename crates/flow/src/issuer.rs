@@ -19,6 +19,7 @@ use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc, time::Duration};
 
 use dibs_coupon::Codes;
 use dibs_decide::{Event, State};
+use dibs_health::Task;
 use dibs_ledger::{
     Change, Lease, Ledger, LedgerBatch, LedgerError, OutboxRow, Position, Renumberings, Traces, Waiting,
 };
@@ -28,10 +29,7 @@ use dibs_log::{
 };
 use dibs_model::{Command, Offset, Setting};
 use futures_util::future::OptionFuture;
-use tokio::{
-    sync::watch,
-    time::{Instant, error::Elapsed},
-};
+use tokio::{sync::watch, time::Instant};
 
 pub(crate) use self::tail::Sharing;
 use self::{tail::Keeper, waiting::Backlog, withdrawals::Postponed};
@@ -142,6 +140,7 @@ pub struct Issuer<L> {
     known_end: Offset,
     /// Only for a shared ledger.
     keeper: Option<Keeper>,
+    task: Task,
 }
 
 /// Where an issuer writes snapshots and dead-lettered records. A replay writes neither.
@@ -158,6 +157,7 @@ pub struct IssuerStorage {
     pub(crate) known_end: Option<Offset>,
     /// Only for a shared ledger.
     pub(crate) sharing: Option<Arc<Sharing>>,
+    pub(crate) task: Task,
 }
 
 /// What an issuer writes into the data folder. A replay writes nothing there.
@@ -191,6 +191,7 @@ impl<L: Ledger> Issuer<L> {
         let sharing =
             self.keeper.as_ref().filter(|_| self.place.number == 0).map(|keeper| keeper.sharing.clone());
         loop {
+            self.task.begin();
             self.archive_if_due(&partition.clock);
             self.tend_tail().await?;
             if *issuing.borrow() == Issuing::On && self.withdraw(partition).await? && self.reader.is_at_end()
@@ -207,8 +208,8 @@ impl<L: Ledger> Issuer<L> {
                     self.backlog.next_retry().into_iter().chain(self.postponed.values().copied()).min();
                 let more = async {
                     // Wakes up now and then, so that the reported limit is up to date.
-                    while self.wait_for_records(OBSERVATION).await.is_err() {
-                        self.check_position(&partition.issuance).await?;
+                    while !self.wait_for_records(OBSERVATION).await? {
+                        self.check_position().await?;
                         self.archive_if_due(&partition.clock);
                         self.tend_tail().await?;
                     }
@@ -219,7 +220,10 @@ impl<L: Ledger> Issuer<L> {
                 tokio::select! {
                     more = more => more?,
                     () = tokio::time::sleep_until(retry.unwrap_or(paced)), if retry.is_some() => continue,
-                    Some(()) = OptionFuture::from(sharing.as_deref().map(Sharing::changed)) => continue,
+                    Some(changed) = OptionFuture::from(sharing.as_deref().map(Sharing::changed)) => {
+                        changed.map_err(RecordError::from)?;
+                        continue;
+                    }
                     () = finish => {
                         self.keep_others(false).await?;
                         while !self.reader.is_at_end() {
@@ -230,9 +234,10 @@ impl<L: Ledger> Issuer<L> {
                     }
                 }
             }
+            let calm = rush.wait_for_calm(partition, self.reader.next_offset(), self.throttle.delay());
             tokio::select! {
                 biased;
-                () = rush.wait_for_calm(partition, self.reader.next_offset(), self.throttle.delay()) => {}
+                () = self.task.rest(calm) => {}
                 _ = issuing.wait_for(|i| *i != Issuing::On) => {}
             }
             paced = Instant::now() + PACE;
@@ -362,7 +367,6 @@ impl<L: Ledger> Issuer<L> {
         let issued: Vec<Arc<str>> = changes.iter().filter_map(campaign_of).collect();
         let coupons = issued.len() as u64;
         let start = Instant::now();
-        partition.inspect(|p| p.issuance.wait_for_ledger());
         let obsolete = self.find_obsolete_reminders(changes.iter().filter_map(plain_event).collect()).await?;
         changes.retain(|change| !plain_event(change).is_some_and(|event| obsolete.has(event)));
         events.retain(|event| !obsolete.has(event));
@@ -421,19 +425,20 @@ impl<L: Ledger> Issuer<L> {
         Ok(())
     }
 
-    /// Waits until the log has more records. Fails after `limit`.
-    async fn wait_for_records(&self, limit: Duration) -> Result<(), Elapsed> {
+    /// Waits until the log has more records. Returns false after `limit`.
+    async fn wait_for_records(&self, limit: Duration) -> Result<bool, RecordError> {
         let start = Instant::now();
-        let more = tokio::time::timeout(limit, self.log.committed(self.reader.next_offset())).await;
+        let more =
+            self.task.rest(tokio::time::timeout(limit, self.log.committed(self.reader.next_offset()))).await;
         self.throttle.observe(IssueLimit::Nothing, start.elapsed());
-        more
+        Ok(more.ok().transpose()?.is_some())
     }
 
     /// Waits until the limits allow a transaction with this many coupons.
     async fn wait_for_turn(&self, coupons: u64, partition: Option<&Partition>) -> Result<(), IssueError> {
         let mut backoff = Backoff::new();
         loop {
-            match self.throttle.wait(&*self.ledger, coupons).await {
+            match self.throttle.wait(&*self.ledger, coupons, &self.task).await {
                 Ok(()) => return Ok(()),
                 Err(error @ LedgerError::Closed) => return Err(IssueError::Ledger(error)),
                 Err(error) => {
@@ -445,13 +450,11 @@ impl<L: Ledger> Issuer<L> {
     }
 
     /// Checks that the ledger still has everything that this issuer has written. It may have failed over since.
-    async fn check_position(&self, issuance: &Issuance) -> Result<(), IssueError> {
-        issuance.wait_for_ledger();
-        let partition = self.lease.partition;
+    async fn check_position(&self) -> Result<(), IssueError> {
         match self.ledger.commit(&empty_batch(self.lease)).await {
-            Ok(()) => issuance.ledger_answers(),
+            Ok(()) => self.task.progress(),
             Err(LedgerError::Fenced { expected, found, .. }) => return Err(self.displaced(expected, found)),
-            Err(error) => tracing::warn!(partition, %error, "the ledger is not available"),
+            Err(error) => self.report_retry(&error, None),
         }
         Ok(())
     }
@@ -467,6 +470,7 @@ impl<L: Ledger> Issuer<L> {
 
     fn report_retry(&self, error: &LedgerError, partition: Option<&Partition>) {
         tracing::warn!(partition = self.place.number, %error, "the ledger is not available, trying again");
+        self.task.fail(error);
         partition.inspect(|p| p.counters.ledger_retries.increment(1));
     }
 
@@ -486,7 +490,10 @@ impl<L: Ledger> Issuer<L> {
             let result = self.ledger.commit(batch).await;
             self.throttle.adapt(batch.changes.len(), start.elapsed());
             match result {
-                Ok(()) => return Ok(()),
+                Ok(()) => {
+                    self.task.progress();
+                    return Ok(());
+                }
                 // An earlier try whose outcome was unknown had succeeded.
                 Err(LedgerError::Fenced { found, .. })
                     if found == (Position { epoch: batch.epoch, next_offset: batch.to }) =>
@@ -539,6 +546,7 @@ impl<L: Ledger> Issuer<L> {
                 return Err(IssueError::DeadLetter(error.to_string()));
             }
             tracing::warn!(partition = self.place.number, %error, "trying again");
+            self.task.fail(error);
             backoff.wait().await;
         }
         Ok(())

@@ -91,6 +91,8 @@ impl<L: Ledger> Issuers<L> {
         mut issuing: watch::Receiver<Issuing>,
     ) {
         let number = partition.number;
+        let task = &partition.issuance.task;
+        let _running = task.running();
         let mut finish = issuing.clone();
         let mut backoff = Backoff::new();
         loop {
@@ -114,7 +116,7 @@ impl<L: Ledger> Issuers<L> {
                         if !matches!(error, IssueError::Mismatch(_)) {
                             tracing::error!(partition = number, %error, "issuing was interrupted");
                         }
-                        partition.issuance.wait_for_ledger();
+                        task.fail(&error);
                         let finish = async { drop(issuing.wait_for(|i| *i != Issuing::On).await) };
                         tokio::select! {
                             _ = assigned.wait_for(|numbers| !numbers.contains(&number)) => {}
@@ -125,6 +127,12 @@ impl<L: Ledger> Issuers<L> {
                 }
             }
             partition.is_active.store(false, Ordering::Release);
+            // With a backlog, a failure lasts until another node makes progress.
+            if !assigned.borrow().contains(&number)
+                && partition.issuance.next_offset() >= partition.high_watermark()
+            {
+                task.stand_by();
+            }
         }
     }
 
@@ -189,7 +197,7 @@ impl<L: Ledger> Issuers<L> {
             // The ledger may be ahead of this replica of the log.
             partition.ready().await;
         }
-        partition.issuance.wait_for_ledger();
+        partition.issuance.task.begin();
         self.issuer(partition).await?.run(partition, issuing).await
     }
 
@@ -202,9 +210,10 @@ impl<L: Ledger> Issuers<L> {
         // In a cluster, another node may have written any record.
         let known_end =
             partition.cluster.is_none().then(|| partition.first_end.max(partition.issuance.next_offset()));
+        let task = partition.issuance.task.clone();
         async move {
             let Issuers { ledger, codes, throttle, storage, failed: _ } = issuers;
-            let storage = IssuerStorage { known_end, ..storage };
+            let storage = IssuerStorage { known_end, task, ..storage };
             let state = snapshot::load(&storage.store, place.number, &log, storage.clock.now());
             Issuer::start(place, log, ledger, codes, throttle, state, Some(storage)).await
         }

@@ -12,8 +12,9 @@ use std::{
 
 use dibs_coupon::{CodeIndex, CodeLists, Codes};
 use dibs_decide::{Archive, Campaign, Listing, State};
+use dibs_health::Task;
 use dibs_ledger::Ledger;
-use dibs_log::PartitionLog;
+use dibs_log::{Closed, PartitionLog};
 use dibs_model::{CampaignId, Command, Offset, Rank, Timestamp, Verdict, alias::without_entry};
 use tokio::{
     runtime::Handle,
@@ -84,6 +85,8 @@ pub struct Partition {
     pub(crate) broken: AtomicBool,
     pub(crate) counters: Counters,
     pub(crate) clock: Clock,
+    /// The health of the decider.
+    pub(crate) task: Task,
     /// Progress of the issuer.
     pub issuance: Issuance,
     /// Longest wait at the gate, in milliseconds.
@@ -129,6 +132,7 @@ impl Partition {
             broken: AtomicBool::new(false),
             counters: Counters::new(place.number),
             clock: config.clock.clone(),
+            task: Task::default(),
             issuance: Issuance::default(),
             gate_wait_ms: AtomicU64::new(config.gate_wait.as_millis() as u64),
             nodes: AtomicU64::new(1),
@@ -223,7 +227,10 @@ impl Partition {
     /// answered already. Without a cluster the state always has them.
     pub async fn catch_up(&self) -> Result<(), CommandError> {
         let Some(cluster) = &self.cluster else { return Ok(()) };
-        let decided = async |end| self.moved_until(|| self.decided_to.load(Ordering::Acquire) >= end).await;
+        let decided = async |end| {
+            self.moved_until(|| self.decided_to.load(Ordering::Acquire) >= end).await;
+            Ok(())
+        };
         reach_end(&**cluster, CLAIMS_TOPIC, self.number, decided).await
     }
 
@@ -243,9 +250,12 @@ impl Partition {
             (next >= state.next_offset()).then(|| state.campaigns().iter().map(of_campaign).collect())
         };
         match coupons {
-            Some(coupons) => self.issuance.start(next, coupons.into_iter()),
+            Some(coupons) => {
+                self.issuance.start(next, coupons.into_iter());
+                self.issuance.task.stand_by();
+            }
             // The state has coupons that are not written yet.
-            None if next == self.issuance.next_offset() => self.issuance.wait_for_ledger(),
+            None if next == self.issuance.next_offset() => self.issuance.task.begin(),
             None => self.issuance.publish(next),
         }
     }
@@ -420,12 +430,11 @@ pub(crate) async fn reach_end(
     cluster: &dyn RemoteLog,
     topic: &'static str,
     partition: u32,
-    reached: impl AsyncFnOnce(Offset),
+    reached: impl AsyncFnOnce(Offset) -> Result<(), Closed>,
 ) -> Result<(), CommandError> {
     let reach = async {
         let end = cluster.end_offset(topic, partition).await?;
-        reached(end).await;
-        Some(())
+        reached(end).await.ok()
     };
     let done = tokio::time::timeout(CATCH_UP_TIMEOUT, reach).await.ok().flatten();
     done.ok_or_else(|| CommandError::Unavailable("the shared log does not respond in time".into()))

@@ -232,13 +232,14 @@ impl Settings {
     }
 
     /// Waits until the replica of the topic has everything below `end`, and applies it.
-    pub(crate) async fn reached(&self, end: Offset) {
+    pub(crate) async fn reached(&self, end: Offset) -> Result<(), dibs_log::Closed> {
         if let Some(last) = end.checked_sub(1) {
-            self.log.committed(last).await;
+            self.log.committed(last).await?;
         }
         if let Err(error) = self.catch_up() {
             tracing::error!(%error, "the settings cannot be read");
         }
+        Ok(())
     }
 
     fn current(&self) -> RwLockReadGuard<'_, Current> {

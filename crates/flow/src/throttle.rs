@@ -18,6 +18,7 @@ use std::{
     time::Duration,
 };
 
+use dibs_health::Task;
 use dibs_ledger::{Ledger, LedgerError};
 use metrics::gauge;
 use tokio::time::Instant;
@@ -166,10 +167,15 @@ impl Throttle {
     }
 
     /// Waits until a transaction with this many new coupons may start.
-    pub(crate) async fn wait<L: Ledger>(&self, ledger: &L, coupons: u64) -> Result<(), LedgerError> {
+    pub(crate) async fn wait<L: Ledger>(
+        &self,
+        ledger: &L,
+        coupons: u64,
+        task: &Task,
+    ) -> Result<(), LedgerError> {
         let start = Instant::now();
         if let (Some(rate), true) = (self.rate(), coupons > 0) {
-            tokio::time::sleep(ledger.reserve(coupons, rate).await?).await;
+            task.rest(tokio::time::sleep(ledger.reserve(coupons, rate).await?)).await;
             self.observe(IssueLimit::Rate, start.elapsed());
         }
         if self.latency.is_some() {
@@ -180,7 +186,7 @@ impl Throttle {
                 adaptive.next = Some(at + adaptive.latency.mul_f64(PAUSE_FACTOR / adaptive.share));
                 at
             };
-            tokio::time::sleep_until(at).await;
+            task.rest(tokio::time::sleep_until(at)).await;
             self.observe(IssueLimit::Latency, start.elapsed());
         }
         Ok(())
@@ -313,7 +319,7 @@ mod tests {
         }
         let partition = async || {
             for _ in 0..100 {
-                throttle.wait(&ledger, 1).await.unwrap();
+                throttle.wait(&ledger, 1, &Task::default()).await.unwrap();
             }
         };
         // A node that issues one of four partitions has a quarter of the fleet's time.
@@ -333,7 +339,7 @@ mod tests {
         for _ in 0..100 {
             throttle.read(async { tokio::time::sleep(TARGET).await }).await;
         }
-        throttle.wait(&ledger, 1).await.unwrap();
+        throttle.wait(&ledger, 1, &Task::default()).await.unwrap();
         assert!(start.elapsed().abs_diff(TARGET * 400) < TARGET * 20, "{:?}", start.elapsed());
     }
 
@@ -343,7 +349,7 @@ mod tests {
         let (start, mut written) = (Instant::now(), Vec::new());
         while start.elapsed() < Duration::from_secs(40) {
             let coupons = throttle.batch_size(5_000) as u64;
-            throttle.wait(&ledger, coupons).await.unwrap();
+            throttle.wait(&ledger, coupons, &Task::default()).await.unwrap();
             written.push((start.elapsed(), coupons));
         }
         for from in 0..30 {

@@ -203,7 +203,7 @@ async fn a_replay_writes_no_dead_letters() {
 /// Starts to read the intake topics.
 fn start_feed(flow: &Arc<Flow>) -> (watch::Sender<bool>, JoinHandle<()>) {
     let (stop, stopped) = watch::channel(false);
-    (stop, tokio::spawn(feed(flow.clone(), Arc::new(LocalTopics::open(flow.store())), stopped)))
+    (stop, tokio::spawn(feed(flow.clone(), Arc::new(LocalTopics::open(flow.store())), None, stopped)))
 }
 
 /// Waits until `records` records of the campaign's partition are decided.
@@ -214,7 +214,7 @@ async fn wait_until_decided(flow: &Flow, campaign: &str, records: u64) {
         if next >= records {
             return;
         }
-        partition.log().committed(next).await;
+        partition.log().committed(next).await.unwrap();
         tokio::task::yield_now().await;
     }
 }

@@ -48,7 +48,7 @@ fn measure_commits(folder: &Path, threads: usize, partitions: u32) -> Result<(),
         let sent: Vec<_> =
             logs.iter().map(|log| log.append(None, Some(&[7; 100]))).collect::<Result<_, _>>()?;
         for (log, offset) in logs.iter().zip(sent) {
-            log.wait_committed(offset, None);
+            assert!(log.wait_committed(offset, None));
         }
         if round >= 5 {
             times.push(start.elapsed().as_micros());

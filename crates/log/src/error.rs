@@ -208,6 +208,11 @@ pub enum Lost {
     Closed,
 }
 
+/// The partition was closed or deleted, so it gets no more records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the log is closed")]
+pub struct Closed;
+
 /// Why a commit or reset failed. Records below the high watermark are still durable.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum CommitError {

@@ -75,7 +75,9 @@ pub use config::{
     ConfigError, ConfigKey, ConfigKind, StoreConfig, TOPIC_CONFIGS, TimestampType, TopicConfig,
 };
 pub use dibs_model::Offset;
-pub use error::{AppendError, CommitError, Damage, Lost, OpenError, ProducerError, ReadError, TopicError};
+pub use error::{
+    AppendError, Closed, CommitError, Damage, Lost, OpenError, ProducerError, ReadError, TopicError,
+};
 pub use maintenance::{CleanError, CleanReport, Maintenance};
 pub use partition::PartitionLog;
 pub use partitioner::partition_for_key;

@@ -11,7 +11,10 @@ use std::{
 
 use dibs_model::Offset;
 
-use crate::{error::Lost, pending::Appended};
+use crate::{
+    error::{Closed, Lost},
+    pending::Appended,
+};
 
 /// Number of recent commits and failures to remember. [`WaitDurable`] looks up the outcome of an append in them.
 const REMEMBERED: usize = 64;
@@ -174,7 +177,7 @@ impl Drop for Registration<'_> {
     }
 }
 
-/// Resolves when the high watermark passes an offset, or the partition is closed.
+/// Resolves when the high watermark passes an offset. Fails if the partition is closed first.
 pub(crate) struct WaitPast<'a>(Registration<'a>);
 
 impl<'a> WaitPast<'a> {
@@ -184,12 +187,15 @@ impl<'a> WaitPast<'a> {
 }
 
 impl Future for WaitPast<'_> {
-    type Output = ();
+    type Output = Result<(), Closed>;
 
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let state = self.0.notifier.state();
-        if state.high_watermark > self.0.past || state.closed {
-            return Poll::Ready(());
+        if state.high_watermark > self.0.past {
+            return Poll::Ready(Ok(()));
+        }
+        if state.closed {
+            return Poll::Ready(Err(Closed));
         }
         self.0.register(state, cx);
         Poll::Pending

@@ -11,7 +11,7 @@ use dibs_model::Offset;
 
 use crate::{
     ReadError,
-    error::Lost,
+    error::{Closed, Lost},
     notifier::{CommitNotifier, WaitDurable, WaitPast},
     pending::Appended,
     segment::{FileRange, Segment},
@@ -269,12 +269,13 @@ impl LogReader {
 
     /// Blocks until the high watermark passes an offset, the partition is closed, or `timeout` ends. Returns
     /// whether the high watermark has passed the offset.
+    #[must_use = "a closed partition returns at once"]
     pub fn wait_committed(&self, past: Offset, timeout: Option<Duration>) -> bool {
         self.high_watermark() > past || self.notifier.wait(past, timeout)
     }
 
-    /// Resolves when the high watermark passes an offset, or the partition is closed. Works with any executor.
-    pub fn committed(&self, past: Offset) -> impl Future<Output = ()> + Send + '_ {
+    /// Resolves when the high watermark passes an offset. Fails if the partition is closed first. Works with any executor.
+    pub fn committed(&self, past: Offset) -> impl Future<Output = Result<(), Closed>> + Send + '_ {
         WaitPast::new(&self.notifier, past)
     }
 

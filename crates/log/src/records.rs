@@ -27,6 +27,9 @@ pub enum RecordError {
         /// What the log said.
         source: ReadError,
     },
+    /// The log was closed while a reader waited for it.
+    #[error(transparent)]
+    Closed(#[from] crate::Closed),
     /// A batch is not what was written.
     #[error("{topic}-{partition} is damaged at offset {offset}: {source}")]
     Damaged {

@@ -76,13 +76,13 @@ fn every_waiter_is_woken_by_commits_and_by_close() {
         }
         scope.spawn(|| {
             start.wait();
-            (0..2 * RECORDS).for_each(|offset| block_on(log.committed(offset)));
+            (0..2 * RECORDS).for_each(|offset| block_on(log.committed(offset)).unwrap());
         });
         scope.spawn(|| {
             start.wait();
             let (mut at, mut bytes) = (0, Vec::new());
             while at < 2 * RECORDS {
-                block_on(log.committed(at));
+                block_on(log.committed(at)).unwrap();
                 bytes.clear();
                 log.read(at, 1 << 16, &mut bytes).unwrap();
                 at = Batches::new(&bytes).last().unwrap().unwrap().header.next_offset();
@@ -96,7 +96,7 @@ fn every_waiter_is_woken_by_commits_and_by_close() {
     thread::scope(|scope| {
         scope.spawn(|| assert!(!log.wait_pending(None)));
         scope.spawn(|| assert!(!log.wait_committed(2 * RECORDS, None)));
-        scope.spawn(|| block_on(log.committed(2 * RECORDS)));
+        scope.spawn(|| assert_eq!(block_on(log.committed(2 * RECORDS)), Err(dibs_log::Closed)));
         store.close().unwrap();
     });
 }

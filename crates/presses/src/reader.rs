@@ -23,6 +23,7 @@ use crate::{
     opening::Opening,
     record::{Gap, PRESSES_TOPIC, PressRecord, TokenRefusal},
     recorder::Recorder,
+    rejections::{Rejection, Rejections},
     shared::SharedPresses,
     topic::{self, Found, Position},
 };
@@ -31,6 +32,8 @@ use crate::{
 const SHARED: Duration = Duration::from_secs(1);
 /// Longest wait for the attempts of other nodes. The copying continues after it.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(10);
+/// Longest time for which a poll waits for the topic. The reading continues after it.
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Number of openings that are remembered.
 const OPENINGS: usize = 64;
 
@@ -46,6 +49,7 @@ pub struct PressReader {
     openings: Mutex<HashMap<Box<str>, Arc<AsyncMutex<Followed>>>>,
     /// One question is answered at a time, because it can read much of the topic.
     look_up: AsyncMutex<()>,
+    rejections: Rejections,
 }
 
 /// An opening, and how far the topic has been read for it.
@@ -85,6 +89,7 @@ impl PressReader {
             cluster: OnceCell::new(),
             openings: Mutex::default(),
             look_up: AsyncMutex::default(),
+            rejections: Rejections::default(),
         }
     }
 
@@ -161,6 +166,46 @@ impl PressReader {
         followed.opening.recorded_until_us = recorded_until_us;
         (followed.read_at, followed.is_final) = (Some(Instant::now()), followed.opening.is_final());
         Ok(())
+    }
+
+    /// Returns why the latest attempt of a user has lost. `None` if it has not, or if that is not known yet.
+    ///
+    /// `since_ms` gives the time at which the campaign was created.
+    pub async fn rejection(
+        self: &Arc<Self>,
+        campaign: &str,
+        user: &str,
+        since_ms: impl FnOnce() -> Option<i64>,
+    ) -> Option<Rejection> {
+        if let Some(mut cursor) = self.rejections.lock_if_due(campaign) {
+            let (reader, campaign, since_ms) = (self.clone(), campaign.to_owned(), since_ms());
+            let reading = tokio::spawn(async move {
+                if let Err(error) = reader.read_rejections(&campaign, since_ms, &mut cursor.position).await {
+                    tracing::warn!(campaign, %error, "the results of requests cannot be read from {PRESSES_TOPIC}");
+                }
+                cursor.read_at = Some(Instant::now());
+            });
+            let _ = timeout(POLL_TIMEOUT, reading).await;
+        }
+        self.rejections.find(campaign, user)
+    }
+
+    fn read_rejections<'a>(
+        &'a self,
+        campaign: &'a str,
+        since_ms: Option<i64>,
+        position: &'a mut Position,
+    ) -> ClientFuture<'a, ()> {
+        Box::pin(async move {
+            let cluster = self.refresh().await?;
+            let Some(topic) = cluster.find_topic(PRESSES_TOPIC).await? else { return Ok(()) };
+            topic::read(cluster, topic, Some(campaign), since_ms, position, |found| {
+                if let Found::Press(_, press) = found {
+                    self.rejections.add(campaign, &press);
+                }
+            })
+            .await
+        })
     }
 
     /// Returns the campaigns in which a user has pressed, with the time of the latest attempt in µs. `user` has the spellings of the id.

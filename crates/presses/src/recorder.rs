@@ -15,7 +15,7 @@ use tokio::sync::{Notify, watch};
 
 use crate::{
     index::Index,
-    late::{LatePress, LatePresses},
+    latest::Latest,
     record::{PressRecord, TOO_LATE, TokenRefusal},
 };
 
@@ -27,6 +27,8 @@ const CHUNK: usize = 1_024;
 /// Full chunks that can wait for the writer. It gets little processor time during a rush, so they have capacity for a million attempts.
 /// These need about 50 MB.
 const WAITING_CHUNKS: usize = 1_024;
+/// Minimum number of late people who can learn their place in the line. They need up to 30 MB.
+const LATE_PEOPLE: usize = 450_000;
 
 /// Takes attempts without waiting. Each thread has a chunk of its own, because a shared one would cost more than a refusal can
 /// afford.
@@ -36,12 +38,21 @@ pub struct Recorder {
     lost: AtomicU64,
     /// The writer counts the attempts of each campaign, so that the threads that answer have no work with it.
     counts: Mutex<HashMap<Box<str>, PressCounts>>,
-    late: Mutex<LatePresses>,
+    late: Mutex<Latest<LatePress, LATE_PEOPLE>>,
     index: Mutex<Index>,
     recorded_until_us: watch::Sender<i64>,
     /// Ends the pause of the writer.
     pub(crate) wake: Notify,
     started_us: i64,
+}
+
+/// An attempt that came after the last coupon.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LatePress {
+    /// When it arrived, in microseconds since the epoch.
+    pub at_us: i64,
+    /// Place among the attempts for the coupons of the campaign that this server has answered, from 1.
+    pub number: u64,
 }
 
 /// The attempts of a campaign that this process has answered.
@@ -192,6 +203,11 @@ impl Recorder {
     pub async fn flush(&self) {
         let due_us = now_us() - LATE_ANSWERS_US;
         self.wake.notify_one();
+        self.written(due_us).await;
+    }
+
+    /// Waits until the attempts up to this time are written.
+    pub async fn written(&self, due_us: i64) {
         // Fails only without a sender, and the recorder has it.
         let _ = self.recorded_until_us.subscribe().wait_for(|until| *until >= due_us).await;
     }

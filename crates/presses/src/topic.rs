@@ -75,6 +75,8 @@ pub(crate) struct Position {
     last: Option<(TopicPartition, i64)>,
     /// The topic's first offset at the first reading.
     start: Option<u64>,
+    /// A topic that was deleted and created again is read from its start.
+    topic_id: Option<u128>,
 }
 
 /// Reads the records that the topic has now behind a position, from a time on (ms). Skips what is no attempt, and the attempts of
@@ -90,6 +92,10 @@ pub(crate) async fn read(
     position: &mut Position,
     mut each: impl FnMut(Found<'_>),
 ) -> Result<(), ClientError> {
+    let topic_id = topic.id.map(|id| id.as_u128());
+    if position.topic_id != topic_id {
+        *position = Position { topic_id, ..Position::default() };
+    }
     let first_kept = offset(cluster, OffsetSpec::Earliest).await?;
     let start = *position.start.get_or_insert(first_kept as u64);
     let topics = [topic];

@@ -7,7 +7,10 @@ use std::{
     time::Duration,
 };
 
-use dibs_client::{ClientConfig, ClientError, Cluster, TopicPartition, batch::BatchBuilder};
+use dibs_client::{
+    ClientConfig, ClientError, Cluster, TopicDescription, TopicPartition, batch::BatchBuilder,
+};
+use dibs_health::Task;
 use foldhash::quality::RandomState;
 use futures_util::future::BoxFuture;
 use metrics::counter;
@@ -18,7 +21,7 @@ use crate::{
     line::Line,
     record::{Gap, PRESSES_TOPIC, PressRecord},
     recorder::{Chunk, LATE_ANSWERS_US, Press, Recorder, now_us},
-    shared::SharedPresses,
+    shared::{SharedPresses, gap_batch},
     topic::{self, Found, TopicLimits},
 };
 
@@ -67,12 +70,14 @@ impl Writer {
     pub fn run(
         self,
         last_end: Option<Vec<u8>>,
+        task: Task,
         mut stop: watch::Receiver<bool>,
     ) -> BoxFuture<'static, Option<Vec<u8>>> {
         Box::pin(async move {
+            let _running = task.running();
             let numbers = last_end.and_then(|end| serde_json::from_slice(&end).ok());
             let mut output = tokio::select! {
-                output = Output::open(self.client.clone(), self.limits, self.recorder.clone()) => output,
+                output = Output::open(self.client.clone(), self.limits, self.recorder.clone(), task.clone()) => output,
                 _ = stop.wait_for(|s| *s) => return None,
             };
             output.shared.clone_from(&self.shared);
@@ -151,8 +156,9 @@ struct Output {
     contents: Contents,
     hasher: RandomState,
     recorder: Arc<Recorder>,
-    /// Maximum number of records that the topic can keep. The index needs no older ones.
-    most_records: i64,
+    limits: TopicLimits,
+    task: Task,
+    topic_id: Option<u128>,
     /// When attempts may be missing, if the topic does not say so yet.
     gap: Option<Gap>,
     /// Until when all attempts are in the topic or in a gap.
@@ -161,16 +167,17 @@ struct Output {
 
 impl Output {
     /// Connects and creates the topic. Tries again until it succeeds.
-    async fn open(client: ClientConfig, limits: TopicLimits, recorder: Arc<Recorder>) -> Output {
+    async fn open(client: ClientConfig, limits: TopicLimits, recorder: Arc<Recorder>, task: Task) -> Output {
         let (mut is_reported, hasher) = (false, recorder.index().hasher());
         loop {
             let opened = async {
                 let cluster = Cluster::connect(client.clone()).await?;
                 topic::create(&cluster, limits).await?;
-                Ok::<_, ClientError>(cluster)
+                let topic = cluster.topic(PRESSES_TOPIC, true).await?;
+                Ok::<_, ClientError>((cluster, topic.id.map(|id| id.as_u128())))
             };
-            match opened.await {
-                Ok(cluster) => {
+            match task.track(opened).await {
+                Ok((cluster, topic_id)) => {
                     let partition = TopicPartition::new(PRESSES_TOPIC, 0);
                     return Output {
                         cluster,
@@ -180,7 +187,9 @@ impl Output {
                         contents: Contents::default(),
                         hasher,
                         recorder,
-                        most_records: (limits.bytes / SHORTEST_RECORD) as i64,
+                        limits,
+                        task,
+                        topic_id,
                         gap: None,
                         written_until_us: now_us(),
                     };
@@ -256,7 +265,7 @@ impl Output {
         let batch = std::mem::take(&mut self.batch).finish(now / 1_000);
         let contents = Contents { has_gap: self.gap.is_some(), ..std::mem::take(&mut self.contents) };
         let presses = contents.users.len() as u64;
-        match self.store(batch, &contents).await {
+        match self.task.clone().track(self.store(batch, &contents)).await {
             Ok(()) => {
                 counter!("dibs_presses_recorded_total").increment(presses);
                 (self.gap, self.written_until_us) = (None, now - LATE_ANSWERS_US);
@@ -270,15 +279,34 @@ impl Output {
         }
     }
 
-    async fn store(&self, batch: Vec<u8>, contents: &Contents) -> Result<(), String> {
+    async fn store(&mut self, batch: Vec<u8>, contents: &Contents) -> Result<(), String> {
         if let Some(shared) = &self.shared {
             return shared.push(batch).then_some(()).ok_or_else(|| "the database is too slow".to_owned());
         }
+        self.restore_topic().await.map_err(|e| e.to_string())?;
         let offset =
             self.cluster.write_batch(&self.partition, batch.into()).await.map_err(|e| e.to_string())?;
         let mut index = self.recorder.index();
         index.add(offset..offset + contents.users.len() as i64 + i64::from(contents.has_gap), contents);
-        index.forget_before(offset - self.most_records);
+        // The topic cannot keep more records than these.
+        index.forget_before(offset - (self.limits.bytes / SHORTEST_RECORD) as i64);
+        Ok(())
+    }
+
+    /// Creates the topic again if it was deleted, and records that the earlier attempts are missing.
+    async fn restore_topic(&mut self) -> Result<(), ClientError> {
+        let id_of = |topic: TopicDescription| topic.id.map(|id| id.as_u128());
+        if self.cluster.find_topic(PRESSES_TOPIC).await?.map(id_of) == Some(self.topic_id) {
+            return Ok(());
+        }
+        tracing::warn!(
+            "the topic {PRESSES_TOPIC} was deleted, so earlier attempts are missing. Creating it again"
+        );
+        topic::create(&self.cluster, self.limits).await?;
+        let topic = self.cluster.topic(PRESSES_TOPIC, true).await?;
+        self.recorder.index().forget_before(i64::MAX);
+        self.cluster.write_batch(&self.partition, gap_batch(0, self.written_until_us / 1_000).into()).await?;
+        self.topic_id = id_of(topic);
         Ok(())
     }
 }

@@ -155,7 +155,7 @@ impl KafkaTarget {
         find_or_create(&self.cluster().await?, &topic).await.map(drop)
     }
 
-    async fn cluster(&mut self) -> Result<Cluster, ClientError> {
+    pub(crate) async fn cluster(&mut self) -> Result<Cluster, ClientError> {
         Ok(match &self.cluster {
             Some(cluster) => cluster.clone(),
             None => self.cluster.insert(Cluster::connect(self.connection.clone()).await?).clone(),

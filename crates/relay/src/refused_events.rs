@@ -1,9 +1,14 @@
 //! The rejected events of one outbox, for a server that people ask about them.
 
-use dibs_sql::Connection;
+use std::time::Duration;
+
+use dibs_sql::{Connection, SqlError, TransientCause};
 use futures_util::future::BoxFuture;
 
 use crate::{BlockedEvent, Errors, Outbox, RefusalCause, RelayError, table::has_event};
+
+/// Longest wait for the list of causes. Status and checks read it, and must respond while the database hangs.
+const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Rejected events of an outbox. Each call opens a connection, because calls are rare.
 #[derive(Clone, Debug)]
@@ -45,8 +50,14 @@ impl RefusedEvents {
     /// If the database cannot be used.
     pub fn causes(&self, limit: usize) -> BoxFuture<'_, Result<Vec<RefusalCause>, RelayError>> {
         Box::pin(async move {
-            let mut db = self.connect().await?;
-            Ok(Errors::open(&mut db, &self.0).await?.causes(limit).await?)
+            let list = async {
+                let mut db = self.connect().await?;
+                Ok(Errors::open(&mut db, &self.0).await?.causes(limit).await?)
+            };
+            tokio::time::timeout(LIST_TIMEOUT, list).await.map_err(|_| SqlError::Transient {
+                cause: TransientCause::Io,
+                detail: format!("no response within {} s", LIST_TIMEOUT.as_secs()).into(),
+            })?
         })
     }
 

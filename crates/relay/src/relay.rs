@@ -2,6 +2,7 @@
 
 use std::{
     collections::HashSet,
+    convert::Infallible,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -9,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use dibs_health::{STALL, Task};
 use futures_util::future::BoxFuture;
 use metrics::{counter, gauge};
 use tokio::{
@@ -33,6 +35,8 @@ const MAX_REFUSED: usize = 10_000;
 const PAUSE_IF_REFUSED: Duration = Duration::from_secs(60);
 /// How long a delivery may go on after the relay was told to stop.
 const GRACE: Duration = Duration::from_secs(5);
+/// How much longer the database may take to delete or mark the last events.
+const COMPLETION_GRACE: Duration = Duration::from_secs(2);
 /// A delivery to Kafka counts as failing after this time. The client itself retries for minutes.
 const SLOW_DELIVERY: Duration = Duration::from_secs(1);
 /// A target that fails for so long is reported as an error.
@@ -64,10 +68,16 @@ pub(crate) struct Failure {
 
 impl Target {
     /// Sends no more events once `is_lost` is true. Another relay sends them then.
-    async fn deliver(&mut self, events: &[Event], source: &str, is_lost: &Arc<AtomicBool>) -> Delivered {
+    async fn deliver(
+        &mut self,
+        events: &[Event],
+        source: &str,
+        is_lost: &Arc<AtomicBool>,
+        task: &Task,
+    ) -> Delivered {
         match self {
             Target::Kafka(kafka) => kafka.deliver(events, source, is_lost).await,
-            Target::Webhook(webhook) => webhook.deliver(events, source, is_lost).await,
+            Target::Webhook(webhook) => webhook.deliver(events, source, is_lost, task).await,
         }
     }
 
@@ -91,8 +101,7 @@ pub struct Relay {
     refused: Refused,
     /// Since when the target takes no events, and how often it was asked.
     failing: Option<(Instant, u32)>,
-    /// Since when the outbox cannot be read.
-    unreadable_since: Option<Instant>,
+    task: Task,
 }
 
 impl Relay {
@@ -106,8 +115,32 @@ impl Relay {
             published,
             refused,
             failing: None,
-            unreadable_since: None,
+            task: Task::default(),
         }
+    }
+
+    /// Sets where the relay reports its health.
+    #[must_use]
+    pub fn report_to(self, task: Task) -> Relay {
+        Relay { task, ..self }
+    }
+
+    /// Waits until the brokers of a Kafka target respond. Without this, a wrong address shows only with the first event.
+    pub fn reach_target(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            let Target::Kafka(kafka) = &mut self.target else { return };
+            loop {
+                let connected = tokio::select! {
+                    connected = kafka.cluster() => connected,
+                    never = report_wait(&mut self.failing, &self.task) => match never {},
+                };
+                let Err(error) = connected else { return };
+                tracing::warn!(%error, "the brokers of the events cannot be reached, trying again");
+                self.task.fail(error);
+                publish_gauge(&self.task);
+                sleep(RETRY).await;
+            }
+        })
     }
 
     /// Sets a function that returns the JSON of a payload as the service wrote it, or `None` to keep the text. MySQL changes the
@@ -129,12 +162,24 @@ impl Relay {
     }
 
     /// Publishes events until `stop` is true. Waits while another relay has the outbox, and while the database or the target
-    /// is not available. Ends some seconds after `stop`, even if the target does not respond.
+    /// is not available. Ends some seconds after `stop`, even if they do not respond.
     ///
     /// # Errors
     /// If the table cannot be used.
     pub fn run(self, stop: watch::Receiver<bool>) -> BoxFuture<'static, Result<(), RelayError>> {
-        Box::pin(self.run_until(stop))
+        Box::pin(async move {
+            let mut stopping = stop.clone();
+            let too_late = async {
+                grace_is_over(&mut stopping).await;
+                sleep(COMPLETION_GRACE).await;
+                tracing::warn!("the outbox does not respond, so the last events may be published again");
+                Ok(())
+            };
+            tokio::select! {
+                ended = self.run_until(stop) => ended,
+                ended = too_late => ended,
+            }
+        })
     }
 
     async fn run_until(mut self, mut stop: watch::Receiver<bool>) -> Result<(), RelayError> {
@@ -144,6 +189,7 @@ impl Relay {
                     // The first event tries it again.
                     tracing::debug!(%error, "the topic of the events was not created yet");
                 },
+                never = report_wait(&mut self.failing, &self.task) => match never {},
                 () = stopped(&mut stop) => {}
             }
         }
@@ -154,8 +200,8 @@ impl Relay {
                 Err(error @ RelayError::Table(_)) if self.outbox.table.is_some() => return Err(error),
                 Err(error) => error,
             };
-            self.unreadable_since.get_or_insert_with(Instant::now);
-            self.report_failing();
+            self.task.fail(&error);
+            publish_gauge(&self.task);
             tracing::warn!(%error, "events wait in the outbox, trying again");
             tokio::select! {
                 () = sleep(RETRY) => {}
@@ -167,20 +213,25 @@ impl Relay {
 
     /// Relays over one connection to the database.
     async fn relay(&mut self, stop: &mut watch::Receiver<bool>) -> Result<(), RelayError> {
-        let Some(mut source) = Source::open(&self.outbox, self.knowledge.clone()).await? else {
+        let opened = tokio::select! {
+            opened = Source::open(&self.outbox, self.knowledge.clone()) => opened?,
+            never = report_silence(&self.task) => match never {},
+        };
+        let Some(mut source) = opened else {
             gauge!("dibs_relay_active").set(0);
             // The active relay reports the target.
             self.failing = None;
-            self.unreadable_since = None;
-            self.report_failing();
+            self.task.stand_by();
+            publish_gauge(&self.task);
             tokio::select! {
                 () = sleep(RETRY) => {}
                 () = stopped(stop) => {}
             }
             return Ok(());
         };
+        self.task.begin();
         gauge!("dibs_relay_active").set(1);
-        self.report_failing();
+        publish_gauge(&self.task);
         tracing::info!("this relay publishes the events of the outbox");
         let result = self.publish(&mut source, stop).await;
         let completed = self.complete_published(&mut source).await;
@@ -201,7 +252,7 @@ impl Relay {
             self.complete_published(source).await?;
             if let Some(pause) = pause {
                 tokio::select! {
-                    paused = source.pause(pause) => paused?,
+                    paused = self.task.rest(source.pause(pause)) => paused?,
                     () = stopped(stop) => return Ok(()),
                 }
                 continue;
@@ -215,7 +266,8 @@ impl Relay {
             }
             let waiting = self.refused.waiting_aggregates();
             tokio::select! {
-                waited = source.wait(&waiting) => waited?,
+                waited = self.task.rest(source.wait(&waiting)) => waited?,
+                never = report_silence(&self.task) => match never {},
                 () = stopped(stop) => return Ok(()),
             }
             self.refused.read_list(source).await;
@@ -234,7 +286,10 @@ impl Relay {
         let mut waiting = self.refused.waiting_aggregates();
         let mut due = self.refused.due_rows();
         let mut batch = source.read(None, &waiting).await?;
-        self.recover_outbox();
+        // While events wait, only a delivery shows that a failing target is back.
+        if self.failing.is_none() || batch.is_empty() {
+            self.recover();
+        }
         while !batch.is_empty() {
             let goes_on = source.goes_on() && !*stop.borrow() && self.refused.len() < MAX_REFUSED;
             let after = batch.last().filter(|_| goes_on).map(|last| &*last.row.id);
@@ -294,12 +349,11 @@ impl Relay {
         let is_lost = Arc::new(AtomicBool::new(false));
         // The Kafka producer retries silently, so a long wait counts as a failure. A webhook reports its own failures.
         let retries_silently = matches!(self.target, Target::Kafka(_));
-        let began = Instant::now();
         let failing = &mut self.failing;
         let delivering = async {
             let outcomes = tokio::select! {
-                outcomes = report_wait(failing, began), if retries_silently => outcomes,
-                outcomes = self.target.deliver(batch, &name, &is_lost) => outcomes,
+                never = report_wait(failing, &self.task), if retries_silently => match never {},
+                outcomes = self.target.deliver(batch, &name, &is_lost, &self.task) => outcomes,
                 () = grace_is_over(stop) => Delivered {
                     outcomes: vec![Outcome::Skipped; batch.len()],
                     failure: Some(Failure { reason: "it did not respond before the relay stopped".into(), retry_after: None }),
@@ -340,7 +394,8 @@ impl Relay {
         let backoff = RETRY * 2_u32.saturating_pow(*attempts);
         let pause = backoff.min(self.target.max_pause()).max(failure.retry_after.unwrap_or_default());
         *attempts += 1;
-        gauge!("dibs_relay_failing_seconds").set(since.elapsed().as_secs_f64());
+        self.task.fail(format!("the target takes no events: {}", failure.reason));
+        publish_gauge(&self.task);
         let (reason, seconds) = (&failure.reason, pause.as_secs());
         if since.elapsed() >= PATIENCE || failure.retry_after.is_some_and(|after| after >= PATIENCE) {
             tracing::error!(
@@ -353,25 +408,13 @@ impl Relay {
         pause
     }
 
-    /// Reports for how long the outbox or the target has been failing.
-    fn report_failing(&self) {
-        let since = self.failing.map(|(since, _)| since).into_iter().chain(self.unreadable_since).min();
-        gauge!("dibs_relay_failing_seconds").set(since.map_or(0.0, |since| since.elapsed().as_secs_f64()));
-    }
-
-    /// Reports that the outbox can be read again.
-    fn recover_outbox(&mut self) {
-        if self.unreadable_since.take().is_some() {
-            self.report_failing();
-        }
-    }
-
-    /// Reports that the target takes events again.
+    /// Reports that the relay works.
     fn recover(&mut self) {
         if self.failing.take().is_some() {
-            gauge!("dibs_relay_failing_seconds").set(0);
             tracing::info!("the target takes events again");
         }
+        self.task.progress();
+        publish_gauge(&self.task);
     }
 
     async fn complete_published(&mut self, source: &mut Source) -> Result<(), RelayError> {
@@ -381,13 +424,29 @@ impl Relay {
     }
 }
 
-/// Counts a delivery that takes long as a failure of the target. Never returns.
-async fn report_wait(failing: &mut Option<(Instant, u32)>, began: Instant) -> Delivered {
+/// Counts a long wait for Kafka as a failure of the target.
+async fn report_wait(failing: &mut Option<(Instant, u32)>, task: &Task) -> Infallible {
+    let began = Instant::now();
     loop {
         sleep(SLOW_DELIVERY).await;
-        let (since, _) = failing.get_or_insert((began, 0));
-        gauge!("dibs_relay_failing_seconds").set(since.elapsed().as_secs_f64());
+        failing.get_or_insert((began, 0));
+        // An earlier error names the cause more precisely.
+        if task.failing_for().is_none() {
+            task.fail("the Kafka brokers of the events do not respond");
+        }
+        publish_gauge(task);
     }
+}
+
+/// Reports a database that hangs while the relay has no work. Even a wait for events ends after about two seconds.
+async fn report_silence(task: &Task) -> Infallible {
+    sleep(STALL).await;
+    task.fail("the database of the outbox does not respond");
+    std::future::pending().await
+}
+
+fn publish_gauge(task: &Task) {
+    gauge!("dibs_relay_failing_seconds").set(task.failing_for().unwrap_or_default().as_secs_f64());
 }
 
 async fn stopped(stop: &mut watch::Receiver<bool>) {

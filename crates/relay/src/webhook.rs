@@ -12,6 +12,7 @@ use std::{
 };
 
 use data_encoding::BASE64;
+use dibs_health::Task;
 use dibs_outbound::{CallError, Client, Options};
 use hmac::{Hmac, KeyInit, Mac};
 use jiff::Timestamp;
@@ -139,6 +140,7 @@ impl WebhookTarget {
         events: &[Event],
         source: &str,
         is_lost: &Arc<AtomicBool>,
+        task: &Task,
     ) -> Delivered {
         let count = if self.is_failing { PROBES } else { events.len() };
         let mut aggregates: BTreeMap<&str, Vec<(usize, Event)>> = BTreeMap::new();
@@ -169,6 +171,9 @@ impl WebhookTarget {
         let mut server_errors = Vec::new();
         while let Some(sent) = requests.join_next().await {
             let (accepted, problem) = sent.expect("a request does not panic");
+            if !accepted.is_empty() {
+                task.progress();
+            }
             accepted.into_iter().for_each(|index| delivered.outcomes[index] = Outcome::Delivered);
             match problem {
                 None => {}

@@ -101,7 +101,7 @@ fn operation(route: &Route, examples: &Value, schemas: &mut Schemas) -> Value {
         "security": match route.access {
             Access::Always | Access::Anyone => json!([]),
             Access::User(roles) | Access::Customer(roles) => json!([{}, { "user_token": [] }, with_role(roles)]),
-            Access::Key(roles) => json!([with_role(roles)]),
+            Access::Key(roles) | Access::LocalKey(roles) => json!([with_role(roles)]),
         },
     });
     if !about.note.is_empty() {

@@ -230,7 +230,7 @@ mod tests {
         let topics = Arc::new(dibs_flow::LocalTopics::open(app.flow.store()));
         let app = Arc::new(RouteState::new(app, unused_host(), kafka, topics, Metrics::default()));
         let router = router(&app, Port::Main);
-        for route in routes().filter(|route| !matches!(route.access, Access::Always)) {
+        for route in routes().filter(|route| route.access.needs_log()) {
             let request = Request::builder().method(&route.method).uri(route.path.replace(['{', '}'], ""));
             let answer = router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
             assert_eq!(answer.status(), StatusCode::SERVICE_UNAVAILABLE, "{} {}", route.method, route.path);

@@ -13,6 +13,7 @@ pub(crate) mod erasures;
 mod event_metrics;
 mod gauges;
 pub(crate) mod grants;
+pub(crate) mod health;
 mod intake;
 pub(crate) mod journal;
 pub(crate) mod ledger;

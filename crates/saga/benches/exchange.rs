@@ -67,6 +67,7 @@ fn main() -> anyhow::Result<()> {
         tokio::spawn(serve(cluster.clone(), "plain-commands", "plain-replies"));
         let (stop, stopped) = watch::channel(false);
         let config = SagaConfig {
+            health: dibs_health::Health::default(),
             client,
             definitions: parse_definitions(DEFINITION)?,
             cancel_coupon: Arc::new(|_| Box::pin(async { Ok(()) })),

@@ -11,6 +11,7 @@ use std::{
 use anyhow::{Context, ensure};
 use dibs_audit::draw::signed_seed;
 use dibs_flow::{Flow, now};
+use dibs_health::TaskKind;
 use dibs_model::{Beacon, CampaignId, CampaignSpec, Command, Round, Verdict};
 use dibs_outbound::{Client, Options};
 use dibs_routes::AskBeacon;
@@ -51,22 +52,30 @@ pub(crate) async fn run(client: Client, flow: Arc<Flow>, mut stopped: watch::Rec
 async fn draw_when_due(client: &Client, flow: &Flow) {
     // Number of failures, and time of the next attempt.
     let mut retries: HashMap<CampaignId, (u32, Instant)> = HashMap::new();
+    let task = flow.health().register(TaskKind::Beacon, "");
+    let _running = task.running();
     loop {
         let due = due_draws(flow);
         let ids: HashSet<_> = due.iter().map(|(id, ..)| id).collect();
         retries.retain(|id, _| ids.contains(id));
+        if retries.values().all(|(failures, _)| *failures <= QUIET_FAILURES) {
+            task.progress();
+        }
         // The latest first, so that forgotten draws that fail do not delay the one for which customers wait.
         let is_ready = |id| retries.get(id).is_none_or(|(_, at)| *at <= Instant::now());
         let next = due.iter().filter(|(id, ..)| is_ready(id)).max_by_key(|(_, _, round)| round.at);
         let Some((id, spec, round)) = next else {
-            sleep(INTERVAL).await;
+            task.rest(sleep(INTERVAL)).await;
             continue;
         };
         if let Err(error) = draw(client, flow, id, spec, round.number).await {
             let failures = retries.get(id).map_or(0, |(failures, _)| *failures);
             if failures >= QUIET_FAILURES {
                 let round = round.number;
-                tracing::warn!("the draw of {id} waits for round {round}, and is tried again: {error:#}");
+                let cause =
+                    format!("the draw of {id} waits for round {round}, and is tried again: {error:#}");
+                tracing::warn!("{cause}");
+                task.fail(cause);
             }
             let delay = FIRST_DELAY.saturating_mul(2u32.saturating_pow(failures)).min(LONGEST_DELAY);
             retries.insert(id.clone(), (failures + 1, Instant::now() + delay));

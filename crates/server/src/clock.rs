@@ -1,10 +1,11 @@
 //! Refuses to start with a clock that is far ahead, and reports a wrong one (docs/decisions/0030). Its note of the time also tells
 //! the next start when an outage began.
 
-use std::{fs, io, path::Path, sync::Arc, time::Duration};
+use std::{fs, path::Path, sync::Arc, time::Duration};
 
-use anyhow::{anyhow, bail};
+use anyhow::{Context, anyhow, bail};
 use dibs_flow::Flow;
+use dibs_health::TaskKind;
 use dibs_log::{Store, folder::LAST_SEEN};
 use jiff::{Timestamp, civil::Date, tz::TimeZone};
 use metrics::gauge;
@@ -84,15 +85,17 @@ pub fn check_clock(folder: &Path) -> anyhow::Result<()> {
 }
 
 /// Notes the time in the data folder.
-pub(crate) fn note_time(store: &Store) {
-    let time = Timestamp::from_millisecond(dibs_clock::latest_ms()).map_err(io::Error::other);
-    if let Err(error) = time.and_then(|time| store.put(LAST_SEEN, format!("{time}\n").as_bytes())) {
-        tracing::warn!(%error, "cannot note the time in the data folder");
-    }
+pub(crate) fn note_time(store: &Store) -> anyhow::Result<()> {
+    let time = Timestamp::from_millisecond(dibs_clock::latest_ms())?;
+    store
+        .put(LAST_SEEN, format!("{time}\n").as_bytes())
+        .with_context(|| format!("cannot write {LAST_SEEN} in the data directory"))
 }
 
 /// Notes the time now and then, and reports a clock that has jumped ahead or is behind the log.
 pub(crate) async fn watch_clock(flow: Arc<Flow>, mut stopped: watch::Receiver<bool>) {
+    let task = flow.health().register(TaskKind::Clock, "");
+    let _running = task.running();
     let watching = async {
         flow.replayed().await;
         let (mut was_wrong, mut is_note_due) = (false, true);
@@ -112,9 +115,9 @@ pub(crate) async fn watch_clock(flow: Arc<Flow>, mut stopped: watch::Receiver<bo
             is_note_due |= look == 0 || has_reservations;
             // Otherwise a restart would forget the outage.
             if is_note_due && !flow.has_unrecorded_outage() {
-                is_note_due = false;
                 let store = flow.store().clone();
-                tokio::task::spawn_blocking(move || note_time(&store)).await.expect("writing does not panic");
+                let noting = async { tokio::task::spawn_blocking(move || note_time(&store)).await? };
+                is_note_due = task.track(noting).await.is_err();
             }
             tokio::time::sleep(INTERVAL).await;
         }

@@ -52,6 +52,8 @@ pub(crate) struct Erasures {
     /// The erasure that this node runs in its cluster. It lasts through the pause.
     running: Option<oneshot::Receiver<(Task, anyhow::Result<Erased>)>>,
     retries_at: Timestamp,
+    /// The health of the erasures that nobody has asked for. The others report to their caller.
+    pub(crate) health: dibs_health::Task,
 }
 
 /// An erasure that has begun.
@@ -123,6 +125,7 @@ impl Erasures {
             cluster: ErasedLog::of(config),
             running: None,
             retries_at: Timestamp(0),
+            health: dibs_health::Task::default(),
         }
     }
 
@@ -186,6 +189,11 @@ impl Erasures {
                 }
                 (Err(error), _) if reported != message(&error) => {
                     reported = message(&error);
+                    if error.is::<Busy>() {
+                        self.health.progress()
+                    } else {
+                        self.health.fail(&reported)
+                    }
                     tracing::warn!("the erasure of old campaigns is postponed: {reported}");
                 }
                 (Err(_), _) => {}
@@ -224,10 +232,12 @@ impl Erasures {
                 Err(why) if why != reported => {
                     tracing::warn!("old pages of the ledger still have erased ids: {why}. Trying again");
                     reported = why;
+                    self.health.fail(format!("old pages of the ledger still have erased ids: {reported}"));
                 }
                 Ok(()) if !reported.is_empty() => {
                     tracing::info!("the old pages of the ledger were removed");
                     reported.clear();
+                    self.health.progress();
                 }
                 Ok(()) | Err(_) => {}
             }
@@ -299,6 +309,9 @@ impl Erasures {
                 self.unrecorded = Some(records);
             }
             Err(error) => tracing::error!("{}", message(error)),
+        }
+        if asker.is_none() || result.is_ok() {
+            self.health.report(&result);
         }
         if let Some(days) = request.after_days.filter(|_| result.is_ok()) {
             self.save(Progress { at: at.0, days });

@@ -5,6 +5,7 @@ use std::{thread::JoinHandle, time::Duration};
 use anyhow::Context;
 use dibs_client::{ClientConfig, Cluster};
 use dibs_flow::{CLAIMS_TOPIC, Flow};
+use dibs_health::TaskKind;
 use dibs_ledger::{
     lower_thread_priority,
     outbox::{normalize_payload, record_of},
@@ -33,14 +34,17 @@ pub(crate) fn publish_events(
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     // The log has the time of each event. A webhook is slow enough to read it.
     let times = matches!(target, Target::Webhook(_)).then(|| flow.partitions().to_vec());
+    let task = flow.health().register(TaskKind::Relay, "");
     let publish = move || {
+        let _running = task.running();
         lower_thread_priority();
         let published = runtime.block_on(async {
             outbox.source = match source {
                 None => Some(installation(kafka, stop.clone()).await),
                 given => given,
             };
-            let mut relay = Relay::new(outbox, target).restore_payloads(normalize_payload);
+            let mut relay =
+                Relay::new(outbox, target).restore_payloads(normalize_payload).report_to(task.clone());
             if let Some(partitions) = times {
                 relay = relay.read_times(move |event| {
                     let (partition, offset) = record_of(event)?;
@@ -48,10 +52,16 @@ pub(crate) fn publish_events(
                     jiff::Timestamp::from_millisecond(time.0).ok()
                 });
             }
+            let mut stopping = stop.clone();
+            tokio::select! {
+                () = relay.reach_target() => {}
+                _ = stopping.wait_for(|stop| *stop) => return Ok(()),
+            }
             relay.run(stop).await
         });
         if let Err(error) = published {
             tracing::error!(%error, "events stay in the outbox until a restart");
+            task.fail(error);
         }
         runtime.shutdown_background();
     };

@@ -5,6 +5,7 @@ use std::{sync::Arc, thread::JoinHandle, time::Duration};
 use anyhow::{Context, anyhow};
 use dibs_client::ClientConfig;
 use dibs_flow::Flow;
+use dibs_health::TaskKind;
 use dibs_http::Presses;
 use dibs_ledger::lower_thread_priority;
 use dibs_log::folder::PRESSES_FILE;
@@ -33,9 +34,10 @@ impl PressThread {
         let writer = writer.with_shared(shared.clone());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (stop, stopped) = watch::channel(false);
+        let task = flow.health().register(TaskKind::Attempts, "");
         let write = move || {
             lower_thread_priority();
-            if let Some(state) = runtime.block_on(writer.run(state, stopped))
+            if let Some(state) = runtime.block_on(writer.run(state, task, stopped))
                 && let Err(error) = store.put(PRESSES_FILE, &state)
             {
                 tracing::warn!(%error, "cannot write {PRESSES_FILE}: the last attempts will count as incomplete");
@@ -44,7 +46,7 @@ impl PressThread {
         };
         let thread = std::thread::Builder::new().name("dibs-presses".into()).spawn(write)?;
         let reader = PressReader::new(kafka, recorder.clone(), flow.is_in_cluster()).with_shared(shared);
-        Ok((PressThread(Some((stop, thread))), Some(Presses { recorder, reader })))
+        Ok((PressThread(Some((stop, thread))), Some(Presses { recorder, reader: Arc::new(reader) })))
     }
 
     /// Writes the last attempts. Call it after all requests are answered.

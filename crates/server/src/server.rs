@@ -8,6 +8,7 @@ use std::{
 
 use anyhow::{Context, bail};
 use dibs_broker::Broker;
+use dibs_health::TaskKind;
 use dibs_http::{Endpoint, Tls, UserSource};
 use dibs_routes::{Metrics, router};
 use futures_util::future::join_all;
@@ -193,7 +194,9 @@ impl Lasting {
             reloader.check_against_other_nodes(&services.flow).context(InvalidConfig)?;
         }
         reloader.note_protections(&services.flow);
+        services.flow.health().add(TaskKind::Erasure, "", &self.erasures.health);
         if let Some(verifier) = reloader.jwt_verifier.clone() {
+            services.flow.health().add(TaskKind::JwtKeys, "", &verifier.task);
             tokio::spawn(verifier.renew_keys(stop.subscribe()));
         }
         Ok(Running { services, reloader, stop })
@@ -294,7 +297,7 @@ impl Lasting {
         for http_server in http_servers {
             http_server.await.context("the HTTP server failed")?;
         }
-        services.close().await?;
+        services.close(pause.is_none()).await?;
         Ok(pause)
     }
 

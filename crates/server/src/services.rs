@@ -9,6 +9,7 @@ use dibs_broker::Broker;
 use dibs_client::ClientConfig;
 use dibs_cluster::{DatabaseLog, has_open_log};
 use dibs_flow::{Answer, Flow, Heartbeat, LocalTopics, feed::IntakeTopics, tail::Tail};
+use dibs_health::TaskKind;
 use dibs_http::{App, Tls};
 use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, Ledger};
@@ -42,6 +43,8 @@ use crate::{
 
 /// How long the start waits for the ledger to open. The server then starts without it.
 const LEDGER_OPEN_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long an exiting server waits for the open calls to a database server.
+const LEDGER_CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Who cancels the coupons of failed sagas. The log records it like the name of an API key.
 const SAGA_ACTOR: &str = "saga";
@@ -61,6 +64,7 @@ pub(crate) struct Services {
     drawing: Option<JoinHandle<()>>,
     taking_over: Option<JoinHandle<()>>,
     heartbeat: Option<Arc<Heartbeat>>,
+    has_ledger_server: bool,
 }
 
 impl Services {
@@ -100,7 +104,6 @@ impl Services {
             Some(cluster) => cluster.intake_topics(),
             None => local_topics.clone(),
         };
-        let feeding = tokio::spawn(dibs_flow::feed(flow.clone(), intake_topics.clone(), stopped.clone()));
         if let Some(gate) = config.gate.take() {
             tokio::spawn(gate.run(secret.fingerprint(), flow.clone(), stopped.clone()));
         }
@@ -123,6 +126,9 @@ impl Services {
             kafka.clone(),
             in_database.and_then(DatabaseLog::presses),
         )?;
+        let attempts = presses.as_ref().map(|presses| presses.for_intake(flow.clone()));
+        let feeding =
+            tokio::spawn(dibs_flow::feed(flow.clone(), intake_topics.clone(), attempts, stopped.clone()));
         let timed_parts = config.flow.has_test_clock.then(|| TimedParts {
             flow: flow.clone(),
             ledger: ledger.clone(),
@@ -157,6 +163,7 @@ impl Services {
             drawing,
             taking_over,
             heartbeat,
+            has_ledger_server: !matches!(config.ledger, LedgerUrl::Sqlite(_)),
         })
     }
 
@@ -170,8 +177,8 @@ impl Services {
         self.flow.cut_issuing();
     }
 
-    /// Waits until the services have finished, and closes the log and the ledger.
-    pub(crate) async fn close(self) -> anyhow::Result<()> {
+    /// Waits until the services have finished, and closes the log and the ledger. `is_final`: the process ends next.
+    pub(crate) async fn close(self, is_final: bool) -> anyhow::Result<()> {
         let Services {
             flow,
             ledger,
@@ -186,6 +193,8 @@ impl Services {
             heartbeat,
             ..
         } = self;
+        // First, because its last requests are recorded as attempts.
+        feeding.await.context("reading the intake topics failed")?;
         press_thread.stop().await?;
         if let Some(relaying) = relaying {
             let joined = tokio::task::spawn_blocking(move || relaying.join());
@@ -197,7 +206,6 @@ impl Services {
         if let Some(broker) = broker {
             broker.stop().await;
         }
-        feeding.await.context("reading the intake topics failed")?;
         if let Some(drawing) = drawing {
             drawing.await.context("drawing failed")?;
         }
@@ -211,7 +219,12 @@ impl Services {
         if let Some(heartbeat) = heartbeat {
             heartbeat.end(&*ledger).await;
         }
-        ledger.close().await;
+        // An erasure must wait for the last transaction. At an exit, a database server rolls it back.
+        let may_abandon = is_final && self.has_ledger_server;
+        tokio::select! {
+            () = ledger.close() => {}
+            () = tokio::time::sleep(LEDGER_CLOSE_TIMEOUT), if may_abandon => {}
+        }
         Ok(())
     }
 }
@@ -240,7 +253,8 @@ async fn open_folder(config: &mut ServerConfig) -> anyhow::Result<(Arc<Store>, O
     };
     data::check_kind(&store, folder, wants_test_clock)?;
     if last_seen.is_none() {
-        note_time(&store);
+        // The task that watches the clock tries again, and reports a failure.
+        let _ = note_time(&store);
     }
     config.flow.last_seen = last_seen.map(|real_ms| dibs_model::Timestamp(real_ms + dibs_clock::ahead_ms()));
     Ok((store, shared))
@@ -295,6 +309,7 @@ async fn start_issuing(
         checked => checked?,
     };
     if let Some(heartbeat) = heartbeat {
+        flow.health().add(TaskKind::Heartbeat, "", &heartbeat.task);
         let ledger = ledger.clone();
         tokio::spawn(async move { heartbeat.run(&*ledger).await });
     }
@@ -345,7 +360,12 @@ fn start_sagas(
         return None;
     }
     let names = definitions.iter().map(|definition| definition.name.to_string()).collect();
-    let config = SagaConfig { client, definitions, cancel_coupon: cancel_coupon(flow.clone()) };
+    let config = SagaConfig {
+        client,
+        definitions,
+        cancel_coupon: cancel_coupon(flow.clone()),
+        health: flow.health().clone(),
+    };
     let (sagas, running) = dibs_saga::runtime::start(config, stopped);
     Some((names, sagas, running))
 }

@@ -49,11 +49,17 @@ pub(crate) async fn handle(cx: Context, mut request: FetchRequest) -> FetchRespo
     // that a client has disappeared.
     let wait = Duration::from_millis((request.max_wait_ms.max(0) as u64).min(cx.shared.config().idle_ms));
     let deadline = Instant::now() + wait;
+    let mut is_closed = false;
     let (mut topics, bytes) = loop {
         let pass = read_all(&cx, &request);
         let enough = pass.bytes >= request.min_bytes.max(0) as u64 || pass.failed;
-        if enough || !wait_for_records(pass.at_end, deadline).await {
+        if enough || is_closed {
             break (pass.topics, pass.bytes);
+        }
+        match wait_for_records(pass.at_end, deadline).await {
+            // One more pass tells the client that a topic was deleted.
+            Some(woken) => is_closed = woken.is_err(),
+            None => break (pass.topics, pass.bytes),
         }
     };
     let random_id = || (random_uuid().as_u128() >> 97) as i32;
@@ -66,17 +72,19 @@ fn sessions(cx: &Context) -> MutexGuard<'_, Sessions> {
     cx.shared.fetch_sessions.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Waits until one of the partitions has new records. Returns false if the deadline passes first.
-async fn wait_for_records(at_end: Vec<(Partition, u64)>, deadline: Instant) -> bool {
-    let mut grown: Vec<Pin<Box<dyn Future<Output = ()> + Send>>> = Vec::with_capacity(at_end.len());
+/// Waits until one of the partitions has new records. Returns `None` if the deadline passes first.
+async fn wait_for_records(
+    at_end: Vec<(Partition, u64)>,
+    deadline: Instant,
+) -> Option<Result<(), dibs_log::Closed>> {
+    let mut grown: Vec<Pin<Box<dyn Future<Output = _> + Send>>> = Vec::with_capacity(at_end.len());
     for (partition, end) in at_end {
         grown.push(Box::pin(partition.wait_for_records(end)));
     }
     let any = std::future::poll_fn(|cx| {
-        let ready = grown.iter_mut().any(|g| g.as_mut().poll(cx).is_ready());
-        if ready { Poll::Ready(()) } else { Poll::Pending }
+        grown.iter_mut().map(|g| g.as_mut().poll(cx)).find(Poll::is_ready).unwrap_or(Poll::Pending)
     });
-    tokio::time::timeout_at(deadline, any).await.is_ok()
+    tokio::time::timeout_at(deadline, any).await.ok()
 }
 
 fn read_all(cx: &Context, request: &FetchRequest) -> ReadPass {

@@ -289,7 +289,7 @@ async fn topics_are_compacted_every_cleaner_backoff() {
         batch.push(Some(b"key"), Some(&[7; 100]));
         log.append_batch(&batch.finish(1)).unwrap();
     }
-    log.committed(39).await;
+    log.committed(39).await.unwrap();
     while log.segments().iter().map(|segment| segment.bytes).sum::<u64>() > 1_000 {
         tokio::task::yield_now().await;
     }

@@ -12,6 +12,7 @@ use std::{
 };
 
 use dibs_flow::{CLAIMS_TOPIC, Flow};
+use dibs_health::Task;
 use dibs_log::{AppendError, PartitionLog, Store, batch::BatchBuilder};
 use dibs_model::Offset;
 use tokio::{
@@ -121,21 +122,24 @@ impl Follower {
     }
 
     /// Runs until the replica cannot go on, and returns why. [`ClusterError::OtherErasure`] means that the replica must be made again.
-    pub(super) async fn run(mut self) -> ClusterError {
+    pub(super) async fn run(mut self, task: Task) -> ClusterError {
+        let _running = task.running();
         let mut reported = None;
         loop {
-            self.wait_for_work().await;
+            task.rest(self.wait_for_work()).await;
             let began = Instant::now();
             self.collect();
             let will_append = self.is_at_end && self.in_flight.is_some();
             match self.round(began).await {
                 Ok(()) if will_append || self.in_flight.is_none() => {
+                    task.progress();
                     if reported.take().is_some() {
                         tracing::info!("the database of the log responds again");
                     }
                 }
                 Ok(()) => {}
                 Err(ClusterError::Database(error)) => {
+                    task.fail(&error);
                     if reported.replace(error.clone()).as_ref() != Some(&error) {
                         tracing::warn!(%error, "the log cannot be used, trying again");
                     }
@@ -258,7 +262,12 @@ impl Follower {
         loop {
             let committed = log.high_watermark();
             match log.append_copy(batch) {
-                Err(AppendError::Full) => drop(timeout(RETRY, log.committed(committed)).await),
+                Err(AppendError::Full) => {
+                    timeout(RETRY, log.committed(committed))
+                        .await
+                        .unwrap_or(Ok(()))
+                        .map_err(ClusterError::copy)?;
+                }
                 appended => return appended.map_err(ClusterError::copy),
             }
         }

@@ -55,7 +55,7 @@ impl IntakeTopics for NoIntakeTopics {
 
     fn set_position(&self, _: &CampaignId, _: &FoundTopic, _: u32, _: Position) {}
 
-    fn save(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async {})
+    fn save(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { Ok(()) })
     }
 }

@@ -12,6 +12,7 @@ use std::{
 };
 
 use dibs_flow::{CLAIMS_TOPIC, Flow, RemoteLog, lower_thread_priority};
+use dibs_health::{Health, Task, TaskKind};
 use dibs_log::{AppendError, Store, TopicId, batch::Header};
 use dibs_model::Offset;
 use dibs_presses::{SharedPresses, TopicLimits};
@@ -66,6 +67,8 @@ pub struct DatabaseLog {
     flow: mpsc::UnboundedSender<Arc<Flow>>,
     stop: watch::Sender<bool>,
     is_outdated: watch::Sender<bool>,
+    /// Has the tasks that start before the pipeline.
+    health: Health,
 }
 
 /// What the thread of the log runs.
@@ -76,6 +79,7 @@ struct Node {
     flow: Rc<OnceCell<Arc<Flow>>>,
     stop: watch::Receiver<bool>,
     is_outdated: watch::Sender<bool>,
+    follower_task: Task,
 }
 
 impl DatabaseLog {
@@ -93,6 +97,7 @@ impl DatabaseLog {
 
     /// Connects the pipeline. Its partitions become ready when they have what the database has now.
     pub fn attach(&self, flow: &Arc<Flow>) {
+        flow.health().adopt(&self.health);
         // An error means that the thread has ended, because the node stops.
         let _ = self.flow.send(flow.clone());
     }
@@ -171,10 +176,11 @@ async fn connect(store: Arc<Store>, config: DatabaseLogConfig) -> Result<(Databa
     schema::warn_of_unsafe_commits(&mut tables.session).await?;
     let copy = LocalCopy::of_node(&mut tables, &store).await?;
     let (stop, stopped) = watch::channel(false);
+    let health = Health::default();
     presses::delete_cache(&store)?;
     let presses = config
         .presses
-        .map(|limits| start_presses(&config.database, &store, limits, stopped.clone()))
+        .map(|limits| start_presses(&config.database, &store, limits, &health, stopped.clone()))
         .transpose()?;
 
     let (commands, outgoing) = queue::channel();
@@ -195,6 +201,7 @@ async fn connect(store: Arc<Store>, config: DatabaseLogConfig) -> Result<(Databa
         flow,
         stop: stopped,
         is_outdated: is_outdated.clone(),
+        follower_task: health.register(TaskKind::Follower, ""),
     };
     let log = DatabaseLog {
         id: head.log_id,
@@ -207,6 +214,7 @@ async fn connect(store: Arc<Store>, config: DatabaseLogConfig) -> Result<(Databa
         flow: pipeline,
         stop,
         is_outdated,
+        health,
     };
     Ok((log, node))
 }
@@ -238,13 +246,15 @@ fn start_presses(
     database: &Database,
     store: &Store,
     limits: TopicLimits,
+    health: &Health,
     stop: watch::Receiver<bool>,
 ) -> Result<Arc<dyn SharedPresses>, ClusterError> {
     let (exchange, queue) = PressExchange::new(Tables::new(database), store, limits)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let task = health.register(TaskKind::Attempts, "database");
     std::thread::Builder::new().name("dibs-log-presses".into()).spawn(move || {
         lower_thread_priority();
-        runtime.block_on(exchange.run(stop));
+        runtime.block_on(exchange.run(task, stop));
     })?;
     Ok(queue)
 }
@@ -252,9 +262,9 @@ fn start_presses(
 impl Node {
     /// Serves the pipeline until the node stops.
     async fn run(self) {
-        let Node { follower, mut member, mut attached, flow, mut stop, is_outdated } = self;
+        let Node { follower, mut member, mut attached, flow, mut stop, is_outdated, follower_task } = self;
         // The pipeline writes its settings while it starts.
-        let following = tokio::task::spawn_local(follower.run());
+        let following = tokio::task::spawn_local(follower.run(follower_task));
         let Some(attached) = attached.recv().await else { return };
         let flow = flow.get_or_init(|| attached);
         if let Err(error) = flow.catch_up_settings() {

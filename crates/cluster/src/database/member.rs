@@ -12,6 +12,7 @@ use std::{
 };
 
 use dibs_flow::Flow;
+use dibs_health::TaskKind;
 use dibs_presses::{SharedPresses, gap_batch};
 use dibs_sql::{Sql, SqlError, Value};
 use tokio::time::{Instant, sleep};
@@ -104,11 +105,13 @@ impl Member {
     /// Renews the lease, and assigns partitions to the pipeline. Starts when that has replayed the log.
     pub(super) async fn take_part(&mut self, flow: &Flow) -> ! {
         flow.replayed().await;
+        let task = flow.health().register(TaskKind::Lease, "");
+        let _running = task.running();
         let mut renewed_at = Instant::now();
         loop {
-            match self.step(flow).await {
+            match task.track(self.step(flow)).await {
                 Ok(()) => renewed_at = Instant::now(),
-                // The follower reports a database that is down.
+                // The follower logs a database that is down.
                 Err(error) => tracing::debug!(%error, "the lease was not renewed"),
             }
             if renewed_at.elapsed() >= LEASE {

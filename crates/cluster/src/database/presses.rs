@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use dibs_health::Task;
 use dibs_log::{
     PartitionLog, Store,
     batch::{Batches, set_base_offset},
@@ -122,14 +123,15 @@ impl PressExchange {
     }
 
     /// Runs until `stop` is true and the queue is written.
-    pub(super) async fn run(mut self, mut stop: watch::Receiver<bool>) {
+    pub(super) async fn run(mut self, task: Task, mut stop: watch::Receiver<bool>) {
+        let _running = task.running();
         let (mut writes_at, mut reported) = (Instant::now() + WRITE_INTERVAL, String::new());
         loop {
             let step = tokio::select! {
                 biased;
                 () = async { drop(stop.wait_for(|stop| *stop).await) } => break,
                 () = sleep_until(writes_at) => {
-                    let written = self.write().await;
+                    let written = task.track(self.write()).await;
                     writes_at = Instant::now() + WRITE_INTERVAL;
                     async { written?; self.clean_if_due().await }.await
                 }

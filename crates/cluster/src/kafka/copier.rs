@@ -7,6 +7,7 @@ use dibs_client::{
     TopicPartition, batch::BatchHeader,
 };
 use dibs_flow::CLAIMS_TOPIC;
+use dibs_health::Task;
 use dibs_log::{AppendError, PartitionLog};
 use tokio::time::{sleep, timeout};
 
@@ -29,7 +30,7 @@ pub(crate) enum Stop {
 /// Why a fetcher is given up.
 enum Interruption {
     /// The batches must be fetched again.
-    Append,
+    Append(AppendError),
     Fetch(ClientError),
     /// Contains the error for a barrier without a history.
     Barrier(ClusterError),
@@ -39,24 +40,36 @@ enum Interruption {
 pub(crate) struct Copier {
     cluster: Cluster,
     copies: HashMap<TopicPartition, Arc<PartitionLog>>,
+    task: Task,
 }
 
 impl Copier {
-    pub(crate) fn new(cluster: &Cluster, copies: impl IntoIterator<Item = Arc<PartitionLog>>) -> Copier {
+    pub(crate) fn new(
+        cluster: &Cluster,
+        copies: impl IntoIterator<Item = Arc<PartitionLog>>,
+        task: Task,
+    ) -> Copier {
         // Other copiers fetch at the same time.
         let cluster = cluster.with_own_connections();
         let named = |log: Arc<PartitionLog>| (TopicPartition::new(log.topic(), log.partition() as i32), log);
-        Copier { cluster, copies: copies.into_iter().map(named).collect() }
+        Copier { cluster, copies: copies.into_iter().map(named).collect(), task }
     }
 
     /// Appends everything that the cluster has to the replicas, and calls `appended` each time. Runs until a replica cannot go on.
     pub(crate) async fn run(self, appended: impl Fn(&PartitionLog)) -> Stop {
+        let _running = self.task.running();
         loop {
             let Err(interruption) = self.copy(&appended).await;
             let error = match interruption {
-                Interruption::Append => continue,
+                Interruption::Append(error) => {
+                    tracing::debug!(%error, "reading the log again");
+                    self.task.fail(error);
+                    sleep(RETRY).await;
+                    continue;
+                }
                 Interruption::Fetch(error) if !is_fatal(&error) => {
                     tracing::warn!(%error, "the log cannot be copied, trying again");
+                    self.task.fail(error);
                     sleep(RETRY).await;
                     continue;
                 }
@@ -77,10 +90,11 @@ impl Copier {
     async fn copy(&self, appended: &impl Fn(&PartitionLog)) -> Result<Infallible, Interruption> {
         let mut fetcher = self.fetcher().map_err(Interruption::Fetch)?;
         loop {
-            let fetched = fetcher.next().await.map_err(Interruption::Fetch)?;
+            let fetched = self.task.listen(fetcher.next()).await.map_err(Interruption::Fetch)?;
             let copy = &self.copies[&fetched.partition];
             append(copy, fetched.bytes()).await?;
             appended(copy);
+            self.task.progress();
         }
     }
 
@@ -129,12 +143,11 @@ async fn append(copy: &PartitionLog, batches: &[u8]) -> Result<(), Interruption>
         let committed = copy.high_watermark();
         match copy.append_copy(&rest[..size]) {
             Ok(()) => rest = &rest[size..],
-            Err(AppendError::Full) => drop(timeout(RETRY, copy.committed(committed)).await),
-            Err(error) => {
-                tracing::debug!(%error, topic = copy.topic(), "reading the partition again");
-                sleep(RETRY).await;
-                return Err(Interruption::Append);
+            Err(AppendError::Full) => {
+                let waited = timeout(RETRY, copy.committed(committed)).await.unwrap_or(Ok(()));
+                waited.map_err(|_| Interruption::Append(AppendError::Closed))?;
             }
+            Err(error) => return Err(Interruption::Append(error)),
         }
     }
     Ok(())

@@ -10,6 +10,7 @@ use std::{
 };
 
 use dibs_client::{Cluster, Isolation, OffsetSpec, TopicPartition};
+use dibs_health::Task;
 use dibs_log::PartitionLog;
 use dibs_model::Offset;
 use tokio::{
@@ -95,7 +96,8 @@ impl Ends {
 
 impl Asker {
     /// Answers questions until nobody can ask any more.
-    pub(crate) async fn run(mut self) {
+    pub(crate) async fn run(mut self, task: Task) {
+        let _running = task.running();
         let partition = TopicPartition::new(self.copy.topic(), self.copy.partition() as i32);
         let key = (partition.topic.clone(), self.copy.partition());
         let query = [(partition.clone(), OffsetSpec::Latest)];
@@ -114,7 +116,12 @@ impl Asker {
             }
             let found =
                 timeout(ANSWER_TIMEOUT, self.cluster.offsets(&query, Isolation::ReadUncommitted)).await;
-            let end = found.ok().and_then(Result::ok).and_then(|mut found| found.remove(&partition)?);
+            let found = match found {
+                Ok(found) => found.map_err(|error| error.to_string()),
+                Err(_) => Err(format!("Kafka gives no response within {} s", ANSWER_TIMEOUT.as_secs())),
+            };
+            task.report(&found);
+            let end = found.ok().and_then(|mut found| found.remove(&partition)?);
             let end = end.map(|found| found.offset as Offset);
             if let Some(end) = end {
                 let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);

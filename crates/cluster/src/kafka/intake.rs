@@ -22,8 +22,9 @@ use futures_util::future::BoxFuture;
 /// Maximum number of bytes of one partition in a response.
 const CHUNK_BYTES: i32 = 256 * 1024;
 
-/// Positions that are not committed yet, by consumer group.
-type Positions = HashMap<String, BTreeMap<TopicPartition, CommittedOffset>>;
+/// Positions that are not committed yet, by consumer group and topic.
+type Positions = HashMap<(String, FoundTopic), Offsets>;
+type Offsets = BTreeMap<TopicPartition, CommittedOffset>;
 
 /// The topics of a cluster from which campaigns take claims.
 pub struct KafkaTopics {
@@ -48,6 +49,21 @@ impl KafkaTopics {
         Ok(partitions.iter().map(|partition| Some((*found.get(partition)?)?.offset as Offset)).collect())
     }
 
+    /// Commits pending positions, unless their topic was deleted. Later positions stay pending.
+    async fn commit(&self, key: &(String, FoundTopic), offsets: &Offsets) -> Result<(), String> {
+        let (group, topic) = key;
+        if self.find(&topic.name).await?.as_ref() != Some(topic) {
+            return Ok(());
+        }
+        // The topic may be quiet for weeks. Without a position, users who pressed before the opening would win now.
+        self.cluster.commit_for_ever(group, offsets).await.map_err(|e| e.to_string())?;
+        let mut pending = lock(&self.positions);
+        if pending.get(key) == Some(offsets) {
+            pending.remove(key);
+        }
+        Ok(())
+    }
+
     async fn stable_offsets(&self, partitions: &[TopicPartition]) -> Result<Vec<Offset>, String> {
         let ends = self.offsets(partitions, OffsetSpec::Latest, Isolation::ReadCommitted).await?;
         Ok(ends.into_iter().map(Option::unwrap_or_default).collect())
@@ -66,11 +82,14 @@ impl IntakeTopics for KafkaTopics {
     fn find<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<Option<FoundTopic>, String>> {
         Box::pin(async move {
             let found = self.cluster.find_topic(topic).await.map_err(|e| e.to_string())?;
-            Ok(found.map(|found| FoundTopic {
+            let found = found.map(|found| FoundTopic {
                 name: topic.to_owned(),
                 id: found.id.map(|id| id.to_string()).unwrap_or_default(),
                 partitions: found.partitions.len() as u32,
-            }))
+            });
+            // The positions in a deleted topic would skip the first records of its successor.
+            lock(&self.positions).retain(|(_, read), _| read.name != topic || Some(read) == found.as_ref());
+            Ok(found)
         })
     }
 
@@ -127,9 +146,11 @@ impl IntakeTopics for KafkaTopics {
         Box::pin(async {
             let group = group(campaign);
             let partitions = partitions_of(topic);
+            // Read first, because a commit moves them to the cluster.
+            let pending = lock(&self.positions).get(&(group.clone(), topic.clone())).cloned();
             let mut offsets =
                 self.cluster.committed(&group, Some(&partitions)).await.map_err(|e| e.to_string())?;
-            offsets.extend(lock(&self.positions).get(&group).cloned().unwrap_or_default());
+            offsets.extend(pending.unwrap_or_default());
             let position = |(number, partition)| {
                 let CommittedOffset { offset, metadata } = offsets.get(partition)?;
                 Some((number, Position { next: *offset as Offset, progress: Progress::decode(metadata) }))
@@ -141,26 +162,22 @@ impl IntakeTopics for KafkaTopics {
     fn set_position(&self, campaign: &CampaignId, topic: &FoundTopic, partition: u32, position: Position) {
         let offset = CommittedOffset { offset: position.next as i64, metadata: position.progress.encode() };
         lock(&self.positions)
-            .entry(group(campaign))
+            .entry((group(campaign), topic.clone()))
             .or_default()
             .insert(TopicPartition::new(&topic.name, partition as i32), offset);
     }
 
-    fn save(&self) -> BoxFuture<'_, ()> {
+    fn save(&self) -> BoxFuture<'_, Result<(), String>> {
+        let changed = lock(&self.positions).clone();
         Box::pin(async {
-            let changed = std::mem::take(&mut *lock(&self.positions));
-            for (group, offsets) in changed {
-                // The topic may be quiet for weeks. Without a position, users who pressed before the opening would win now.
-                if let Err(error) = self.cluster.commit_for_ever(&group, &offsets).await {
-                    tracing::warn!(group, %error, "the position in an intake topic cannot be committed, trying again");
-                    // Later positions stay.
-                    let mut positions = lock(&self.positions);
-                    let newer = positions.entry(group).or_default();
-                    for (source, offset) in offsets {
-                        newer.entry(source).or_insert(offset);
-                    }
+            let mut result = Ok(());
+            for (key, offsets) in changed {
+                if let Err(error) = self.commit(&key, &offsets).await {
+                    result =
+                        Err(format!("cannot commit the offsets of the consumer group {}: {error}", key.0));
                 }
             }
+            result
         })
     }
 }

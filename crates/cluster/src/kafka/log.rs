@@ -9,6 +9,7 @@ use std::{
 
 use dibs_client::{ClientConfig, Cluster, TopicDescription, TopicPartition};
 use dibs_flow::{CLAIMS_TOPIC, Flow, RemoteLog, now};
+use dibs_health::{Health, TaskKind};
 use dibs_log::{
     AppendError, PartitionLog, Store,
     batch::{DEAD_LETTER_SUFFIX, Header},
@@ -37,6 +38,8 @@ use crate::{
 
 /// How long a written batch may need until the replica has it.
 const COPY_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a stopping node waits for Kafka.
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How a node uses a cluster.
 pub struct KafkaLogConfig {
@@ -56,6 +59,8 @@ pub struct KafkaLog {
     flow: mpsc::UnboundedSender<Arc<Flow>>,
     stop: watch::Sender<bool>,
     is_outdated: watch::Sender<bool>,
+    /// Has the tasks that start before the pipeline.
+    health: Health,
 }
 
 /// A batch to write, and where to report the result.
@@ -94,6 +99,7 @@ impl KafkaLog {
 
     /// Connects the pipeline. Its partitions become ready when they have what the cluster has now.
     pub fn attach(&self, flow: &Arc<Flow>) {
+        flow.health().adopt(&self.health);
         // An error means that the thread has ended, because the node stops.
         let _ = self.flow.send(flow.clone());
     }
@@ -115,7 +121,11 @@ impl KafkaLog {
     pub fn stop(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.stop.send_replace(true);
-            self.stop.closed().await;
+            if timeout(STOP_TIMEOUT, self.stop.closed()).await.is_err() {
+                tracing::warn!(
+                    "Kafka does not respond, so other nodes take over only after the session timeout"
+                );
+            }
         })
     }
 }
@@ -156,14 +166,17 @@ async fn connect(store: &Store, config: KafkaLogConfig) -> Result<(KafkaLog, Nod
     let copies = topics.iter().filter_map(|t| store.topic(&t.name)).flat_map(|t| t.partitions().to_vec());
     let (claims, others): (Vec<_>, Vec<_>) = copies.partition(|copy| copy.topic() == CLAIMS_TOPIC);
     let mut ends = Ends::default();
+    let health = Health::default();
     // A broker answers the requests of a connection in order, so a question must not follow a write that waits for replicas.
     let asking = cluster.with_own_connections();
     for copy in claims.iter().chain(&others) {
-        spawn_local(ends.add(&asking, copy.clone()).run());
+        let task = health.register(TaskKind::Follower, &format!("{}-{}", copy.topic(), copy.partition()));
+        spawn_local(ends.add(&asking, copy.clone()).run(task));
     }
     let (flow, is_outdated) = (Rc::new(OnceCell::new()), watch::Sender::new(false));
-    let copying =
-        spawn_local(copy_others(Copier::new(&cluster, others.clone()), flow.clone(), is_outdated.clone()));
+    let copier =
+        Copier::new(&cluster, others.clone(), health.register(TaskKind::Follower, "reading settings"));
+    let copying = spawn_local(copy_others(copier, flow.clone(), is_outdated.clone()));
     tokio::select! {
         copied = copied(&ends, &others) => copied?,
         _ = copying => return Err(ClusterError::Copy("it cannot follow the cluster. Start the node again".into())),
@@ -184,7 +197,7 @@ async fn connect(store: &Store, config: KafkaLogConfig) -> Result<(KafkaLog, Nod
         stop: stopped,
         is_outdated: is_outdated.clone(),
     };
-    Ok((KafkaLog { cluster, commands, writes, ends, flow: pipeline, stop, is_outdated }, node))
+    Ok((KafkaLog { cluster, commands, writes, ends, flow: pipeline, stop, is_outdated, health }, node))
 }
 
 /// Waits until the replicas have what the cluster has now.
@@ -193,7 +206,7 @@ async fn copied(ends: &Ends, copies: &[Arc<PartitionLog>]) -> Result<(), Cluster
         let end = ends.of(copy.topic(), copy.partition()).await;
         let end = end.ok_or_else(|| ClusterError::Copy(format!("{} cannot be read", copy.topic())))?;
         if let Some(last) = end.checked_sub(1) {
-            copy.committed(last).await;
+            copy.committed(last).await.map_err(ClusterError::copy)?;
         }
     }
     Ok(())
@@ -258,7 +271,9 @@ async fn write_batch(
 
 async fn copied_to(copy: Arc<PartitionLog>, offset: Offset) -> Result<(), String> {
     let copied = timeout(COPY_TIMEOUT, copy.committed(offset)).await;
-    copied.map_err(|_| format!("{} was written, and cannot be read back in time", copy.topic()))
+    copied
+        .map_err(|_| format!("{} was written, and cannot be read back in time", copy.topic()))?
+        .map_err(|e| e.to_string())
 }
 
 impl Node {
@@ -270,7 +285,11 @@ impl Node {
         if let Err(error) = flow.catch_up_settings() {
             return flow.fail(error.to_string());
         }
-        let copier = Copier::new(&self.cluster, self.copies);
+        let copier = Copier::new(
+            &self.cluster,
+            self.copies,
+            flow.health().register(TaskKind::Follower, "reading claims"),
+        );
         let abandon = || queue::abandon(&flow);
         let copying = async {
             // The deciders commit what was appended.
@@ -283,7 +302,9 @@ impl Node {
             queue::keep_abandoning(&flow).await
         };
         let sending = async {
-            if let Err(error) = sender::send(&self.cluster, &self.claims, self.commands, &abandon).await {
+            let task = flow.health().register(TaskKind::Follower, "appending claims");
+            if let Err(error) = sender::send(&self.cluster, &self.claims, self.commands, &abandon, task).await
+            {
                 flow.fail(error.to_string());
             }
         };

@@ -11,6 +11,7 @@ use std::{
 
 use dibs_client::{ClientError, Cluster, GroupMember, MemberConfig, Rebalance, TopicPartition};
 use dibs_flow::{CLAIMS_TOPIC, Flow};
+use dibs_health::{Task, TaskKind};
 use dibs_model::Offset;
 use tokio::{
     sync::watch,
@@ -28,9 +29,11 @@ const RETRY: Duration = Duration::from_millis(500);
 pub(crate) async fn take_part(cluster: &Cluster, flow: &Arc<Flow>, mut stop: watch::Receiver<bool>) {
     let mut member = GroupMember::new(cluster.clone(), MemberConfig::of_node(GROUP));
     let topics = [CLAIMS_TOPIC.to_owned()];
+    let task = flow.health().register(TaskKind::Lease, "");
+    let _running = task.running();
     while !*stop.borrow() {
         let joined = tokio::select! {
-            joined = member.join(&topics) => joined,
+            joined = task.track(member.join(&topics)) => joined,
             _ = stop.wait_for(|stop| *stop) => break,
         };
         match joined {
@@ -38,7 +41,7 @@ pub(crate) async fn take_part(cluster: &Cluster, flow: &Arc<Flow>, mut stop: wat
                 let numbers: BTreeSet<u32> = assigned.iter().map(|tp| tp.partition as u32).collect();
                 tracing::info!(partitions = ?numbers, "issuing");
                 flow.assign(numbers.clone());
-                report_until_rebalance(cluster, flow, &mut member, &numbers, &mut stop).await;
+                report_until_rebalance(cluster, flow, &mut member, &numbers, &task, &mut stop).await;
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot join the consumer group {GROUP}, trying again");
@@ -57,6 +60,7 @@ async fn report_until_rebalance(
     flow: &Flow,
     member: &mut GroupMember,
     own: &BTreeSet<u32>,
+    task: &Task,
     stop: &mut watch::Receiver<bool>,
 ) {
     let mut ticks = interval(INTERVAL);
@@ -73,11 +77,16 @@ async fn report_until_rebalance(
             _ = stop.wait_for(|stop| *stop) => return,
             _ = ticks.tick() => {
                 let progress = progress(flow, own);
-                if progress != reported && member.commit(&progress).await.is_ok() {
-                    reported = progress;
-                }
-                if let Err(error) = follow_others(cluster, flow, own).await {
-                    tracing::debug!(%error, "the progress of other nodes is not known");
+                let exchange = async {
+                    let followed = follow_others(cluster, flow, own).await;
+                    if progress != reported {
+                        member.commit(&progress).await?;
+                        reported = progress;
+                    }
+                    followed
+                };
+                if let Err(error) = task.track(exchange).await {
+                    tracing::debug!(%error, "the progress of the issuers was not exchanged");
                 }
             }
         }

@@ -10,6 +10,7 @@ use dibs_client::{
     OffsetReset, Producer, ProducerConfig, ProducerRecord, Properties, TopicPartition, batch::Header,
 };
 use dibs_flow::{BARRIER_HEADER, now};
+use dibs_health::Task;
 use dibs_log::{
     PartitionLog, Store,
     records::{Entry, RecordReader},
@@ -232,7 +233,7 @@ pub fn copy_from_cluster(
             copied += end.saturating_sub(copy.high_watermark());
             ends.push((copy.clone(), end));
         }
-        let copying = Copier::new(&cluster, copies).run(|copy| {
+        let copying = Copier::new(&cluster, copies, Task::default()).run(|copy| {
             if let Err(error) = copy.commit(now().0) {
                 tracing::warn!(topic = copy.topic(), %error, "the copy cannot be written, trying again");
                 // Without the records that were not written; they are fetched again.
@@ -242,16 +243,17 @@ pub fn copy_from_cluster(
         let complete = async {
             for (copy, end) in ends {
                 if let Some(last) = end.checked_sub(1) {
-                    copy.committed(last).await;
+                    copy.committed(last).await.map_err(ClusterError::copy)?;
                 }
             }
+            Ok(copied)
         };
         tokio::select! {
             stop = copying => Err(match stop {
                 Stop::Outdated => ClusterError::OtherErasure,
                 Stop::Failed(error) => error,
             }),
-            () = complete => Ok(copied),
+            complete = complete => complete,
         }
     })
 }

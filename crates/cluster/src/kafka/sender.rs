@@ -3,6 +3,7 @@
 //! No command overtakes a lost one. The claims of an intake topic depend on this, because they are sent again from the lost one on.
 
 use dibs_client::{Cluster, Producer, ProducerConfig, ProducerRecord, Properties, TopicDescription};
+use dibs_health::Task;
 use tokio::time::{Duration, Instant, sleep};
 
 use crate::{
@@ -23,11 +24,18 @@ pub(crate) async fn send(
     topic: &TopicDescription,
     mut queue: CommandQueue,
     abandon: &dyn Fn(),
+    task: Task,
 ) -> Result<(), ClusterError> {
     let config =
         ProducerConfig { holds_back: true, ..ProducerConfig::new(&mut Properties::parse(SETTINGS))? };
     let mut producer = Producer::new(cluster.clone(), topic, config.clone());
+    let _running = task.running();
     loop {
+        if producer.is_idle() {
+            task.idle()
+        } else {
+            task.begin()
+        }
         let step = tokio::select! {
             biased;
             record = queue.records.recv(), if producer.has_capacity() => {
@@ -42,10 +50,16 @@ pub(crate) async fn send(
         };
         if let Err(error) = step {
             tracing::warn!(%error, "the log cannot be written, trying again");
+            task.fail(error);
             sleep(RETRY).await;
         }
-        let mut deliveries = producer.take_deliveries().into_iter();
-        if let Some((partition, error)) = deliveries.find_map(|d| Some((d.partition, d.outcome.err()?))) {
+        let deliveries = producer.take_deliveries();
+        for delivery in &deliveries {
+            task.report(&delivery.outcome);
+        }
+        if let Some((partition, error)) =
+            deliveries.into_iter().find_map(|d| Some((d.partition, d.outcome.err()?)))
+        {
             tracing::warn!(partition, %error, "commands may be lost");
             // A producer cannot drop the records of one partition.
             producer = Producer::new(cluster.clone(), topic, config.clone());
@@ -112,10 +126,10 @@ mod tests {
         let repeat = async {
             abandoned.notified().await;
             commands.add(record(b"repeated")).unwrap();
-            log.committed(1).await;
+            log.committed(1).await.unwrap();
         };
         tokio::select! {
-            _ = send(&cluster, &topic, queue, &abandon) => panic!("the sender has ended"),
+            _ = send(&cluster, &topic, queue, &abandon, Task::default()) => panic!("the sender has ended"),
             () = repeat => {}
             () = sleep(Duration::from_secs(120)) => panic!("the repeated command has not arrived"),
         }

@@ -69,7 +69,11 @@ impl<T> Deref for Answer<T> {
 
 impl ApiClient {
     pub(crate) fn get(&self, path: &str) -> anyhow::Result<ApiResponse> {
-        self.call(TIMEOUT, &[], |client, headers| client.get(path, headers))
+        self.get_within(TIMEOUT, path)
+    }
+
+    pub(crate) fn get_within(&self, timeout: Option<Duration>, path: &str) -> anyhow::Result<ApiResponse> {
+        self.call(timeout, &[], |client, headers| client.get(path, headers))
     }
 
     pub(crate) fn delete(&self, path: &str) -> anyhow::Result<ApiResponse> {
@@ -111,7 +115,7 @@ impl ApiClient {
 
     /// Lets [`now`] follow the server's test clock, if it has one. The next request reports a server that does not answer.
     pub(crate) fn follow_test_clock(&self) {
-        let clock = self.call(CLOCK_TIMEOUT, &[], |client, headers| client.get("/v1/clock", headers));
+        let clock = self.get_within(CLOCK_TIMEOUT, "/v1/clock");
         if let Ok(clock) = clock.and_then(ApiResponse::read::<Clock>) {
             dibs_clock::set_ahead_ms(clock.ahead_ms);
         }

@@ -1,13 +1,27 @@
 //! `dibs status`: health, current campaigns, ledger backlog and problems of a running server.
 
 mod attention;
+mod node;
 mod openings;
 
-use dibs_api::campaigns::{Campaign, CampaignState};
+use std::time::Duration;
+
+use dibs_api::{
+    campaigns::{Campaign, CampaignState},
+    health::NodeHealth,
+};
 use serde::Serialize;
 use serde_json::json;
 
-use super::{api_client::ApiClient, campaign, fields::print_body, outcome::Outcome};
+use super::{
+    api_client::ApiClient,
+    campaign,
+    fields::print_body,
+    outcome::{Outcome, Refused},
+};
+
+/// A server that does not report its health within this time counts as unreachable.
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The output of `--json`.
 #[derive(Serialize)]
@@ -33,21 +47,39 @@ pub(crate) fn run(api: &ApiClient) -> anyhow::Result<Outcome> {
 }
 
 fn fetch(api: &ApiClient) -> anyhow::Result<Status> {
-    let readiness = api.get("/readyz")?.into_body();
-    let ledger = api.get("/v1/ledger")?.into_body();
-    if let Err(error) = readiness {
-        // The ledger's route names the cause more precisely. Other checks would each wait, and then repeat it.
-        let cause = match ledger {
-            Ok(ledger) => ledger["node_failure"].as_str().map_or_else(|| error.to_string(), str::to_owned),
-            Err(error) => error.to_string(),
-        };
-        let attention = vec![attention::Item::new("server", &cause)];
-        let warnings = Vec::new();
-        return Ok(Status { ok: false, ready: false, backlog: None, campaigns: None, attention, warnings });
+    let health = api.get_within(Some(HEALTH_TIMEOUT), "/v1/health")?.into_body();
+    let health: NodeHealth = match (health, api.get("/readyz")?.into_body()) {
+        (Ok(health), _) => serde_json::from_value(health)?,
+        // A server that pauses for an erasure or a failover gives the same response to every request.
+        (Err(_), Err(error)) => {
+            NodeHealth { not_ready: Some(error.to_string()), tasks: Vec::new(), problems: Vec::new() }
+        }
+        (Err(error), Ok(_)) => return Err(error),
+    };
+    let mut attention = node::describe(&health);
+    let ready = health.not_ready.is_none();
+    let unknown = |attention| Status {
+        ok: false,
+        ready,
+        backlog: None,
+        campaigns: None,
+        attention,
+        warnings: Vec::new(),
+    };
+    if !ready {
+        // Other checks would each wait, and then repeat the cause.
+        return Ok(unknown(attention));
     }
-    let ledger = ledger?;
-    let mut campaigns = campaign::fetch_all(api, None, false)?;
-    let mut attention = attention::collect(api, &ledger, &campaigns);
+    let read = || anyhow::Ok((api.get("/v1/ledger")?.into_body()?, campaign::fetch_all(api, None, false)?));
+    let (ledger, mut campaigns) = match read() {
+        Ok(read) => read,
+        Err(error) if error.is::<Refused>() => {
+            attention.push(attention::Item::new("server", &format!("Cannot check the campaigns: {error}")));
+            return Ok(unknown(attention));
+        }
+        Err(error) => return Err(error),
+    };
+    attention.extend(attention::collect(api, &ledger, &campaigns));
     let openings::Findings { failures, warnings } = openings::check(api, &campaigns);
     attention.extend(failures);
     campaigns.retain(is_current);

@@ -13,8 +13,7 @@ use crate::{
     draws::write_log,
     endpoint::{Endpoint, Tls},
     intake::Shop,
-    overload::limit_file_size,
-    server::{ADMIN_KEY, Server, dibs_command, fixture, wait_until},
+    server::{ADMIN_KEY, Server, dibs_command, fixture, limit_file_size, wait_until},
     take_over::back_up,
     users::{claim, hs256, token, valid_claims},
 };

@@ -12,8 +12,7 @@ use serde_json::{Value, json};
 use crate::{
     console::serve_webhooks,
     contract::Api,
-    draws::{OWN_BEACON, OWN_ROUND},
-    endpoint::{Endpoint, Tls},
+    endpoint::{Endpoint, OWN_BEACON, OWN_ROUND, Tls},
     server::{Server, fixture, wait_until},
     take_over::back_up,
     users::{hs256, secret, token, valid_claims},

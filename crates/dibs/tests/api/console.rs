@@ -106,6 +106,7 @@ fn watch_an_event(api: &Api<'_>) {
     assert_eq!((&paused["ready"], &paused["checks"][0]["ok"]), (&json!(false), &json!(false)));
     api.post("/v1/campaigns/winter/resume", &Value::Null).expect_status(200);
     assert_eq!(api.get_as_admin("/v1/ledger").expect_status(200)["stalled"], false);
+    assert_eq!(api.get_as_admin("/v1/health").expect_status(200)["tasks"][0]["task"], "decider");
 }
 
 fn find_people(api: &Api<'_>, code: &str) {

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use crate::{
     cli::{expect_exit, stdout},
     contract::{Api, Coverage},
-    endpoint::{Endpoint, Tls},
+    endpoint::{Endpoint, OWN_BEACON, OWN_ROUND, Tls},
     server::{Server, run_dibs, wait_until},
 };
 
@@ -27,10 +27,6 @@ const RANDOMNESS: &str = "fe290beca10872ef2fb164d2aa4442de4566183ec51c56ff3cd603
 /// A real signature, of round 123.
 const OTHER_ROUND: &str =
     "b75c69d0b72a5d906e854e808ba7e2accb1542ac355ae486d591aa9d43765482e26cd02df835d3546d23c4b13e0dfc92";
-/// A beacon with the private key 7 and the times of drand.
-pub(crate) const OWN_BEACON: &str = "8d0273f6bf31ed37c3b8d68083ec3d8e20b5f2cc170fa24b9b5be35b34ed013f9a921f1cad1644d4bdb14674247234c8\
-    049cd1dbb2d2c3581e54c088135fef36505a6823d61b859437bfc79b617030dc8b40e32bad1fa85b9c0f368af6d38d3c:1692803367:3";
-pub(crate) const OWN_ROUND: &str = r#"{"round":1000,"signature":"859cf0a84501e2ce525f9aa16336916fa3d48e2223d6388ab5fbf5252c68b4e3992fdf22a8f1f7f566df61f38c2949ae"}"#;
 const USERS: [&str; 5] = ["ann", "bob", "cho", "dan", "eve"];
 
 /// Appends commands at this time, as any Kafka client could.

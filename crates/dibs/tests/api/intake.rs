@@ -11,7 +11,7 @@ use crate::{
     server::{Server, run_dibs, wait_until},
 };
 
-const KAFKA: [&str; 2] = ["--kafka-listen", "127.0.0.1:0"];
+pub(crate) const KAFKA: [&str; 2] = ["--kafka-listen", "127.0.0.1:0"];
 
 /// A server, and a producer that writes to it.
 pub(crate) struct Shop {
@@ -26,7 +26,7 @@ impl Shop {
         Shop::on(Server::start(&KAFKA))
     }
 
-    fn on(mut server: Server) -> Shop {
+    pub(crate) fn on(mut server: Server) -> Shop {
         let kafka = server.kafka_address();
         Shop { api: Api::new(&server.address), producer: Producer::connect(&kafka), kafka, server }
     }

@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Operations whose lists have a bound, and that bound.
-const BOUNDED: [(&str, &str); 12] = [
+const BOUNDED: [(&str, &str); 13] = [
     ("campaignChanges", "200 changes; the journal has all"),
     ("checkCampaign", "one entry for each check"),
     ("findPerson", "20 campaigns and 20 claims"),
@@ -20,6 +20,7 @@ const BOUNDED: [(&str, &str); 12] = [
     ("listActions", "100 actions; the journal has all"),
     ("listChoices", "4 choices"),
     ("listRefusedEvents", "50 reasons"),
+    ("showHealth", "a few tasks for each partition, saga topic and running campaign with an intake topic"),
     ("showOpening", "1,500 presses"),
     ("showSaga", "the history of one saga"),
     ("showSession", "the columns of the coupon table"),

@@ -1,9 +1,6 @@
 //! Calls write operations while the log cannot be written, and while the server is overloaded.
 
-use std::{
-    process::Command,
-    sync::atomic::{AtomicBool, Ordering},
-};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use dibs_coupon::receipt::{ReceiptSigner, SignedWin};
 use dibs_keys::Secret;
@@ -12,7 +9,7 @@ use serde_json::{Value, json};
 use crate::{
     contract::{Api, Coverage},
     http::{Connection, Response},
-    server::{ADMIN_KEY, Server, wait_until},
+    server::{ADMIN_KEY, Server, limit_file_size, wait_until},
 };
 
 /// Returns the path and body of every operation that writes to the log. The campaign must have a win of user `u`.
@@ -86,12 +83,6 @@ fn create_campaign_with_win(api: &Api<'_>, campaign: &str) -> String {
         (api.get(&format!("/v1/campaigns/{campaign}")).expect_status(200)["issued"] == 1).then_some(())
     });
     code
-}
-
-/// Only Linux can change the limit of another process. With its command, the tests still compile elsewhere.
-pub(crate) fn limit_file_size(server: &Server, bytes: &str) {
-    let arguments = [format!("--pid={}", server.pid().as_raw_nonzero()), format!("--fsize={bytes}:")];
-    assert!(Command::new("prlimit").args(arguments).status().expect("prlimit is in util-linux").success());
 }
 
 /// Limits the size of files, so that writes fail like on a full disk. Changes get status 503, and reads still work. After

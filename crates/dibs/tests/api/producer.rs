@@ -1,10 +1,12 @@
 //! Writes records with exact bytes, partitions and timestamps.
 
 use dibs_client::{
-    ClientConfig, Cluster, NewTopic, Properties, TopicPartition,
+    ClientConfig, Cluster, ConfigChange, NewTopic, Properties, TopicPartition,
     batch::{BatchBuilder, Header},
 };
 use tokio::runtime::Runtime;
+
+use crate::server::wait_until;
 
 #[derive(Clone, Default)]
 pub(crate) struct Message {
@@ -32,6 +34,22 @@ impl Producer {
     pub(crate) fn create_topic(&self, name: &str, partitions: i32) {
         let topic = NewTopic { name: name.into(), partitions: Some(partitions), ..NewTopic::default() };
         self.runtime.block_on(self.cluster.ensure_topic(&topic)).unwrap();
+    }
+
+    pub(crate) fn delete_topic(&self, name: &str) {
+        self.runtime.block_on(self.cluster.delete_topic(name)).unwrap();
+    }
+
+    pub(crate) fn has_topic(&self, name: &str) -> bool {
+        self.runtime.block_on(self.cluster.find_topic(name)).unwrap().is_some()
+    }
+
+    /// Makes a topic reject every record, or accept them again.
+    pub(crate) fn block_topic(&self, name: &str, is_blocked: bool) {
+        wait_until(name, || self.has_topic(name).then_some(()));
+        let limit =
+            ConfigChange::Set("max.message.bytes".into(), if is_blocked { "1" } else { "1000000" }.into());
+        self.runtime.block_on(self.cluster.alter_topic_configs(name, &[limit])).unwrap();
     }
 
     /// Sends the messages round-robin to all partitions, with rising timestamps.

@@ -37,6 +37,12 @@ pub(crate) fn allow_all_files() -> u64 {
     limit.maximum.unwrap_or(u64::MAX)
 }
 
+/// Only Linux can change the limit of another process. With its command, the tests still compile elsewhere.
+pub(crate) fn limit_file_size(server: &Server, bytes: &str) {
+    let arguments = [format!("--pid={}", server.pid().as_raw_nonzero()), format!("--fsize={bytes}:")];
+    assert!(Command::new("prlimit").args(arguments).status().expect("prlimit is in util-linux").success());
+}
+
 /// The files in a folder that contain a text.
 pub(crate) fn files_with(path: &Path, text: &str) -> Vec<PathBuf> {
     if path.is_dir() {

@@ -54,7 +54,7 @@ pub(crate) fn wait_until<T>(what: &str, mut probe: impl FnMut() -> Option<T>) ->
 
 pub(crate) struct Kafka {
     /// `None` for the broker of `DIBS_TEST_BOOTSTRAP`.
-    process: Option<Child>,
+    pub(crate) process: Option<Child>,
     pub(crate) bootstrap: String,
     _folder: Option<tempfile::TempDir>,
 }

@@ -50,4 +50,10 @@ fn every_node_reports_the_intake_and_a_correction_keeps_the_order() {
         let win = call(&nodes[0], "GET", &format!("/v1/campaigns/c/claims/{}", 2 * (rank - 1)), "");
         assert_eq!(win.json()["rank"], rank);
     }
+    for node in nodes {
+        wait_until("every node tells the last user that it has lost", || {
+            (call(node, "GET", "/v1/campaigns/c/claims/298", "").json()["rejection"]["verdict"] == "sold_out")
+                .then_some(())
+        });
+    }
 }

@@ -14,16 +14,16 @@ use crate::{
 };
 
 const GONE: &str = "김철수@example.com";
-const SECRET: &str = "abababababababababababababababababababababababababababababababab";
+pub(crate) const SECRET: &str = "abababababababababababababababababababababababababababababababab";
 
 /// Tables of its own in a database, and the data folders of the nodes.
-struct Installation {
-    log: String,
+pub(crate) struct Installation {
+    pub(crate) log: String,
     folder: tempfile::TempDir,
 }
 
 impl Installation {
-    fn new(variable: &str) -> Installation {
+    pub(crate) fn new(variable: &str) -> Installation {
         let url =
             std::env::var(variable).unwrap_or_else(|_| panic!("run interop/ledger, which sets {variable}"));
         let option = if url.starts_with("postgres") { "schema" } else { "prefix" };
@@ -78,7 +78,7 @@ impl Installation {
     }
 
     /// Runs a statement, and returns its values. `@NAME` is a table of this installation.
-    fn sql(&self, statement: &str) -> Vec<String> {
+    pub(crate) fn sql(&self, statement: &str) -> Vec<String> {
         let url: DatabaseUrl = self.log.parse().unwrap();
         let table = |word: &str| {
             word.strip_prefix('@').map_or(word.to_owned(), |name| url.own_table(name).quoted(url.dialect()))

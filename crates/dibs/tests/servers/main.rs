@@ -7,6 +7,7 @@ mod cluster_intake;
 mod cluster_limits;
 mod database_log;
 mod gate;
+mod health;
 mod nodes;
 mod pgbouncer;
 mod reconcile;

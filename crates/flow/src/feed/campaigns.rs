@@ -20,10 +20,10 @@ pub struct Subscription {
     pub intake: IntakeTopic,
 }
 
-/// The campaigns whose intake topic this process reads: it writes their coupons, and they have not ended.
+/// The campaigns that have an intake topic, and have not ended.
 pub fn subscriptions(flow: &Flow) -> Vec<Subscription> {
     let mut found = Vec::new();
-    for partition in flow.partitions().iter().filter(|partition| flow.is_assigned(partition.number)) {
+    for partition in flow.partitions() {
         let state = partition.state();
         found.extend(
             state.with_intake().filter(|campaign| !has_ended(campaign, &state)).filter_map(Subscription::new),
@@ -46,6 +46,14 @@ impl Subscription {
     /// The subscription of a campaign. `None` if it has no intake topic.
     pub fn of(flow: &Flow, campaign: &str) -> Option<Subscription> {
         flow.partition(campaign).state().listing(campaign).and_then(Subscription::new)
+    }
+
+    /// Whether the campaign is published, and its opening time has passed.
+    pub fn has_begun(&self, flow: &Flow) -> bool {
+        let state = flow.partition(self.campaign.as_str()).state();
+        state
+            .listing(self.campaign.as_str())
+            .is_some_and(|campaign| campaign.spec().has_begun(flow.clock().now()))
     }
 
     /// Whether the campaign has ended, so that its topic is not read any more.

@@ -8,6 +8,7 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use dibs_decide::Claim;
+use dibs_health::Task;
 use dibs_model::Verdict;
 use futures_util::{
     FutureExt,
@@ -20,13 +21,11 @@ use tokio::{
 };
 
 use super::{
-    campaigns::Subscription,
     position::{Position, shorten},
     source::{DeadLetterWriters, Reading, Source, TopicClaim},
-    topics::{FoundTopic, IntakeTopics, blocking},
+    topics::{IntakeTopics, blocking},
 };
 use crate::{
-    flow::Flow,
     gate::Gate,
     intake::{ClaimRecord, Waiter},
     partition::Partition,
@@ -54,6 +53,7 @@ pub(super) struct Feeder {
     /// The intake's count of abandoned commands, from before the first unanswered claim.
     abandoned: u64,
     delays: Delays,
+    task: Task,
 }
 
 /// Sums up the time from the timestamp of a record to its verdict.
@@ -91,25 +91,20 @@ enum Interruption {
 
 impl Feeder {
     pub(super) async fn open(
-        flow: &Arc<Flow>,
+        reading: Reading,
         topics: &Arc<dyn IntakeTopics>,
-        subscription: &Subscription,
-        topic: &FoundTopic,
+        task: Task,
         writers: &mut DeadLetterWriters,
     ) -> Result<Feeder, String> {
+        let Reading { flow, subscription, topic, .. } = &reading;
         let mut sources = Vec::new();
         for (partition, start) in (0..).zip(subscription.positions(flow, &**topics, topic).await?) {
             let reader = topics.open(topic, partition, start.next).await?;
             sources.push(Source::new(topic, partition, reader, start, writers));
         }
-        let since = subscription.since(flow).await?;
         Ok(Feeder {
-            reading: Arc::new(Reading {
-                flow: flow.clone(),
-                subscription: subscription.clone(),
-                topic: topic.clone(),
-                since,
-            }),
+            reading: Arc::new(reading),
+            task,
             topics: topics.clone(),
             published: vec![None; sources.len()],
             sources,
@@ -133,6 +128,7 @@ impl Feeder {
                         error,
                         "the intake topic cannot be read, trying again"
                     );
+                    self.task.fail(format!("the topic {} cannot be read: {error}", self.reading.topic.name));
                     self.sources[partition as usize].read_to.progress.failure = Some(shorten(&error));
                     break;
                 }
@@ -154,7 +150,11 @@ impl Feeder {
     /// Reads and submits what is there. Waits if there is nothing.
     async fn step(&mut self, stop: &mut watch::Receiver<bool>) -> Result<(), Interruption> {
         self.check_current()?;
+        self.task.begin();
         let has_read = self.refill().await?;
+        if has_read {
+            self.task.progress();
+        }
         while let Some(partition) = self.next_partition() {
             self.settle(IN_FLIGHT - 1).await?;
             self.check_current()?;
@@ -165,10 +165,14 @@ impl Feeder {
         }
         self.settle(0).await?;
         self.publish();
+        self.task.idle();
         let any_readable = select_all(self.sources.iter_mut().map(|source| source.reader.readable()));
         tokio::select! {
             (readable, partition, _) = any_readable => readable.map_err(|error| Interruption::Unreadable(partition as u32, error)),
-            () = sleep(IDLE_CHECK) => Ok(()),
+            () = sleep(IDLE_CHECK) => {
+                self.task.progress();
+                Ok(())
+            }
             _ = stop.wait_for(|stop| *stop) => Ok(()),
         }
     }
@@ -209,6 +213,7 @@ impl Feeder {
 
     /// Submits the next claim of a partition. If that fails, the claim stays the next one.
     async fn submit_next(&mut self, source: usize) -> Result<(), Interruption> {
+        self.sources[source].claims[0].submitted_us = dibs_clock::now_us();
         let TopicClaim { user, key, params, .. } = &self.sources[source].claims[0];
         let (user, key, params) = (user.clone(), key.clone(), params.clone());
         let claim = Claim { user: &user, key: &key, params: params.as_deref() };
@@ -221,18 +226,19 @@ impl Feeder {
                 partition.submit(self.campaign(), claim, "").await.map_err(|_| Interruption::Retry)?
             }
         };
-        let source = &mut self.sources[source];
-        match submitted {
+        if matches!(submitted, Submitted::Refused(Verdict::Paused)) {
             // The producer does not retry, so the claim waits for the end of the pause.
-            Submitted::Refused(Verdict::Paused) => return Err(Interruption::Retry),
-            // Decided before, too early or too late, as for a claim over HTTP.
-            Submitted::Refused(_) => {
-                source.claims.pop_front().iter().for_each(|claim| self.delays.record(claim))
-            }
-            Submitted::Appended(waiter) => {
-                self.unanswered.extend(source.claims.pop_front().map(|claim| (claim, waiter)));
-            }
+            self.task.progress();
+            self.task.idle();
+            return Err(Interruption::Retry);
         }
+        let claim = self.sources[source].claims.pop_front().expect("it was submitted");
+        match submitted {
+            // Decided before, too early or too late, as for a claim over HTTP.
+            Submitted::Refused(verdict) => self.record(&claim, verdict),
+            Submitted::Appended(waiter) => self.unanswered.push_back((claim, waiter)),
+        }
+        let source = &mut self.sources[source];
         if source.claims.is_empty() {
             // Records may have arrived since the chunk was read, during a pause for example.
             source.may_have_backlog = true;
@@ -271,15 +277,24 @@ impl Feeder {
         {
             let Some((claim, waiter)) = self.unanswered.pop_front() else { break };
             let answer = self.reading.flow.partition(self.campaign()).answer(waiter).await;
-            if !answer.is_ok_and(|answer| answer.verdict != Verdict::Paused) {
+            let Some(verdict) =
+                answer.ok().map(|answer| answer.verdict).filter(|verdict| *verdict != Verdict::Paused)
+            else {
                 for claim in self.unanswered.drain(..).rev().map(|(later, _)| later).chain([claim]) {
                     self.sources[claim.partition as usize].claims.push_front(claim);
                 }
                 return Err(Interruption::Retry);
-            }
-            self.delays.record(&claim);
+            };
+            self.record(&claim, verdict);
         }
         Ok(())
+    }
+
+    fn record(&self, answered: &TopicClaim, verdict: Verdict) {
+        let TopicClaim { user, key, params, submitted_us, .. } = answered;
+        self.reading.record(Claim { user, key, params: params.as_deref() }, *submitted_us, Ok(verdict));
+        self.delays.record(answered);
+        self.task.progress();
     }
 
     /// Sets the position in each partition to the first record whose claim is not answered.

@@ -24,6 +24,7 @@ use crate::flow::Flow;
 
 /// Bytes of a topic read at a time.
 const CHUNK_BYTES: usize = 256 * 1024;
+const DELETED: &str = "the topic was deleted";
 
 /// The topics of a data folder.
 pub struct LocalTopics {
@@ -79,7 +80,7 @@ impl LocalTopics {
     }
 
     fn log(&self, topic: &FoundTopic, partition: u32) -> Result<Arc<PartitionLog>, String> {
-        self.store.partition(&topic.name, partition).ok_or_else(|| "the topic was deleted".into())
+        self.store.partition(&topic.name, partition).ok_or_else(|| DELETED.into())
     }
 
     fn logs(&self, topic: &FoundTopic) -> Result<Vec<Arc<PartitionLog>>, String> {
@@ -146,11 +147,11 @@ impl IntakeTopics for LocalTopics {
         positions.changed = true;
     }
 
-    fn save(&self) -> BoxFuture<'_, ()> {
+    fn save(&self) -> BoxFuture<'_, Result<(), String>> {
         let text: String = {
             let mut positions = lock(&self.positions);
             if !std::mem::take(&mut positions.changed) {
-                return Box::pin(std::future::ready(()));
+                return Box::pin(std::future::ready(Ok(())));
             }
             let line = |((campaign, n), (id, position)): (&(CampaignId, u32), &(String, Position))| {
                 format!("{campaign} {n} {id} {} {}\n", position.next, position.progress.encode())
@@ -159,11 +160,10 @@ impl IntakeTopics for LocalTopics {
         };
         let (store, positions) = (self.store.clone(), self.positions.clone());
         Box::pin(blocking(move || {
-            if let Err(error) = store.put(INTAKE_FILE, text.as_bytes()) {
-                // This is safe. After a crash, some claims are submitted again and recognised as retries.
-                tracing::warn!(%error, "the positions in intake topics cannot be saved");
+            store.put(INTAKE_FILE, text.as_bytes()).map_err(|error| {
                 lock(&positions).changed = true;
-            }
+                format!("cannot write {INTAKE_FILE}: {error}")
+            })
         }))
     }
 }
@@ -195,7 +195,7 @@ impl IntakeReader for LocalReader {
                     return Ok(());
                 }
                 // The end of a transaction is a record too.
-                self.log.committed(seen).await;
+                self.log.committed(seen).await.map_err(|_| DELETED)?;
             }
         })
     }

@@ -6,10 +6,12 @@ use std::{
     time::{Duration, Instant},
 };
 
+use dibs_decide::Claim;
 use dibs_log::{batch::Header, records::Entry};
-use dibs_model::{ClaimParams, IdempotencyKey, Offset, Timestamp};
+use dibs_model::{ClaimParams, IdempotencyKey, Offset, Timestamp, Verdict};
 
 use super::{
+    attempts::{Attempt, Attempts},
     campaigns::Subscription,
     message,
     position::{Counts, Position, RecordError, shorten},
@@ -18,7 +20,7 @@ use super::{
 use crate::{
     dead_letter::{Cause, DeadLetters},
     flow::Flow,
-    params::Asked,
+    params::{Asked, Unfit},
     partition::Form,
 };
 
@@ -54,6 +56,8 @@ pub(super) struct TopicClaim {
     pub(super) partition: u32,
     pub(super) offset: Offset,
     pub(super) timestamp: Timestamp,
+    /// When it was last submitted, in µs since the epoch.
+    pub(super) submitted_us: i64,
     /// The counts of the partition before this record.
     pub(super) counts_before: Counts,
     pub(super) user: Box<str>,
@@ -69,6 +73,7 @@ pub(super) struct Reading {
     pub(super) topic: FoundTopic,
     /// Earlier records are not claims.
     pub(super) since: Option<Timestamp>,
+    pub(super) attempts: Option<Arc<Attempts>>,
 }
 
 /// One partition of an intake topic.
@@ -194,7 +199,7 @@ impl Source {
 }
 
 impl Reading {
-    /// The claim of a record. `None` if the record is skipped.
+    /// The claim of a record. `None` if the record is skipped. Records the rejection of a request that gets no claim.
     fn claim_of(
         &self,
         form: &Form,
@@ -203,20 +208,70 @@ impl Reading {
         counts_before: Counts,
     ) -> Result<Option<TopicClaim>, String> {
         let Subscription { campaign, intake } = &self.subscription;
+        let request = || {
+            let Some(body) = message::select(intake, record)? else { return Ok(None) };
+            let user: Box<str> =
+                self.flow.user_id(campaign.as_str(), &body.user(&intake.user_field)?)?.into();
+            Ok::<_, String>(Some((user, body)))
+        };
         // Reading may be late, after a pause for example. Producers without a clock write -1.
         if record.timestamp.0 >= 0 && self.since.is_some_and(|since| record.timestamp < since) {
+            if let Ok(Some((user, _))) = request() {
+                self.record_unsubmitted(&user, Ok(Verdict::NotOpen));
+            }
             return Ok(None);
         }
-        let Some(body) = message::select(intake, record)? else { return Ok(None) };
+        let Some((user, body)) = request()? else { return Ok(None) };
         Ok(Some(TopicClaim {
             partition,
             offset: record.offset,
             timestamp: record.timestamp,
+            submitted_us: 0,
             counts_before,
-            user: self.flow.user_id(campaign.as_str(), &body.user(&intake.user_field)?)?.into(),
             key: idempotency_key(partition, record),
-            params: params_of(&self.flow, campaign.as_str(), form, body.json())?,
+            params: self.params_of(&user, form, body.json())?,
+            user,
         }))
+    }
+
+    /// Reads the claim parameters from a JSON object. Producers are backends, so they may send facts.
+    /// A plain campaign ignores the choice and the quantity.
+    fn params_of(
+        &self,
+        user: &str,
+        form: &Form,
+        object: Option<&[u8]>,
+    ) -> Result<Option<Box<ClaimParams>>, String> {
+        let Form::Of(allotment) = form else { return Ok(None) };
+        if allotment.is_plain() && !allotment.needs_facts() {
+            return Ok(None);
+        }
+        let mut asked =
+            object.map_or(Ok(Asked::default()), serde_json::from_slice).map_err(|error| error.to_string())?;
+        if allotment.is_plain() {
+            asked = Asked { facts: asked.facts, ..Asked::default() };
+        }
+        let params = self.flow.params(self.subscription.campaign.as_str(), allotment, &asked);
+        if let Err(unfit) = &params {
+            self.record_unsubmitted(user, Err(unfit));
+        }
+        params.map_err(|unfit| unfit.to_string())
+    }
+
+    /// Records the result of a request as an attempt of its user.
+    pub(super) fn record(&self, claim: Claim<'_>, at_us: i64, result: Result<Verdict, &Unfit>) {
+        if let Some(attempts) = &self.attempts {
+            (attempts.record)(Attempt {
+                campaign: self.subscription.campaign.as_str(),
+                claim,
+                at_us,
+                result,
+            });
+        }
+    }
+
+    fn record_unsubmitted(&self, user: &str, result: Result<Verdict, &Unfit>) {
+        self.record(Claim { user, key: "", params: None }, dibs_clock::now_us(), result);
     }
 
     fn open_writer(
@@ -264,24 +319,4 @@ fn idempotency_key(partition: u32, record: &Entry<'_>) -> String {
         }
         _ => format!("{partition}-{}", record.offset),
     }
-}
-
-/// Reads the claim parameters from a JSON object. Producers are backends, so they may send facts.
-/// A plain campaign ignores the choice and the quantity.
-fn params_of(
-    flow: &Flow,
-    campaign: &str,
-    form: &Form,
-    object: Option<&[u8]>,
-) -> Result<Option<Box<ClaimParams>>, String> {
-    let Form::Of(allotment) = form else { return Ok(None) };
-    if allotment.is_plain() && !allotment.needs_facts() {
-        return Ok(None);
-    }
-    let mut asked =
-        object.map_or(Ok(Asked::default()), serde_json::from_slice).map_err(|error| error.to_string())?;
-    if allotment.is_plain() {
-        asked = Asked { facts: asked.facts, ..Asked::default() };
-    }
-    flow.params(campaign, allotment, &asked).map_err(|unfit| unfit.to_string())
 }

@@ -44,8 +44,8 @@ pub trait IntakeTopics: Send + Sync {
     /// Sets the position of a campaign in one partition.
     fn set_position(&self, campaign: &CampaignId, topic: &FoundTopic, partition: u32, position: Position);
 
-    /// Makes the positions durable.
-    fn save(&self) -> BoxFuture<'_, ()>;
+    /// Takes the positions at the time of the call. The future makes those durable, and must be awaited.
+    fn save(&self) -> BoxFuture<'_, Result<(), String>>;
 }
 
 /// A topic that exists.

@@ -7,7 +7,7 @@ use dibs_decide::State;
 use dibs_ledger::{Lease, Ledger, LedgerBatch, LedgerError, Piece, Renumberings, TailChange, Traces, Track};
 use dibs_log::{
     PartitionLog,
-    records::{CHUNK_BYTES, Isolation, RecordReader},
+    records::{CHUNK_BYTES, Isolation, RecordError, RecordReader},
 };
 use dibs_model::{Offset, Timestamp};
 
@@ -52,6 +52,7 @@ impl<L: Ledger> Issuer<L> {
                 clock.clone(),
             ))
         });
+        let task = storage.as_ref().map(|storage| storage.task.clone()).unwrap_or_default();
         let keeping = match storage {
             Some(storage) => Some(Keeping::open(storage, &place, &log, lease.next_offset).await?),
             None => None,
@@ -66,6 +67,7 @@ impl<L: Ledger> Issuer<L> {
             place,
             known_end,
             keeper: None,
+            task,
             log,
             reader,
             ledger,
@@ -98,10 +100,11 @@ impl<L: Ledger> Issuer<L> {
 
     /// Decides up to the offset that the ledger has reached.
     pub(super) fn skip_written(&mut self) -> Result<(), IssueError> {
-        let Issuer { place, reader, state, lease, .. } = self;
+        let Issuer { place, reader, state, lease, task, .. } = self;
         let mut events = Vec::new();
         while reader.next_offset() < lease.next_offset {
             reader.fill(CHUNK_BYTES)?;
+            task.progress();
             reader.pass(|entry| {
                 place.apply(state, entry, &mut events);
                 events.clear();
@@ -138,7 +141,7 @@ async fn acquire<L: Ledger>(
     let check = async || {
         let origin = Origin::read(ledger, partition).await.map_err(IssueError::Ledger)?;
         if let Some(cluster) = cluster {
-            wait_for_copy(log, cluster, origin.next_offset).await;
+            wait_for_copy(log, cluster, origin.next_offset).await?;
         }
         let compared = match (origin.compare(ledger, log, installation).await, storage) {
             (Ok(None), Some(storage)) => {
@@ -169,6 +172,9 @@ async fn acquire<L: Ledger>(
         match attempt().await {
             Err(IssueError::Ledger(error)) if !matches!(error, LedgerError::Closed) => {
                 tracing::warn!(partition, %error, "the ledger is not available, trying again");
+                if let Some(storage) = storage {
+                    storage.task.fail(error);
+                }
                 backoff.wait().await;
             }
             outcome => return outcome,
@@ -178,14 +184,15 @@ async fn acquire<L: Ledger>(
 
 /// Waits until the replica of the log has everything below `next`. The last issuer may have been on a node whose replica is
 /// ahead. Returns at once if the cluster does not have it either.
-async fn wait_for_copy(log: &PartitionLog, cluster: &dyn RemoteLog, next: Offset) {
+async fn wait_for_copy(log: &PartitionLog, cluster: &dyn RemoteLog, next: Offset) -> Result<(), RecordError> {
     if next <= log.high_watermark() {
-        return;
+        return Ok(());
     }
     let end = end_offset(cluster, CLAIMS_TOPIC, log.partition()).await;
     if next <= end {
-        log.committed(next - 1).await;
+        log.committed(next - 1).await?;
     }
+    Ok(())
 }
 
 impl Keeping {
@@ -196,7 +203,7 @@ impl Keeping {
         log: &PartitionLog,
         from: Offset,
     ) -> Result<Keeping, IssueError> {
-        let IssuerStorage { store, cluster, import, clock, publish, .. } = storage;
+        let IssuerStorage { store, cluster, import, clock, publish, task, .. } = storage;
         let (Place { number, partitions }, mut backoff) = (*place, Backoff::new());
         let dead = loop {
             match DeadLetters::open(
@@ -211,6 +218,7 @@ impl Keeping {
                 Ok(dead) => break dead,
                 Err(error) if error.transient => {
                     tracing::warn!(partition = number, %error, "trying again");
+                    task.fail(error);
                     backoff.wait().await;
                 }
                 Err(error) => return Err(IssueError::DeadLetter(error.to_string())),

@@ -75,11 +75,12 @@ impl Sharing {
     }
 
     /// Waits until the ledger lacks a setting or a code.
-    pub(super) async fn changed(&self) {
-        select_all(
+    pub(super) async fn changed(&self) -> Result<(), dibs_log::Closed> {
+        let (committed, ..) = select_all(
             self.others.iter().map(|(log, kept)| Box::pin(log.committed(kept.load(Ordering::Acquire)))),
         )
         .await;
+        committed
     }
 }
 

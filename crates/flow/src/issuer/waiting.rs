@@ -202,7 +202,6 @@ impl<L: Ledger> Issuer<L> {
             reached = self.rewrite_next(id, *after, limit, &mut batch).map(|rank| (id.clone(), rank));
         }
         let coupons = batch.changes.iter().filter(|(_, change)| change.coupon().is_some()).count();
-        partition.inspect(|p| p.issuance.wait_for_ledger());
         self.wait_for_turn(coupons as u64, partition).await?;
         if let Some(keeping) = &mut self.keeping {
             keeping.outbox_is_empty = false;
@@ -217,7 +216,6 @@ impl<L: Ledger> Issuer<L> {
         }
         if let Some(p) = partition {
             p.issuance.note_waiting(&batch.changes);
-            p.issuance.ledger_answers();
         }
         Ok(())
     }

@@ -29,7 +29,10 @@ impl<L: Ledger> Issuer<L> {
         }
         self.wait_for_turn(coupons.len() as u64, Some(partition)).await?;
         let outcomes = match self.ask_table(&coupons).await {
-            Ok(outcomes) => outcomes,
+            Ok(outcomes) => {
+                self.task.progress();
+                outcomes
+            }
             Err(error @ LedgerError::Closed) => return Err(IssueError::Ledger(error)),
             Err(error) => {
                 self.report_retry(&error, Some(partition));

@@ -36,6 +36,15 @@ pub enum Access {
     Customer(&'static [Role]),
     /// API keys with one of these roles. Everybody while no key is configured.
     Key(&'static [Role]),
+    /// Like `Key`, but a node that is behind the log responds too, with the keys that it has. Only for diagnosing that node.
+    LocalKey(&'static [Role]),
+}
+
+impl Access {
+    /// Whether the response needs a state that is up to date.
+    pub fn needs_log(self) -> bool {
+        !matches!(self, Access::Always | Access::LocalKey(_))
+    }
 }
 
 /// Roles that read data of any user.
@@ -163,7 +172,7 @@ impl App {
         if matches!(access, Access::Always) {
             return Ok(Caller::default());
         }
-        if !self.flow.is_replayed() {
+        if access.needs_log() && !self.flow.is_replayed() {
             let replayed = Box::pin(tokio::time::timeout(REPLAY_WAIT, self.flow.replayed())).await;
             replayed.map_err(|_| Problem::not_ready())?;
             if !self.flow.is_replayed() {
@@ -180,8 +189,10 @@ impl App {
         }
         match access {
             Access::Always | Access::Anyone => Ok(Caller::default()),
-            Access::Key(_) if !self.has_keys() => Ok(Caller { role: Some(Role::Admin), ..Caller::default() }),
-            Access::Key(permitted) => {
+            Access::Key(_) | Access::LocalKey(_) if !self.has_keys() => {
+                Ok(Caller { role: Some(Role::Admin), ..Caller::default() })
+            }
+            Access::Key(permitted) | Access::LocalKey(permitted) => {
                 let caller = self.key_holder(headers).ok_or_else(Problem::key_required)?;
                 caller.must_be(permitted)
             }
@@ -340,7 +351,7 @@ pub async fn authorize(app: &App, access: Access, request: &mut Request) -> Resu
     let access = if has_pass(app, request) { Access::Anyone } else { access };
     let campaign = campaign_of(request.uri().path()).unwrap_or_default();
     let caller = app.admit_to(campaign, access, request.headers()).await?;
-    if !matches!(access, Access::Always) {
+    if access.needs_log() {
         // Another node may have answered a command that this one has not decided yet.
         app.flow.catch_up(campaign_of(request.uri().path())).await?;
     }

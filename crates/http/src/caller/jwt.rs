@@ -25,6 +25,7 @@ use std::{
 };
 
 use anyhow::Context;
+use dibs_health::Task;
 use dibs_model::UserId;
 use dibs_presses::TokenRefusal;
 use futures_util::future::BoxFuture;
@@ -103,6 +104,8 @@ impl KeySource {
 
 /// Verifies JWTs, and follows changes of the keys.
 pub struct Verifier {
+    /// The health of the key refresh.
+    pub task: Task,
     trusted: RwLock<Arc<Trusted>>,
     source: Mutex<Source>,
     renewal: Renewal,
@@ -158,6 +161,7 @@ impl Verifier {
         let last = bytes.ok_or_else(|| "no keys were fetched yet".to_owned());
         Ok(Verifier {
             trusted,
+            task: Task::default(),
             source: Mutex::new(Source { config, last, next_look: Instant::now() + LOOK_EVERY }),
             renewal: Renewal::new(),
             accepts_any_audience: AtomicBool::new(false),
@@ -254,6 +258,7 @@ impl Verifier {
             self.outcomes.forget();
         }
         self.warn_of_shared_users();
+        self.task.progress();
         self.renewal.demand();
     }
 
@@ -297,8 +302,12 @@ impl Verifier {
         let Some(file) = source.config.key.file().map(Path::to_owned) else { return };
         match self.reload(&mut source, &file) {
             Ok(false) => {}
-            Ok(true) => tracing::info!(file = %file.display(), "the JWT keys were reloaded"),
+            Ok(true) => {
+                tracing::info!(file = %file.display(), "the JWT keys were reloaded");
+                self.task.progress();
+            }
             Err(error) => {
+                self.task.fail(format!("{error:#}. The former keys stay in use"));
                 tracing::error!(
                     error = format!("{error:#}"),
                     "the JWT keys were not reloaded; the old ones stay in use"
@@ -307,28 +316,41 @@ impl Verifier {
         }
     }
 
-    /// Keeps the keys of a URL current, until `stop` is true. The folder of their copy must exist.
+    /// Keeps the keys current, until `stop` is true. The folder of their copy must exist.
     pub fn renew_keys(self: Arc<Self>, mut stop: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
+            let _running = self.task.running();
             loop {
                 tokio::select! {
                     _ = stop.wait_for(|is_stopped| *is_stopped) => return,
                     () = self.renew_when_due() => {}
+                    () = self.keep_following_file() => {}
                 }
             }
         })
     }
 
+    /// Finds a damaged or repaired key file also while no request arrives.
+    async fn keep_following_file(&self) {
+        loop {
+            tokio::time::sleep(LOOK_EVERY).await;
+            self.follow_file();
+        }
+    }
+
     async fn renew_when_due(&self) {
-        self.renewal.due().await;
+        self.task.rest(self.renewal.due()).await;
         let config = self.source().config.clone();
         let mut is_success = true;
         if let KeySource::Url(url) = &config.key {
             if let Err(error) = self.fetch(&config, url).await {
                 is_success = false;
+                self.task.fail(format!("cannot fetch {}: {error:#}", url.shown()));
                 let effect =
                     if self.has_keys() { "The former keys stay in use" } else { "No user can claim" };
                 tracing::warn!("cannot fetch the JWT keys of {}: {error:#}. {effect}", url.shown());
+            } else {
+                self.task.progress();
             }
             counter!("dibs_jwt_key_fetches_total", "result" => if is_success { "done" } else { "failed" })
                 .increment(1);

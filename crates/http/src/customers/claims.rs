@@ -13,7 +13,7 @@ use std::{
 use axum::{extract::State, http::HeaderMap, response::Response};
 use bytes::Bytes;
 use dibs_decide::Claim;
-use dibs_flow::{Arrival, Asked, BorrowedJson, ClaimOutcome, CommandError, Form, Partition};
+use dibs_flow::{Answer, Arrival, Asked, BorrowedJson, ClaimOutcome, CommandError, Form, Partition};
 use dibs_model::{CampaignId, ClaimParams, Opening, Rank, Timestamp, Verdict};
 use dibs_presses::now_us;
 use dibs_trace::Trace;
@@ -284,7 +284,8 @@ impl CheckedClaim {
             }
         };
         if let (Some(presses), Some(arrived)) = (&app.presses, arrived) {
-            presses.record(partition, (id, claim), arrived, &outcome, self.has_rounds);
+            let (ClaimOutcome::Refused(verdict) | ClaimOutcome::Answered(Answer { verdict, .. })) = &outcome;
+            presses.record(partition, (id, claim), arrived, verdict, self.has_rounds);
         }
         Ok(reply(app, partition, (id, claim), outcome)?.ignoring(&self.ignored))
     }
@@ -395,6 +396,8 @@ pub async fn show(
 ) -> Result<Response, Problem> {
     let user = caller.user_in(&app, &id, &user)?;
     let partition = app.flow.partition(&id);
+    // Read before the state, so that a win in the meantime is not reported as a loss.
+    let rejection = super::presses::intake_rejection(&app, &id, &user).await;
     let (win, position) = {
         let state = partition.state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
@@ -410,7 +413,8 @@ pub async fn show(
         win.waitlist_position = position;
         return Ok(json_response(StatusCode::OK, win.to_json(&app.flow, partition, None)));
     }
-    let position = position.ok_or_else(|| no_claim(&app, &id, &user))?;
+    let position =
+        position.ok_or_else(|| no_claim(&app, &id, &user).with(|members| members.rejection = rejection))?;
     Ok(json_response(StatusCode::OK, waiting(&app, &id, &user, position)))
 }
 

@@ -2,6 +2,7 @@
 
 use dibs_api::{
     Time,
+    intake::Rejection,
     live::{LastCoupon, Opening, OpeningCrowd, OpeningPress},
 };
 use std::{sync::Arc, time::Duration};
@@ -9,9 +10,14 @@ use std::{sync::Arc, time::Duration};
 use axum::{Json, extract::State};
 use dibs_client::ClientError;
 use dibs_decide::Claim;
-use dibs_flow::{Answer, ClaimOutcome, Partition};
+use dibs_flow::{
+    Flow, Partition, Unfit,
+    feed::{Attempt, Attempts, Subscription},
+};
 use dibs_model::{Counter, Shortage, Timestamp, Verdict};
-use dibs_presses::{FirstPress, PressAnswer, PressCounts, PressReader, Recorder, STEP_MS};
+use dibs_presses::{
+    FirstPress, NOT_ELIGIBLE, PressAnswer, PressCounts, PressReader, Recorder, STEP_MS, now_us,
+};
 use tokio::time::timeout;
 
 use crate::{
@@ -23,11 +29,12 @@ use crate::{
 const READ_TIME: Duration = Duration::from_secs(20);
 
 /// Where attempts are recorded and read.
+#[derive(Clone)]
 pub struct Presses {
     /// Takes the answered attempts.
     pub recorder: Arc<Recorder>,
     /// Reads the attempts of all nodes.
-    pub reader: PressReader,
+    pub reader: Arc<PressReader>,
 }
 
 impl Presses {
@@ -37,10 +44,9 @@ impl Presses {
         partition: &Partition,
         (id, Claim { user, params, .. }): (&str, Claim<'_>),
         arrived_us: i64,
-        outcome: &ClaimOutcome,
+        verdict: &Verdict,
         has_rounds: bool,
     ) {
-        let (ClaimOutcome::Refused(verdict) | ClaimOutcome::Answered(Answer { verdict, .. })) = outcome;
         let arrived = Timestamp(arrived_us / 1_000);
         let round = || Some(partition.state().campaign(id)?.spec().round_at(arrived));
         let rank = match verdict {
@@ -66,10 +72,54 @@ impl Presses {
         self.recorder.record(id, (user, params.map(|params| &params.choice)), arrived_us, answer);
     }
 
+    /// Returns where the requests of intake topics are recorded.
+    pub fn for_intake(&self, flow: Arc<Flow>) -> Attempts {
+        let presses = self.clone();
+        let recorder = self.recorder.clone();
+        Attempts {
+            record: Box::new(move |attempt| presses.record_request(&flow, attempt)),
+            written: Box::new(move || {
+                let recorder = recorder.clone();
+                Box::pin(async move { recorder.written(now_us()).await })
+            }),
+        }
+    }
+
+    fn record_request(&self, flow: &Flow, Attempt { campaign, claim, at_us, result }: Attempt<'_>) {
+        let verdict = match result {
+            Ok(verdict) => verdict,
+            Err(Unfit::Invalid(_)) => Verdict::InvalidWish,
+            Err(Unfit::Refused(_) | Unfit::Missing(_)) => {
+                let answer = PressAnswer { verdict: NOT_ELIGIBLE, ..PressAnswer::default() };
+                return self.recorder.record(campaign, (claim.user, None), at_us, answer);
+            }
+        };
+        let partition = flow.partition(campaign);
+        let has_rounds =
+            partition.state().listing(campaign).is_some_and(|own| own.spec().allotment.rounds().is_some());
+        self.record(partition, (campaign, claim), at_us, &verdict, has_rounds);
+    }
+
     /// Counts of a campaign. `None` if it opened before this process, which does not know the earlier attempts.
     pub fn counts(&self, campaign: &str, started_at: Timestamp) -> Option<PressCounts> {
         (self.recorder.started_us() <= started_at.0 * 1_000).then(|| self.recorder.counts(campaign))
     }
+}
+
+/// Why the latest request of a user on the campaign's intake topic has lost. `None` without such a topic.
+pub(crate) async fn intake_rejection(app: &App, id: &str, user: &str) -> Option<Rejection> {
+    let subscription = Subscription::of(&app.flow, id)?;
+    let created_ms = || {
+        let partition = app.flow.partition(id);
+        let created = partition.state().campaign(id)?.created();
+        Some(partition.time_of(created)?.0)
+    };
+    if let Some(presses) = &app.presses
+        && let Some(found) = presses.reader.rejection(id, user, created_ms).await
+    {
+        return Some(Rejection { verdict: found.verdict.into(), at: Some(Time::from_us(found.at_us)) });
+    }
+    subscription.has_ended(&app.flow).then(|| Rejection { verdict: Verdict::Closed.name().into(), at: None })
 }
 
 /// Waits for a reader of attempts.

@@ -24,7 +24,7 @@ fn problems_of(route: &Route) -> BTreeSet<ProblemType> {
         Access::Anyone => &[NotReady, Unavailable],
         Access::User(_) | Access::Customer(_) => &[NotReady, Unavailable, UserUnknown, WrongRole],
         Access::Key(roles) if roles == Role::ALL => &[NotReady, Unavailable, AdminKeyRequired],
-        Access::Key(_) => &[NotReady, Unavailable, AdminKeyRequired, WrongRole],
+        Access::Key(_) | Access::LocalKey(_) => &[NotReady, Unavailable, AdminKeyRequired, WrongRole],
     });
     match route.kind {
         RouteKind::Free => {}

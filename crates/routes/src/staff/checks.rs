@@ -13,10 +13,17 @@ use dibs_api::{
 };
 use dibs_decide::Phase;
 use dibs_flow::{now, rows::largest_row};
+use dibs_health::{Activity, TaskKind};
 use dibs_http::{LoginHealth, Shop};
 use dibs_model::{CampaignSpec, CodeSource, Timestamp, UnusedCoupons};
 
-use super::{codes, intake, ledger::Ping, ops::failure, outline};
+use super::{
+    codes,
+    health::{FREE_BYTES, claim_failure, is_backup_overdue, is_certificate_expiring},
+    intake,
+    ledger::Ping,
+    outline,
+};
 use crate::{
     RouteState,
     caller::user::UserSource,
@@ -24,20 +31,12 @@ use crate::{
     wire::{extract::Path, problem::Problem},
 };
 
-/// Free bytes below which a disk could fill up during an event. A million claims take about 200 MB.
-const FREE_BYTES: u64 = 1 << 30;
 /// Difference between log and clock that customers would notice at the opening, in ms.
 const CLOCK_MS: i64 = 1_000;
 /// Latency of the database above which coupons are written later than usual, in µs.
 const LEDGER_US: u64 = 100_000;
-/// Longest wait for the list of rejected events.
-const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longest wait for the inspection of the shop's table.
 const TABLE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time before the end of a certificate from which the checks warn, in days.
-const CERTIFICATE_DAYS: u32 = 7;
-/// Age from which a daily backup is overdue.
-const BACKUP_SECONDS: u32 = 26 * 3_600;
 /// Maximum number of reasons whose rejected events are counted.
 const CAUSES: usize = 1_000;
 
@@ -116,7 +115,12 @@ enum Finding {
     /// Only if coupons do not reach the ledger. `failure` holds for all of them.
     Issuing {
         refused: u64,
-        failure: Option<&'static str>,
+        failure: Option<String>,
+    },
+    /// Only if background tasks without a check of their own are failing. `is_vital`: every event needs one of them.
+    Tasks {
+        causes: Vec<String>,
+        is_vital: bool,
     },
     /// Only without a cluster: time of the latest backup.
     Backup(Option<Timestamp>),
@@ -130,15 +134,12 @@ enum Finding {
 }
 
 /// Whether events reach their target.
-enum Events {
-    /// This server publishes none.
-    Off,
-    /// This node publishes them.
-    Here { refused: u64, failing_seconds: u64 },
-    /// Another relay publishes them. The ledger lists the rejected ones, but only that relay knows if its target is away.
-    Elsewhere { refused: u64 },
-    /// Why the state is unknown.
-    Unknown(String),
+struct Events {
+    refused: Option<u64>,
+    /// `None` if another relay publishes them. Only that one knows whether their target is away.
+    failing_seconds: Option<u64>,
+    /// Why they are delayed, or why that is unknown.
+    error: Option<String>,
 }
 
 impl Finding {
@@ -156,33 +157,30 @@ impl Finding {
             Finding::Disk(Ok(free_bytes)) => free_bytes >= FREE_BYTES,
             Finding::Database(Ok(latency)) => latency <= LEDGER_US,
             Finding::Log { is_ready, ready, partitions, .. } => is_ready && ready == partitions,
-            Finding::Events(Events::Here { refused, failing_seconds }) => {
-                refused == 0 && failing_seconds == 0
-            }
-            Finding::Events(Events::Elsewhere { refused }) => refused == 0,
+            Finding::Events(ref events) => events.refused == Some(0) && events.error.is_none(),
             Finding::Intake(ref status) => !status.is_failing(),
             Finding::CouponTable(ref fit) => fit.is_ok(),
             Finding::Login(health) => !matches!(health, LoginHealth::Refusing(_)),
             Finding::Beacon(ref answer) => !matches!(answer, Some(Err(_))),
-            Finding::Issuing { failure, .. } => failure.is_none(),
+            Finding::Issuing { ref failure, .. } => failure.is_none(),
+            Finding::Tasks { is_vital, .. } => !is_vital,
             Finding::Backup(_)
             | Finding::Nodes(_)
             | Finding::Protections { .. }
             | Finding::TableWarning(_) => true,
             // A server need not be able to reach its own reverse proxy.
             Finding::Link(_) | Finding::SignIn | Finding::Confirmation => true,
-            Finding::Cancellation | Finding::Claimers { .. } | Finding::Events(Events::Off) => true,
-            Finding::Disk(Err(_)) | Finding::Database(Err(_)) | Finding::Events(Events::Unknown(_)) => false,
+            Finding::Cancellation | Finding::Claimers { .. } => true,
+            Finding::Disk(Err(_)) | Finding::Database(Err(_)) => false,
         }
     }
 
     /// Whether a person should look at a finding that allows the opening.
     fn is_doubtful(&self) -> bool {
-        let now = dibs_flow::real_now();
         match *self {
-            Finding::Certificate { valid_until, .. } => valid_until < now.plus_days(CERTIFICATE_DAYS),
+            Finding::Certificate { valid_until, .. } => is_certificate_expiring(valid_until),
             Finding::Intake(ref status) => status.problem.is_some(),
-            Finding::Backup(at) => at.is_none_or(|at| at.plus_seconds(BACKUP_SECONDS) < now),
+            Finding::Backup(at) => at.is_none_or(is_backup_overdue),
             Finding::Nodes(nodes) => nodes < 2,
             Finding::Cancellation
             | Finding::Confirmation
@@ -193,6 +191,7 @@ impl Finding {
             | Finding::TableWarning(_)
             | Finding::Withheld { .. }
             | Finding::Issuing { .. }
+            | Finding::Tasks { .. }
             | Finding::Protections { .. } => true,
             _ => false,
         }
@@ -200,11 +199,6 @@ impl Finding {
 
     fn check(self) -> CampaignCheck {
         let (ok, none) = (self.is_ok(), CheckValue::default());
-        let events = |refused, failing_seconds| CheckValue {
-            refused: Some(refused),
-            failing_seconds,
-            ..CheckValue::default()
-        };
         let warning = ok && self.is_doubtful();
         let (name, value) = match self {
             Finding::CouponTable(fit) => (CheckName::CouponTable, CheckValue { error: fit.err(), ..none }),
@@ -272,22 +266,19 @@ impl Finding {
                     CheckValue { draws_by_itself, error: answer.and_then(Result::err), ..none },
                 )
             }
-            Finding::Issuing { refused, failure } => {
-                let error = failure.map(str::to_owned);
+            Finding::Issuing { refused, failure: error } => {
                 (CheckName::Issuing, CheckValue { refused: Some(refused), error, ..none })
+            }
+            Finding::Tasks { causes, .. } => {
+                (CheckName::Tasks, CheckValue { error: Some(causes.join("; ")), ..none })
             }
             Finding::Nodes(nodes) => (CheckName::Nodes, CheckValue { nodes: Some(nodes), ..none }),
             Finding::Backup(at) => (CheckName::Backup, CheckValue { backed_up_at: at.map(Time), ..none }),
             Finding::Protections { lost, file } => {
                 (CheckName::Protections, CheckValue { lost: Some(lost), file: Some(file), ..none })
             }
-            Finding::Events(Events::Off) => (CheckName::Events, events(0, Some(0))),
-            Finding::Events(Events::Here { refused, failing_seconds }) => {
-                (CheckName::Events, events(refused, Some(failing_seconds)))
-            }
-            Finding::Events(Events::Elsewhere { refused }) => (CheckName::Events, events(refused, None)),
-            Finding::Events(Events::Unknown(error)) => {
-                (CheckName::Events, CheckValue { error: Some(error), ..none })
+            Finding::Events(Events { refused, failing_seconds, error }) => {
+                (CheckName::Events, CheckValue { refused, failing_seconds, error, ..none })
             }
         };
         CampaignCheck { name, ok, warning, value }
@@ -324,7 +315,7 @@ pub(crate) async fn show(
         let lasts = valid.contains(&dibs_flow::real_now()) && opens_at <= *valid.end();
         findings.push(Finding::Certificate { valid_until: *valid.end(), lasts });
     }
-    let jump_seconds = app.metrics.gauge("dibs_clock_jump_seconds").unwrap_or(0.0) as u64;
+    let jump_seconds = (dibs_clock::jump_ms() / 1_000) as u64;
     findings.extend([
         Finding::Clock { log_ahead_ms: (log_time.0 - now().0).max(0), jump_seconds },
         Finding::Disk((app.host.free_bytes)().map_err(|error| error.to_string())),
@@ -347,8 +338,11 @@ pub(crate) async fn show(
     findings.extend(left_to_customers(&spec).into_iter().flatten().filter(|_| has_logins).chain(link));
     let backup = (!app.flow.is_in_cluster()).then(|| Finding::Backup((app.host.last_backup)()));
     let nodes = app.host.count_nodes.as_ref().map(|count| Finding::Nodes(count()));
-    findings
-        .extend([login(&app), beacon, issuing(&app), backup, nodes, protections(&app)].into_iter().flatten());
+    findings.extend(
+        [login(&app), beacon, issuing(&app), tasks(&app), backup, nodes, protections(&app)]
+            .into_iter()
+            .flatten(),
+    );
     let ready = findings.iter().all(Finding::is_ok);
     Ok(Json(CampaignChecks {
         at: Time(now()),
@@ -434,7 +428,7 @@ fn log(app: &RouteState) -> Finding {
         is_ready,
         ready,
         partitions: partitions.len(),
-        failure: failure(app).filter(|_| !is_ready),
+        failure: claim_failure(app).filter(|_| !is_ready),
     }
 }
 
@@ -453,16 +447,22 @@ async fn beacon(app: &RouteState, draw: Option<CampaignSpec>) -> Option<Finding>
 
 fn issuing(app: &RouteState) -> Option<Finding> {
     let own = app.flow.partitions().iter().filter(|partition| app.flow.is_assigned(partition.number));
-    let (mut refused, mut failure) = (0, None);
-    for partition in own {
-        refused += partition.issuance.refused_count();
-        if partition.issuance.is_fenced() {
-            failure = Some("another process writes to the ledger");
-        } else if partition.issuance.is_stalled() {
-            failure = Some("no coupons reach the ledger: the log of this server names the cause");
+    let refused: u64 = own.map(|partition| partition.issuance.refused_count()).sum();
+    let failure = app.flow.health().failure(TaskKind::Issuer).map(|failure| failure.cause);
+    (refused > 0 || failure.is_some()).then_some(Finding::Issuing { refused, failure })
+}
+
+fn tasks(app: &RouteState) -> Option<Finding> {
+    use TaskKind::{Decider, Follower, Issuer, Lease, Relay, Sagas};
+    let mut causes = Vec::new();
+    let mut is_vital = false;
+    for kind in TaskKind::ALL.iter().filter(|kind| !matches!(kind, Issuer | Relay)) {
+        if let Some(failure) = app.flow.health().failure(*kind) {
+            causes.push(format!("{}: {}", kind.effect(), failure.cause));
+            is_vital |= matches!(kind, Decider | Follower | Lease | Sagas);
         }
     }
-    (refused > 0 || failure.is_some()).then_some(Finding::Issuing { refused, failure })
+    (!causes.is_empty()).then_some(Finding::Tasks { causes, is_vital })
 }
 
 fn protections(app: &RouteState) -> Option<Finding> {
@@ -471,27 +471,19 @@ fn protections(app: &RouteState) -> Option<Finding> {
 }
 
 async fn events(app: &RouteState) -> Events {
-    let Some(list) = &app.host.refused_events else {
-        return Events::Off;
+    let relay = app.flow.health().reports().into_iter().find(|report| report.kind == TaskKind::Relay);
+    let (Some(list), Some(relay)) = (&app.host.refused_events, relay) else {
+        return Events { refused: Some(0), failing_seconds: Some(0), error: None };
     };
-    let gauge = |name| app.metrics.gauge(name);
-    match (gauge("dibs_relay_active"), gauge("dibs_relay_blocked"), gauge("dibs_relay_failing_seconds")) {
-        (Some(0.0), ..) => match tokio::time::timeout(LIST_TIMEOUT, list.causes(CAUSES)).await {
-            Ok(Ok(causes)) => {
-                Events::Elsewhere { refused: causes.iter().map(|cause| cause.count as u64).sum() }
-            }
-            Ok(Err(error)) => Events::Unknown(error.to_string()),
-            Err(_) => Events::Unknown(format!("no response within {} s", LIST_TIMEOUT.as_secs())),
-        },
-        (Some(_), Some(refused), Some(failing)) => {
-            // The gauge changes only with an attempt. After the first failure, it stays near 0 for a whole `Retry-After`.
-            let failing_seconds = if failing > 0.0 { (failing as u64).max(1) } else { 0 };
-            Events::Here { refused: refused as u64, failing_seconds }
-        }
-        _ => Events::Unknown(
-            "the outbox has not been read yet: the log of this server names the cause".to_owned(),
-        ),
-    }
+    let causes = list.causes(CAUSES).await.map_err(|error| error.to_string());
+    let refused = causes.map(|causes| causes.iter().map(|cause| cause.count as u64).sum());
+    let (failing_seconds, error) = match (relay.failure, relay.activity) {
+        (Some(failure), _) => (Some(failure.duration.as_secs().max(1)), Some(failure.cause)),
+        (None, Activity::Starting) => (None, Some("the outbox has not been read yet".to_owned())),
+        (None, Activity::Standby) => (None, None),
+        (None, Activity::Idle | Activity::Working(_)) => (Some(0), None),
+    };
+    Events { refused: refused.clone().ok(), failing_seconds, error: error.or(refused.err()) }
 }
 
 #[cfg(test)]

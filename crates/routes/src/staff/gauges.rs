@@ -1,8 +1,9 @@
 //! The metrics that are read at the moment of a request.
 
+use dibs_health::TaskKind;
 use dibs_http::{LoginHealth, UserSource};
 
-use super::ops::is_ready;
+use super::health::is_ready;
 use crate::RouteState;
 
 impl RouteState {
@@ -47,11 +48,25 @@ impl RouteState {
             },
         );
         self.render_server_metrics(&mut text);
+        self.render_tasks(&mut text);
         let (name, requests) = ("dibs_kafka_requests_total", dibs_client::requests_sent());
         text.push_str(&format!(
             "# HELP {name} Requests to Kafka.\n# TYPE {name} counter\n{name} {requests}\n"
         ));
         text
+    }
+
+    fn render_tasks(&self, text: &mut String) {
+        text.push_str("# HELP dibs_task_failing 1 when a background task of this kind is failing.\n");
+        text.push_str("# TYPE dibs_task_failing gauge\n");
+        for kind in TaskKind::ALL {
+            let is_failing = self.flow.health().failure(*kind).is_some();
+            text.push_str(&format!(
+                "dibs_task_failing{{task=\"{}\"}} {}\n",
+                kind.name(),
+                u8::from(is_failing)
+            ));
+        }
     }
 
     fn render_server_metrics(&self, text: &mut String) {

@@ -94,12 +94,7 @@ fn diagnose(
     lookup: &Lookup,
     overlaps_with: Option<&str>,
 ) -> Option<(IntakeState, String)> {
-    let Subscription { campaign, intake } = subscription;
-    let topic = &intake.topic;
-    let has_begun = || {
-        let state = app.flow.partition(campaign.as_str()).state();
-        state.listing(campaign.as_str()).is_some_and(|campaign| campaign.spec().has_begun(dibs_flow::now()))
-    };
+    let topic = &subscription.intake.topic;
     Some(match lookup {
         Lookup::Failed(error) | Lookup::Found(TopicStatus { failure: Some(error), .. }) => {
             (IntakeState::Unreadable, format!("the topic {topic} cannot be read: {error}"))
@@ -125,7 +120,7 @@ fn diagnose(
             Counts { dead_lettered: 1.., .. } => {
                 (IntakeState::SomeInvalid, format!("some earlier records were invalid. dibs dead-letter list --topic {topic} shows those that are not replayed or dropped yet"))
             }
-            Counts { accepted: 0, skipped: 1.., .. } if found.lag == 0 && has_begun() => (
+            Counts { accepted: 0, skipped: 1.., .. } if found.lag == 0 && subscription.has_begun(&app.flow) => (
                 IntakeState::NoMatch,
                 "all records so far were skipped: they do not match intake_filter, or are older than the opening".into(),
             ),

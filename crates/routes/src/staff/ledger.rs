@@ -10,7 +10,7 @@ use dibs_api::operations::{LedgerReason, LedgerState, RefusedCoupon, RefusedCoup
 use dibs_flow::Issuance;
 use tokio::sync::Mutex;
 
-use super::ops::failure;
+use super::health::claim_failure;
 use crate::RouteState;
 
 /// How long a response of the database is valid. All consoles share it.
@@ -48,7 +48,7 @@ impl LedgerPing {
 
     /// Why coupons wait for the ledger.
     pub(crate) async fn reason(&self, app: &RouteState) -> LedgerReason {
-        let limited_by = app.metrics.active_label("dibs_issue_limit", "limited_by");
+        let limited_by = Some(app.flow.issue_limit().name().to_owned());
         let ping = self.ping(app).await;
         LedgerReason { latency_us: ping.clone().ok(), error: ping.err(), limited_by }
     }
@@ -77,6 +77,6 @@ pub(crate) async fn show(State(app): State<Arc<RouteState>>) -> Json<LedgerState
         fenced: is_fenced,
         reason,
         refused: (count > 0).then(|| RefusedCoupons { count, coupons: first.collect() }),
-        node_failure: failure(&app),
+        node_failure: claim_failure(&app),
     })
 }

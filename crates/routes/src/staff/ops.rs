@@ -12,9 +12,9 @@ use dibs_audit::Audit;
 use hyper::header;
 use tokio::sync::Mutex;
 
+use super::health::{claim_failure, is_ready};
 use crate::{
     RouteState,
-    caller::user::UserSource,
     wire::{
         names::OPENAPI,
         problem::{Problem, ProblemType},
@@ -34,38 +34,10 @@ pub(crate) async fn ready(State(app): State<Arc<RouteState>>) -> Result<String, 
         return Ok(format!("ready\n{}", test_clock.unwrap_or_default()));
     }
     let problem = Problem::not_ready();
-    Err(match failure(&app) {
+    Err(match claim_failure(&app) {
         Some(failure) => problem.detail(failure),
-        None if app.flow.was_replayed() => {
-            problem.detail("the shared log does not respond: ask another node")
-        }
         None => problem,
     })
-}
-
-pub(crate) fn is_ready(app: &RouteState) -> bool {
-    app.flow.is_ready() && !lacks_jwt_keys(app)
-}
-
-/// Why this node cannot answer claims. `None` if it can, or will as soon as it has replayed the log.
-pub(crate) fn failure(app: &RouteState) -> Option<String> {
-    match app.flow.damage() {
-        Some(damage) => Some(format!("restore the data folder from a backup: {damage}")),
-        None if app.flow.is_broken() => {
-            Some("the log cannot be written any more: restart the server, which verifies it".to_owned())
-        }
-        None if !app.flow.is_answering() => {
-            Some("the shared log accepts no claims: the log of this server names the cause".to_owned())
-        }
-        None if lacks_jwt_keys(app) => Some(
-            "the keys of users' JWTs were not fetched yet: the log of this server names the cause".to_owned(),
-        ),
-        None => None,
-    }
-}
-
-fn lacks_jwt_keys(app: &RouteState) -> bool {
-    matches!(&app.users, UserSource::Jwt(verifier) if !verifier.has_keys())
 }
 
 /// `GET /metrics`

@@ -70,7 +70,7 @@ pub(crate) async fn of_user(
         sold_out_at: (index < EXPLAINED).then(|| sold_out_at(press)).flatten(),
         count: press.count,
     });
-    // The records of an intake topic leave no attempts.
+    // A record of an intake topic leaves no attempt while it is unread, or if it is invalid.
     let has_intake = Subscription::of(&app.flow, &id).is_some();
     Ok(Json(PressesOfUser {
         presses: presses.collect(),

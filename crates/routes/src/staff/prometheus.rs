@@ -35,21 +35,6 @@ impl Metrics {
         Ok(metrics)
     }
 
-    /// The sum of a gauge with this name, over all its labels. `None` if nothing reports it.
-    pub(crate) fn gauge(&self, name: &str) -> Option<f64> {
-        let gauges = self.gauges.lock();
-        let values = gauges.iter().filter(|(key, _)| key.name() == name);
-        values.map(|(_, bits)| f64::from_bits(bits.load(Ordering::Acquire))).reduce(|sum, value| sum + value)
-    }
-
-    /// Of the gauges with this name, the label of the one that is not 0.
-    pub(crate) fn active_label(&self, name: &str, label: &str) -> Option<String> {
-        let gauges = self.gauges.lock();
-        let mut active = gauges.iter().filter(|(_, bits)| f64::from_bits(bits.load(Ordering::Acquire)) > 0.0);
-        let (key, _) = active.find(|(key, _)| key.name() == name)?;
-        key.labels().find(|found| found.key() == label).map(|found| found.value().to_owned())
-    }
-
     /// Returns all values as Prometheus text.
     pub fn render(&self) -> String {
         let mut text = String::new();

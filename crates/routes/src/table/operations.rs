@@ -5,6 +5,7 @@ use dibs_api::{
         DeadLetterGroups, DeadLetters, DropDeadLetters, Dropped, LetterQuery, OfTopic, RefusedEvent,
         RefusedEvents, ReplayDeadLetters, Replayed, RetriedEvents, RetryEvents, SkippedEvent,
     },
+    health::NodeHealth,
     journal::{Actions, Journal, OfCampaign},
     keys::{ApiKey, ApiKeys, CreateApiKey, Keys, RevokedApiKey, Session, SignIn},
     operations::{
@@ -18,7 +19,7 @@ use super::{DELETE, GET, Object, POST};
 use crate::{
     caller::access::{
         ACT_FOR_USER, ADMINISTER,
-        Access::{Always, Anyone, Key},
+        Access::{Always, Anyone, Key, LocalKey},
         OPERATE, READ_USER,
     },
     route::{
@@ -28,8 +29,8 @@ use crate::{
     },
     shop,
     staff::{
-        api_keys, clock, dead_letters, erasures, journal, ledger, ops, refused_events, sagas, session,
-        take_over,
+        api_keys, clock, dead_letters, erasures, health, journal, ledger, ops, refused_events, sagas,
+        session, take_over,
     },
     wire::problem::ProblemType::{
         AdminKeyRequired, AuditFailed, ErasureRunning, KafkaFailed, KeyExists, LedgerUnavailable, NoAdminKey,
@@ -234,6 +235,9 @@ fn server() -> Vec<Route> {
         read(Always, "/v1/openapi.json", ops::openapi)
             .named("operations", "openapi", "Get this document")
             .answers::<Object>(),
+        read(LocalKey(READ_USER), "/v1/health", health::show)
+            .named("operations", "showHealth", "Show the background tasks of this node, and why they fail")
+            .answers::<NodeHealth>(),
         route(Free, Always, GET, "/healthz", ops::health)
             .named("operations", "health", "Check that the process is running")
             .sends("text/plain", "The text `ok`."),

@@ -1,12 +1,9 @@
 //! What only one node does for a partition: sending commands, ticks and snapshots. A consumer group assigns it.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use dibs_client::{ClientError, GroupMember, MemberConfig, Rebalance, TopicPartition};
+use dibs_health::{Task, TaskKind};
 use tokio::{
     sync::{mpsc, watch},
     task::JoinSet,
@@ -69,6 +66,7 @@ pub(crate) async fn take_part(
     node: &Arc<Node>,
     definitions: &[Definition],
     commands: &mpsc::Sender<Work>,
+    task: &Task,
     stop: &mut watch::Receiver<bool>,
 ) -> Result<(), ClientError> {
     let mut member = GroupMember::new(node.cluster.clone(), MemberConfig::of_node(GROUP));
@@ -76,13 +74,14 @@ pub(crate) async fn take_part(
     while !*stop.borrow() {
         let joining = async {
             let sources = existing_sources(node).await?;
-            let topics: Vec<String> = [SAGAS_TOPIC.to_owned()].into_iter().chain(sources.clone()).collect();
+            let topics: Vec<String> =
+                [SAGAS_TOPIC.to_owned()].into_iter().chain(sources.keys().cloned()).collect();
             let assigned = member.join(&topics).await?;
             let committed = node.cluster.committed(GROUP, Some(&assigned)).await?;
             Ok::<_, ClientError>((sources, assigned, committed))
         };
         let joined = tokio::select! {
-            joined = joining => joined,
+            joined = task.track(joining) => joined,
             _ = stop.wait_for(|stop| *stop) => break,
         };
         let (sources, assigned, committed) = match joined {
@@ -103,7 +102,7 @@ pub(crate) async fn take_part(
             starting.spawn(start_sagas(node.clone(), definitions.to_vec(), events, positions.clone()));
         }
         let work = Duty { node, member: &mut member, positions: &positions, gauges: &mut gauges, sources };
-        work.run(stop).await;
+        work.run(task, stop).await;
     }
     if let Err(error) = member.leave().await {
         tracing::debug!(%error, "the consumer group was not left");
@@ -129,12 +128,15 @@ async fn assign(node: &Node, own: &BTreeMap<usize, u64>, commands: &mpsc::Sender
     }
 }
 
+/// The id and the number of partitions of each topic.
+type Sources = BTreeMap<String, (Option<u128>, usize)>;
+
 /// The topics with events that start sagas, as far as they exist.
-async fn existing_sources(node: &Node) -> Result<BTreeSet<String>, ClientError> {
-    let mut existing = BTreeSet::new();
+async fn existing_sources(node: &Node) -> Result<Sources, ClientError> {
+    let mut existing = Sources::new();
     for topic in &node.sources {
-        if node.cluster.find_topic(topic).await?.is_some() {
-            existing.insert(topic.to_owned());
+        if let Some(found) = node.cluster.find_topic(topic).await? {
+            existing.insert(topic.to_owned(), (found.id.map(|id| id.as_u128()), found.partitions.len()));
         }
     }
     Ok(existing)
@@ -146,15 +148,16 @@ struct Duty<'a> {
     member: &'a mut GroupMember,
     positions: &'a Positions,
     gauges: &'a mut Gauges,
-    sources: BTreeSet<String>,
+    sources: Sources,
 }
 
 impl Duty<'_> {
     /// Works until the member has to join again or to stop.
-    async fn run(self, stop: &mut watch::Receiver<bool>) {
+    async fn run(self, task: &Task, stop: &mut watch::Receiver<bool>) {
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut count, mut committed) = (0_u32, BTreeMap::new());
+        let saving = self.node.health.register(TaskKind::Sagas, "offsets and snapshots");
         // Offsets after the last ticks. A partition gets no other one before it has applied the last.
         let mut ticked = vec![0; self.node.partitions.len()];
         loop {
@@ -170,22 +173,28 @@ impl Duty<'_> {
                 _ = ticks.tick() => {}
             }
             count = count.wrapping_add(1);
-            if let Err(error) = self.append_ticks(&mut ticked).await {
+            if let Err(error) = task.track(self.append_ticks(&mut ticked)).await {
                 tracing::warn!(%error, "timeouts of sagas are late");
             }
             if count.is_multiple_of(TICKS_PER_COMMIT) {
-                self.commit(&mut committed).await;
-                self.save_snapshots().await;
+                let save = async { self.commit(&mut committed).await.and(self.save_snapshots().await) };
+                if let Err(error) = saving.track(save).await {
+                    tracing::warn!(%error, "the progress of the sagas was not saved, trying again");
+                }
             }
             if count.is_multiple_of(TICKS_PER_SEARCH) {
                 self.gauges.update(self.node);
                 let found = existing_sources(self.node).await;
                 if found.is_ok_and(|found| found != self.sources) {
+                    // The positions in a deleted topic would skip the first events of its successor.
+                    self.positions.lock().clear();
                     break;
                 }
             }
         }
-        self.commit(&mut committed).await;
+        if let Err(error) = self.commit(&mut committed).await {
+            tracing::debug!(%error, "the offsets of the sagas were not committed");
+        }
     }
 
     async fn append_ticks(&self, ticked: &mut [u64]) -> Result<(), ClientError> {
@@ -202,25 +211,24 @@ impl Duty<'_> {
     }
 
     /// Commits which commands were sent, and which events have started sagas.
-    async fn commit(&self, committed: &mut BTreeMap<TopicPartition, i64>) {
+    async fn commit(&self, committed: &mut BTreeMap<TopicPartition, i64>) -> Result<(), ClientError> {
         let running = self.node.running().map(|(number, _)| number);
         let sent = running.map(|p| (TopicPartition::new(SAGAS_TOPIC, p as i32), self.node.sent(p) as i64));
         let mut offsets = self.positions.lock().clone();
         offsets.extend(sent);
         if offsets != *committed {
-            match self.member.commit(&offsets).await {
-                Ok(()) => *committed = offsets,
-                Err(error) => tracing::debug!(%error, "the offsets of the sagas were not committed"),
-            }
+            self.member.commit(&offsets).await?;
+            *committed = offsets;
         }
+        Ok(())
     }
 
-    async fn save_snapshots(&self) {
+    async fn save_snapshots(&self) -> Result<(), ClientError> {
         let running: Vec<usize> = self.node.running().map(|(number, _)| number).collect();
+        let mut result = Ok(());
         for number in running {
-            if let Err(error) = snapshots::save_if_due(self.node, number, self.member).await {
-                tracing::warn!(partition = number, %error, "no snapshot of the sagas was taken, trying again");
-            }
+            result = result.and(snapshots::save_if_due(self.node, number, self.member).await);
         }
+        result
     }
 }

@@ -10,6 +10,7 @@ use dibs_client::{
     ClientError, FetchedBatches, Fetcher, FetcherConfig, Isolation, OffsetReset, Properties, ResponseError,
     TopicPartition,
 };
+use dibs_health::TaskKind;
 use tokio::{sync::mpsc, time::sleep};
 
 use super::{node::Node, sender::Work};
@@ -32,8 +33,11 @@ pub(crate) async fn follow(node: Arc<Node>, commands: mpsc::Sender<Work>) -> Cli
         (TopicPartition::new(SAGAS_TOPIC, p as i32), Ok(partition.applied() as i64))
     };
     fetcher.assign(node.partitions.iter().enumerate().map(start));
+    let task = node.health.register(TaskKind::Sagas, "replies");
     loop {
-        match fetcher.next().await {
+        let fetched = task.listen(fetcher.next()).await;
+        task.report(&fetched);
+        match fetched {
             Ok(fetched) => {
                 let work = match apply(&node, &fetched) {
                     Ok(work) => work,

@@ -30,6 +30,7 @@ pub use self::{
 use std::{pin::Pin, sync::Arc, time::Duration};
 
 use dibs_client::{ClientConfig, ClientError, Cluster};
+use dibs_health::{Health, Task, TaskKind};
 use tokio::{
     sync::{mpsc, watch},
     task::{JoinHandle, JoinSet},
@@ -55,6 +56,8 @@ pub struct SagaConfig {
     pub definitions: Vec<Definition>,
     /// Gives up the coupon of a failed saga.
     pub cancel_coupon: CancelCoupon,
+    /// Where the tasks of the sagas report.
+    pub health: Health,
 }
 
 /// Gives up a coupon, so that the next user on the waitlist gets it. Is called again after an error, and must then have no
@@ -96,6 +99,8 @@ async fn run(
     publish: watch::Sender<Option<Arc<Node>>>,
     mut stop: watch::Receiver<bool>,
 ) {
+    let task = config.health.register(TaskKind::Sagas, "");
+    let _running = task.running();
     while !*stop.borrow() {
         let mut stopping = stop.clone();
         let late = async {
@@ -103,14 +108,17 @@ async fn run(
             sleep(STOP_TIMEOUT).await;
         };
         let ended = tokio::select! {
-            ended = run_node(&config, started, &publish, &mut stop) => ended,
+            ended = run_node(&config, started, &task, &publish, &mut stop) => ended,
             // Another node repeats what was not committed.
             () = late => Ok(()),
         };
         publish.send_replace(None);
         match ended {
             Ok(()) => return,
-            Err(error) => tracing::warn!(%error, "the sagas wait for Kafka, trying again"),
+            Err(error) => {
+                tracing::warn!(%error, "the sagas wait for Kafka, trying again");
+                task.fail(error);
+            }
         }
         tokio::select! {
             () = sleep(RETRY) => {}
@@ -123,9 +131,11 @@ async fn run(
 async fn run_node(
     config: &SagaConfig,
     started: u64,
+    task: &Task,
     publish: &watch::Sender<Option<Arc<Node>>>,
     stop: &mut watch::Receiver<bool>,
 ) -> Result<(), ClientError> {
+    task.begin();
     let starting = async {
         let cluster = Cluster::connect(config.client.clone()).await?;
         let topic = topics::prepare(&cluster).await?;
@@ -139,14 +149,16 @@ async fn run_node(
     let mut tasks = JoinSet::new();
     let (writer, writing) = log_writer::log_writer(cluster.clone(), &topic);
     tasks.spawn(writing);
-    let node = Arc::new(Node::new(cluster, writer, machines, &config.definitions, started));
+    let node =
+        Arc::new(Node::new(cluster, writer, machines, &config.definitions, started, config.health.clone()));
     let (commands, queue) = mpsc::channel(QUEUED_BATCHES);
     tasks.spawn(follower::follow(node.clone(), commands.clone()));
     tasks.spawn(sender::send_commands(node.clone(), config.cancel_coupon.clone(), queue));
+    tasks.spawn(topics::watch(node.clone(), topic, config.definitions.clone()));
     let working = async {
         let reading = async {
             // A long backlog takes longer than any caller would wait.
-            node.reach(&node.ends().await?).await;
+            task.rest(node.reach(&node.ends().await?)).await;
             duty::define(&node, &config.definitions).await
         };
         tokio::select! {
@@ -154,7 +166,7 @@ async fn run_node(
             _ = stop.wait_for(|stop| *stop) => return Ok(()),
         }
         publish.send_replace(Some(node.clone()));
-        duty::take_part(&node, &config.definitions, &commands, stop).await
+        duty::take_part(&node, &config.definitions, &commands, task, stop).await
     };
     tokio::select! {
         ended = working => ended,

@@ -12,6 +12,7 @@ use std::{
 use dibs_client::{
     ClientError, Cluster, FoundOffset, Isolation, OffsetSpec, TopicPartition, partition_for_key,
 };
+use dibs_health::Health;
 use dibs_trace::Recent;
 use tokio::{sync::watch, time::timeout};
 
@@ -27,6 +28,7 @@ pub(crate) struct Node {
     pub(crate) started: u64,
     pub(crate) cluster: Cluster,
     pub(crate) writer: LogWriter,
+    pub(crate) health: Health,
     pub(crate) partitions: Vec<Partition>,
     /// Traces of the sagas that a sampled event has started.
     pub(crate) traces: Recent<String>,
@@ -105,8 +107,10 @@ impl Node {
         machines: Vec<Machine>,
         definitions: &[Definition],
         started: u64,
+        health: Health,
     ) -> Node {
         Node {
+            health,
             started,
             cluster,
             writer,

@@ -96,7 +96,11 @@ impl Sender {
             match &command.target {
                 Target::Topic(topic) => match self.topics.get_mut(topic) {
                     Some(queue) => queue.push(work.partition, command),
-                    None => self.topics.entry(topic.clone()).or_default().push(work.partition, command),
+                    None => self
+                        .topics
+                        .entry(topic.clone())
+                        .or_insert(TopicQueue::new(&self.node, topic))
+                        .push(work.partition, command),
                 },
                 Target::Coupon => self.give_up_coupon(work.partition, command).await,
             }
@@ -193,7 +197,14 @@ mod tests {
         let connector = broker.in_process();
         let cluster = Cluster::connect(ClientConfig::in_process(move || connector.connect())).await.unwrap();
         let (writer, _writing) = log_writer(cluster.clone(), &topics::prepare(&cluster).await.unwrap());
-        let node = Arc::new(Node::new(cluster, writer, vec![Machine::default()], &[], 0));
+        let node = Arc::new(Node::new(
+            cluster,
+            writer,
+            vec![Machine::default()],
+            &[],
+            0,
+            dibs_health::Health::default(),
+        ));
         let mut sender = Sender::new(node.clone(), Arc::new(|_| Box::pin(async { Ok(()) })));
         let command = |topic: &str, offset| Command {
             target: Target::Topic(topic.to_owned()),

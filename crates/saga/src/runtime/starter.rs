@@ -7,6 +7,7 @@ use dibs_client::{
     Properties, TopicPartition,
     batch::{BatchBuilder, Failure, Record},
 };
+use dibs_health::{Task, TaskKind};
 use tokio::{sync::mpsc, time::sleep};
 
 use super::{
@@ -40,12 +41,15 @@ pub(crate) async fn start_sagas(
         (partition, offset.ok_or(OffsetSpec::Time(since.min(node.started) as i64)))
     };
     let mut assigned: Vec<_> = partitions.into_iter().map(start).collect();
+    let task = node.health.register(TaskKind::Sagas, "start events");
     loop {
-        let error = match run(&node, &definitions, &assigned, &positions).await {
+        task.begin();
+        let error = match run(&node, &definitions, &assigned, &positions, &task).await {
             Ok(never) => match never {},
             Err(error) => error,
         };
         tracing::warn!(%error, "the events that start sagas cannot be read, trying again");
+        task.fail(error);
         sleep(RETRY).await;
         for (partition, start) in &mut assigned {
             if let Some(position) = positions.lock().get(partition) {
@@ -64,6 +68,7 @@ async fn run(
     definitions: &[Definition],
     partitions: &[(TopicPartition, Result<i64, OffsetSpec>)],
     positions: &Positions,
+    task: &Task,
 ) -> Result<Infallible, ClientError> {
     let mut starts = Vec::new();
     for (partition, start) in partitions {
@@ -81,8 +86,8 @@ async fn run(
     // Reads the next events while the starts of the last ones are being written.
     let (written, pending) = mpsc::channel(MAX_PENDING);
     tokio::select! {
-        ended = read_events(node, definitions, fetcher, written) => ended,
-        ended = confirm(pending, positions) => ended,
+        ended = read_events(node, definitions, fetcher, written, task) => ended,
+        ended = confirm(pending, positions, task) => ended,
     }
 }
 
@@ -109,9 +114,10 @@ async fn read_events(
     definitions: &[Definition],
     mut fetcher: Fetcher,
     written: mpsc::Sender<Pending>,
+    task: &Task,
 ) -> Result<Infallible, ClientError> {
     loop {
-        let fetched = fetcher.next().await?;
+        let fetched = task.listen(fetcher.next()).await?;
         let (starts, refused) = starts(&fetched, definitions)?;
         // First, because the position must not pass an event that has led to nothing.
         if !refused.is_empty() {
@@ -130,6 +136,7 @@ async fn read_events(
 async fn confirm(
     mut pending: mpsc::Receiver<Pending>,
     positions: &Positions,
+    task: &Task,
 ) -> Result<Infallible, ClientError> {
     loop {
         let (partition, next, starts) = pending.recv().await.expect("the sender lives as long");
@@ -137,6 +144,7 @@ async fn confirm(
             offset.offset().await?;
         }
         positions.lock().insert(partition, next);
+        task.progress();
     }
 }
 

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, future::Future, mem, sync::Arc, time::Duration};
 
 use dibs_client::{ClientError, Producer, ProducerRecord, batch::Header};
+use dibs_health::{Task, TaskKind};
 use dibs_trace::Kind;
 use tokio::time::{Instant, timeout};
 
@@ -48,9 +49,15 @@ pub(super) struct TopicQueue {
     producer: Option<Producer>,
     /// When to try again. `None` if the topic has accepted the last batch.
     retry_at: Option<Instant>,
+    task: Task,
 }
 
 impl TopicQueue {
+    pub(super) fn new(node: &Node, topic: &str) -> TopicQueue {
+        let task = node.health.register(TaskKind::Sagas, &format!("commands to {topic}"));
+        TopicQueue { task, ..TopicQueue::default() }
+    }
+
     pub(super) fn push(&mut self, partition: usize, command: Command) {
         self.waiting.push(partition, command);
     }
@@ -60,9 +67,9 @@ impl TopicQueue {
         self.retry_at.is_some() || self.waiting.commands.len() < MAX_WAITING
     }
 
-    /// Whether something waits, and nothing is being sent.
+    /// Whether nothing is being sent, and commands wait or the topic has to be tried again.
     fn is_ready(&self) -> bool {
-        self.sending.is_none() && !self.waiting.commands.is_empty()
+        self.sending.is_none() && (!self.waiting.commands.is_empty() || self.retry_at.is_some())
     }
 
     /// Whether the next batch can be sent.
@@ -85,6 +92,7 @@ impl TopicQueue {
         if self.retry_at.is_some() {
             batch = still_open(node, batch);
         }
+        self.task.begin();
         self.sending = Some(batch.first.clone());
         let (node, topic, producer) = (node.clone(), topic.to_owned(), self.producer.take());
         async move {
@@ -98,6 +106,8 @@ impl TopicQueue {
         let Delivery { topic, batch, result } = delivery;
         let commands = batch.commands.len();
         self.sending = None;
+        self.task.report(&result);
+        self.task.idle();
         match result {
             Ok(producer) => {
                 (self.producer, self.retry_at) = (Some(producer), None);

@@ -1,8 +1,13 @@
 //! The topics of the sagas.
 
-use dibs_client::{ClientError, Cluster, ConfigEntry, NewTopic, TopicDescription};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use crate::SAGAS_TOPIC;
+use dibs_client::{ClientError, Cluster, ConfigEntry, NewTopic, TopicDescription};
+use dibs_health::TaskKind;
+use tokio::time::sleep;
+
+use super::node::Node;
+use crate::{Definition, SAGAS_TOPIC};
 
 /// Snapshots of the partitions of `dibs.sagas`.
 pub const SNAPSHOTS_TOPIC: &str = "dibs.saga-snapshots";
@@ -14,6 +19,8 @@ const REPLICAS: usize = 3;
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 /// Size of a segment. Kafka deletes old records by segments.
 const SEGMENT_BYTES: &str = "67108864";
+/// Time between two checks that the topics exist.
+const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Creates the topics that are missing. Returns the one of the log.
 pub(crate) async fn prepare(cluster: &Cluster) -> Result<TopicDescription, ClientError> {
@@ -27,6 +34,57 @@ pub(crate) async fn prepare(cluster: &Cluster) -> Result<TopicDescription, Clien
         )));
     }
     Ok(log)
+}
+
+/// Keeps the command topics in place, and reports a missing start topic. Returns when the log of the sagas was deleted.
+pub(crate) async fn watch(
+    node: Arc<Node>,
+    log: TopicDescription,
+    definitions: Vec<Definition>,
+) -> ClientError {
+    let steps = definitions.iter().flat_map(|definition| &definition.steps);
+    let commands: BTreeSet<&str> =
+        steps.flat_map(|step| step.compensate.iter().chain([&step.command])).map(|topic| &**topic).collect();
+    let creating = node.health.register(TaskKind::Sagas, "command topics");
+    let finding = node.health.register(TaskKind::Sagas, "start topics");
+    loop {
+        let _ = creating.track(create_missing(&node.cluster, &commands)).await;
+        // At the first start, the relay needs a moment to create the topic of the coupon events.
+        sleep(WATCH_INTERVAL).await;
+        let _ = finding.track(find_sources(&node)).await;
+        if node
+            .cluster
+            .find_topic(SAGAS_TOPIC)
+            .await
+            .is_ok_and(|found| found.is_none_or(|found| found.id != log.id))
+        {
+            return ClientError::Config(format!(
+                "the topic {SAGAS_TOPIC} was deleted, and with it the running sagas"
+            ));
+        }
+    }
+}
+
+/// A service may subscribe before the first command. librdkafka then notices a new topic only after five minutes.
+async fn create_missing(cluster: &Cluster, topics: &BTreeSet<&str>) -> Result<(), ClientError> {
+    for name in topics {
+        // Asked first, because a cluster may allow only its administrators to create topics.
+        if cluster.find_topic(name).await?.is_none() {
+            cluster.ensure_topic(&NewTopic { name: (*name).to_owned(), ..NewTopic::default() }).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn find_sources(node: &Node) -> Result<(), String> {
+    for topic in &node.sources {
+        if node.cluster.find_topic(topic).await.map_err(|error| error.to_string())?.is_none() {
+            return Err(format!(
+                "there is no topic {topic}, so no saga starts from it. Create it, or correct `start`"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Logs a warning if the log has the times of the services, because somebody else has created the topic.

@@ -117,6 +117,7 @@ async fn reach(sagas: &Sagas, id: &str, state: SagaState) {
 fn config(client: &ClientConfig, cancelled: &Arc<Mutex<Vec<Coupon>>>) -> SagaConfig {
     let cancelled = cancelled.clone();
     SagaConfig {
+        health: dibs_health::Health::default(),
         client: client.clone(),
         definitions: parse_definitions(DEFINITIONS).unwrap(),
         cancel_coupon: Arc::new(move |coupon| {

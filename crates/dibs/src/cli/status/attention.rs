@@ -23,52 +23,10 @@ impl Item {
 
 type Messages = anyhow::Result<Vec<String>>;
 
-/// Name of a gauge, test for a bad value, and message.
-type Alert = (&'static str, fn(f64) -> bool, &'static str);
-
-/// Problems that only the metrics show for the whole server. See also `deploy/monitoring/alerts.yml`.
-const ALERTS: [Alert; 10] = [
-    ("dibs_log_damaged", |flag| flag > 0.0, "The event log is damaged. See the server's messages"),
-    ("dibs_disk_free_bytes", |bytes| bytes < f64::from(1 << 30), "The disk has less than 1 GiB free"),
-    ("dibs_clock_jump_seconds", |seconds| seconds > 60.0, "The system clock has jumped ahead"),
-    ("dibs_clock_behind_log_seconds", |seconds| seconds > 60.0, "The system clock is behind the log"),
-    (
-        "dibs_certificate_valid_seconds",
-        |seconds| seconds < 7.0 * 86_400.0,
-        "The TLS certificate has less than 7 days left",
-    ),
-    (
-        "dibs_jwt_logins_refused",
-        |flag| flag > 0.0,
-        "Correctly signed JWTs are rejected. Check the --jwt settings",
-    ),
-    (
-        "dibs_protections_lost",
-        |count| count > 0.0,
-        "A security setting of an earlier start is missing. The server's log names it after PROTECTION LOST",
-    ),
-    (
-        "dibs_relay_failing_seconds",
-        |seconds| seconds > 0.0,
-        "Coupon events are delayed, because the ledger or their receiver is failing",
-    ),
-    (
-        "dibs_restore_waiting_campaigns",
-        |count| count > 0.0,
-        "Campaigns are paused after a restore. See `dibs take-over show`",
-    ),
-    (
-        "dibs_backup_age_seconds",
-        |seconds| seconds > 26.0 * 3_600.0,
-        "The latest backup is older than 26 hours",
-    ),
-];
-
 /// `ledger` is the response of `GET /v1/ledger`.
 pub(super) fn collect(api: &ApiClient, ledger: &Value, campaigns: &[Campaign]) -> Vec<Item> {
     let sources = [
         ("ledger", Ok(check_ledger(ledger))),
-        ("server", check_metrics(api)),
         ("withheld", Ok(campaigns.iter().filter_map(check_withheld).collect())),
         ("queue", Ok(campaigns.iter().filter_map(check_queue).collect())),
         ("intake", check_campaigns(api, "intake_failing=true", "The intake topic fails its check", "show")),
@@ -91,11 +49,6 @@ fn check_ledger(ledger: &Value) -> Vec<String> {
     let mut messages = Vec::new();
     if let Some(error) = ledger["reason"]["error"].as_str() {
         messages.push(format!("The ledger's database does not respond: {error}"));
-    }
-    if ledger["fenced"] == true {
-        messages.push("Another server has taken over the ledger".to_owned());
-    } else if ledger["stalled"] == true {
-        messages.push("Writes to the ledger have stalled. See the server's messages".to_owned());
     }
     if let Some(count) = ledger["refused"]["count"].as_u64() {
         let first = &ledger["refused"]["coupons"][0];
@@ -123,16 +76,6 @@ fn check_queue(campaign: &Campaign) -> Option<String> {
     Some(format!(
         "Queued winners who wait at a pace of 0: {queued}. Admit them with `dibs campaign change {id} --pace-per-minute N`"
     ))
-}
-
-fn check_metrics(api: &ApiClient) -> Messages {
-    let body = api.get("/metrics")?.into_body()?;
-    let metrics = body.as_str().context("the response is not Prometheus text")?;
-    let is_firing = |(name, is_bad, _): &&Alert| {
-        let series = metrics.lines().filter(|line| line.split([' ', '{']).next() == Some(name));
-        series.filter_map(|line| line.rsplit(' ').next()?.parse().ok()).any(is_bad)
-    };
-    Ok(ALERTS.iter().filter(is_firing).map(|&(.., message)| message.to_owned()).collect())
 }
 
 /// Reports the campaigns that match a filter of the overview, and the subcommand that shows details.
@@ -182,21 +125,4 @@ fn describe(list: &Value, message: impl Fn(&Value) -> String) -> Messages {
 
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A misspelt gauge would never fire. Another test compares the alerts with the metrics of real servers.
-    #[test]
-    fn every_gauge_is_one_that_an_alert_watches() {
-        let alerts = include_str!("../../../../../deploy/monitoring/alerts.yml");
-        for (name, ..) in ALERTS {
-            assert!(
-                alerts.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word == name),
-                "{name}"
-            );
-        }
-    }
 }

@@ -1,0 +1,49 @@
+//! The health of one node.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
+
+use crate::Time;
+
+/// What works on this node, and what needs attention.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct NodeHealth {
+    /// Why `/readyz` returns 503. Absent if the node is ready.
+    pub not_ready: Option<String>,
+    /// Its background tasks, the most urgent kinds first.
+    pub tasks: Vec<TaskHealth>,
+    /// Problems that belong to no task, such as low disk space or an expiring certificate.
+    pub problems: Vec<String>,
+}
+
+names! {
+    /// A task is `failing` after an error, after 10 s of work without progress, and after it has ended.
+    TaskState { Idle = "idle", Working = "working", Failing = "failing" }
+}
+
+/// A background task.
+#[skip_serializing_none]
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct TaskHealth {
+    /// Its kind, such as `issuer` or `intake`.
+    pub task: String,
+    /// What it works on, such as a partition or a campaign.
+    pub subject: Option<String>,
+    /// Its state. A task that waits for a rate limit is `idle`.
+    pub state: TaskState,
+    /// Present if it is failing.
+    pub failure: Option<TaskFailure>,
+}
+
+/// Why a task is failing.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct TaskFailure {
+    /// When the failure began.
+    pub since: Time,
+    /// What it means for the shop.
+    pub effect: String,
+    /// Its latest cause.
+    pub cause: String,
+}

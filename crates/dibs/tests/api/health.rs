@@ -1,0 +1,70 @@
+//! Failures of background tasks that need no database server. `tests/servers/health.rs` walks all tasks.
+
+use std::{
+    fs::File,
+    process::{Command, Stdio},
+};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
+
+use crate::{
+    checks::{check, create_campaign, verdict},
+    intake::Shop,
+    producer::message,
+    server::{dibs_command, wait_until},
+};
+
+fn wait_for_failing(shop: &Shop, expected: &[&str]) {
+    wait_until("the failing tasks", || {
+        let health = shop.api.get("/v1/health").expect_status(200);
+        let failing = health["tasks"].as_array().unwrap().iter().filter(|task| task["state"] == "failing");
+        failing.map(|task| task["task"].as_str().unwrap()).eq(expected.iter().copied()).then_some(())
+    });
+}
+
+#[test]
+fn campaigns_report_their_deleted_topic_and_read_its_successor() {
+    let mut shop = Shop::start();
+    let ids = ["a", "b"];
+    for id in ids {
+        shop.create(id, &json!({"intake_filter": format!("field:coupon={id}")}));
+    }
+    for user in ["kim", "lee"] {
+        shop.producer.create_topic("requests", 1);
+        shop.producer
+            .send("requests", ids.map(|id| message(json!({"coupon": id, "user": user}).to_string())));
+        assert!(ids.iter().all(|id| shop.drain(id)["accepted"] == 1));
+        wait_for_failing(&shop, &[]);
+        shop.producer.delete_topic("requests");
+        wait_for_failing(&shop, &["intake"; 2]);
+    }
+    assert_eq!(ids.map(|id| shop.winners(id)), [["kim", "lee"]; 2]);
+    shop.api.post("/v1/campaigns/a/close", &json!({})).expect_status(200);
+    wait_for_failing(&shop, &["intake"]);
+    assert!(shop.server.stop().success());
+}
+
+#[test]
+fn a_task_that_no_event_needs_only_warns_in_the_checks() {
+    let shop = Shop::start();
+    create_campaign(&shop.server);
+    shop.producer.block_topic("dibs.presses", true);
+    shop.api.claim("summer", "kim").expect_status(201);
+    wait_for_failing(&shop, &["attempts"]);
+    assert_eq!(verdict(&check(&shop.server, "tasks")), (true, true));
+}
+
+#[test]
+fn sigterm_ends_a_server_whose_disk_hangs() {
+    let folder = tempfile::tempdir().unwrap();
+    let pipe = folder.path().join("last-seen");
+    assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    let mut command =
+        dibs_command(&["serve", "--listen", "127.0.0.1:0", "--data", folder.path().to_str().unwrap()]);
+    let mut server = command.stderr(Stdio::null()).spawn().unwrap();
+    // Opening returns when the server reads the pipe. That read hangs as long as this end is open.
+    let _open = File::options().write(true).open(pipe).unwrap();
+    kill_process(Pid::from_child(&server), Signal::TERM).unwrap();
+    assert_eq!(wait_until("the server exits", || server.try_wait().unwrap()).code(), Some(3));
+}
