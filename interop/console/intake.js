@@ -38,9 +38,9 @@ async function feed(requests) {
   return server;
 }
 
-await test('support is not told that a loser from a topic never pressed', async () => {
+await test('support is not told that the sender of an invalid record never pressed', async () => {
   const server = await feed([{ userId: 1 }, { userId: 2 }, { userId: 3 }, { memberId: 4 }]);
-  const page = await open(`${server.url}/console/person#find=3&campaign=summer`);
+  const page = await open(`${server.url}/console/person#find=4&campaign=summer`);
   await see(page, /Kafka 토픽\(requests\).*끝까지 읽었습니다.*1건.*소진되었습니다/u);
   await lacks(page, '누른 기록');
   await inspectBoth(page, 'person-intake');
@@ -59,5 +59,24 @@ await test('requests that fail after good ones show on every screen', async () =
     await inspectBoth(page, `${screen}-intake-failing`);
     await page.finish();
   }
+  await server.stop();
+});
+
+await test('a failing background task shows with its cause until it recovers', async () => {
+  const server = await feed([{ userId: 1 }]);
+  const topic = (verb) =>
+    execFileSync(process.env.DIBS, ['topic', verb, '--topic', 'requests', '--bootstrap-server', server.kafka]);
+  const causes = async () => (await server.api('health')).tasks.flatMap(({ failure }) => failure?.cause ?? []);
+  topic('delete');
+  await until(async () => (await causes()).join().includes('there is no topic'));
+  const page = await open(`${server.url}/console/attention`);
+  await see(page, '토픽으로 보낸 신청이 처리되지 않을 수 있습니다');
+  await see(page, 'there is no topic requests');
+  await inspectBoth(page, 'attention-task');
+  topic('create');
+  await until(async () => (await causes()).length === 0);
+  await page.reload();
+  await page.locator('.verdict.calm').waitFor();
+  await page.finish();
   await server.stop();
 });

@@ -3,7 +3,6 @@ import { api } from './api.js';
 import { linkTo } from './campaign-texts.js';
 import { intakeProblem } from './campaigns-intake.js';
 import { count } from './html.js';
-import { millis } from './times.js';
 
 // How long a retried event may take until its answer is shown.
 const ANSWER_MS = 15_000;
@@ -17,7 +16,7 @@ const pause = (ms) =>
 export const areClaims = ({ cause }) => cause === 'dibs.MalformedUser';
 
 // An item says what happened and why, how to try one, how to do the rest, and what else is possible.
-export const itemsOf = (t, { events, sagas, letters, draws, ledger, server, paused, intakes }) => [
+export const itemsOf = (t, { events, sagas, letters, draws, tasks, server, paused, intakes }) => [
   ...(server
     ? [
         {
@@ -29,7 +28,7 @@ export const itemsOf = (t, { events, sagas, letters, draws, ledger, server, paus
         },
       ]
     : []),
-  ...(ledger ? [ledgerItem(t, ledger)] : []),
+  ...tasks.map((alike) => taskItem(t, alike)),
   ...intakes.map((campaign) => ({
     id: `intake-${campaign.id}`,
     urgent: true,
@@ -64,14 +63,16 @@ export const itemsOf = (t, { events, sagas, letters, draws, ledger, server, paus
   ...letters.map((group) => (areClaims(group) ? claimLetterItem : letterItem)(t, group)),
 ];
 
-function ledgerItem(t, { fenced, reason, records_behind: behind }) {
-  const words = t.ledger;
+function taskItem(t, alike) {
+  const [{ task, failure }] = alike;
+  const names = [task, ...alike.map(({ subject }) => subject)].filter(Boolean).join(', ');
   return {
-    id: 'ledger',
+    id: `task-${names}`,
     urgent: true,
-    title: fenced ? words.fenced : words.title,
-    cause: reason.error ? words.noAnswer(reason.error) : words.slow(millis(reason.latency_us)),
-    facts: [[words.behind, count(behind)]],
+    since: failure.since,
+    title: t.task.title(task, failure.effect),
+    cause: t.server.cause(failure.cause),
+    facts: [[t.task.name, names]],
   };
 }
 

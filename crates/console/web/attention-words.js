@@ -82,12 +82,25 @@ export const words = {
       ask: (n) => `레코드 ${count(n)}건을 처리한 것으로 표시합니다. 다시 보내지 않습니다.`,
       skipped: '버렸습니다',
     },
-    ledger: {
-      title: '쿠폰을 데이터베이스에 저장하지 못하고 있습니다',
-      fenced: '다른 서버가 같은 데이터베이스에 쿠폰을 저장하고 있습니다',
-      noAnswer: (why) => `데이터베이스가 응답하지 않습니다: ${why}. 연결되면 자동으로 이어서 저장합니다.`,
-      slow: (ms) => `데이터베이스 응답 시간은 ${ms} ms입니다. 서버 로그에서 원인을 확인해 주세요.`,
-      behind: '저장할 기록',
+    task: {
+      title: (task) =>
+        ({
+          decider: '신청을 로그에 기록하지 못하고 있습니다',
+          follower: '이 서버가 공유 로그를 사용하지 못하고 있습니다',
+          lease: '이 서버가 쿠폰 저장을 분담하지 못하고 있습니다',
+          issuer: '쿠폰을 데이터베이스에 저장하지 못하고 있습니다',
+          intake: '토픽으로 보낸 신청이 처리되지 않을 수 있습니다',
+          relay: '쿠폰 이벤트 전송이 지연되고 있습니다',
+          sagas: '사가 처리가 지연되고 있습니다',
+          beacon: '추첨용 난수를 받지 못하고 있습니다',
+          jwt_keys: '고객 토큰을 검증할 키를 갱신하지 못하고 있습니다',
+          attempts: '신청 이력을 기록하지 못하고 있습니다',
+          heartbeat: '대기 서버에 하트비트를 보내지 못하고 있습니다',
+          gate: '서버들이 동시 처리 한도를 나누지 못하고 있습니다',
+          clock: '재시작하면 중단 시간을 잘못 계산할 수 있습니다',
+          erasure: '보관 기간이 지난 사용자 ID를 삭제하지 못하고 있습니다',
+        })[task],
+      name: '백그라운드 작업',
     },
     server: {
       title: '이 서버가 고객의 요청을 받지 못하고 있습니다',
@@ -223,13 +236,7 @@ export const words = {
       ask: (n) => `Marks ${count(n)} records as handled. They are not sent again.`,
       skipped: 'Dropped',
     },
-    ledger: {
-      title: 'Coupons do not reach the database',
-      fenced: 'Another server writes coupons to the same database',
-      noAnswer: (why) => `The database does not respond: ${why}. Dibs continues when it is back.`,
-      slow: (ms) => `The database responds in ${ms} ms. The log of the server names the cause.`,
-      behind: 'Records to write',
-    },
+    task: { title: (_task, effect) => effect, name: 'Background task' },
     server: {
       title: 'This server is not serving customers',
       cause: (why) => `The server says: ${why}`,

@@ -81,7 +81,7 @@ function view(t, data) {
   const items = itemsOf(t, found);
   if (items.length === 0) return Calm(t, data);
   // People wait for a draw, a paused event or the result of a request, and a server that is behind answers nobody.
-  const noticed = [found.draws, found.paused, found.intakes, found.letters.filter(areClaims)];
+  const noticed = [found.draws, found.paused, found.intakes, found.tasks, found.letters.filter(areClaims)];
   const isUnnoticed = !found.server && noticed.flat().length === 0;
   return html`
     <main id="main" class="page">

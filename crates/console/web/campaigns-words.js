@@ -167,6 +167,7 @@ const ko = {
     beacon: '추첨 난수 서버',
     intake: '접수 토픽',
     issuing: '쿠폰 저장',
+    tasks: '백그라운드 작업',
     backup: '백업',
     nodes: '서버 이중화',
     protections: '빠진 보호 설정',
@@ -183,6 +184,7 @@ const ko = {
       return drawsByItself ? '정상' : '연결 안 됨, 담당자가 직접 추첨';
     },
     intake: intakeCheck,
+    tasks: ({ error }) => error,
     issuing: ({ refused, error }) => (error ? '데이터베이스에 저장되지 않음' : `${count(refused)}장 거부됨`),
     backup: ({ backed_up_at: at }) => (at ? `${timeWords(at)}에 마지막 백업` : '백업한 적 없음'),
     nodes: ({ nodes }) => (nodes > 1 ? `서버 ${nodes}대 실행 중` : '서버가 한 대뿐이라 멈추면 이벤트도 멈춤'),
@@ -209,7 +211,7 @@ const ko = {
       return ready === partitions ? '정상' : `${partitions}개 중 ${ready}개 준비`;
     },
     events({ refused, failing_seconds: seconds, error }) {
-      if (error) return '확인할 수 없음';
+      if (error && !seconds) return '확인할 수 없음';
       return refused ? `${count(refused)}건 거절됨` : seconds ? `${count(seconds)}초째 실패` : '정상';
     },
   },
@@ -447,6 +449,7 @@ const en = {
     beacon: 'Beacon for the draw',
     intake: 'Intake topic',
     issuing: 'Writing coupons',
+    tasks: 'Background tasks',
     backup: 'Backup',
     nodes: 'Redundancy',
     protections: 'Lost protections',
@@ -459,6 +462,7 @@ const en = {
     beacon: ({ draws_by_itself: drawsByItself, error }) =>
       error ?? (drawsByItself ? 'good' : 'none, so an operator must draw'),
     intake: intakeCheck,
+    tasks: ({ error }) => error,
     issuing: ({ refused, error }) => error ?? `${count(refused)} rejected by the database`,
     backup: ({ backed_up_at: at }) => (at ? `latest: ${timeWords(at)}` : 'never made'),
     nodes: ({ nodes }) =>

@@ -175,7 +175,7 @@ function ofSilence({ campaign, campaigns, presses_searched: isSearched, record, 
   return { verdict: needsFacts(campaign) ? 'not_accepted' : 'never', facts: { since } };
 }
 
-// A request from an intake topic leaves a record only if it wins or waits.
+// A request from an intake topic leaves no attempt while it is unread, or if it is invalid.
 function ofTopic({ campaign, last_win_at: lastWin }) {
   const soldOutAt = campaign.all_taken && !campaign.draw ? lastWin : undefined;
   return { verdict: 'by_topic', facts: { ...campaign.intake, topic: campaign.intake_topic, soldOutAt } };

@@ -1,4 +1,4 @@
-// What support is told about a person without a win, in an event that takes its requests from a Kafka topic.
+// What support is told about a person without a recorded attempt, in an event that takes its requests from a Kafka topic.
 /** @import { Schemas } from './api-types.js' */
 import { count } from './html.js';
 import { enTime, koTime } from './person-answers.js';
@@ -12,7 +12,7 @@ const join = (sentences) => sentences.filter(Boolean).join(' ');
 /** @param {Facts} facts */
 export const koByTopic = ({ topic, state, lag, dead_lettered: invalid, soldOutAt }) =>
   join([
-    `요청은 Kafka 토픽(${topic})으로 들어옵니다. 당첨되지 않은 요청은 고객별로 기록하지 않아, 요청 여부는 알 수 없습니다.`,
+    `요청은 Kafka 토픽(${topic})으로 들어옵니다. 이 고객의 요청은 기록에 없지만, 보냈는데 처리되지 않았을 수도 있습니다.`,
     lag && `아직 읽지 않은 레코드가 ${count(lag)}건 있습니다.`,
     lag === 0 && (state === 'no_topic' ? '토픽이 없습니다.' : '토픽은 끝까지 읽었습니다.'),
     invalid && `형식 오류로 데드 레터가 된 레코드가 ${count(invalid)}건 있습니다.`,
@@ -22,7 +22,7 @@ export const koByTopic = ({ topic, state, lag, dead_lettered: invalid, soldOutAt
 /** @param {Facts} facts */
 export const enByTopic = ({ topic, state, lag, dead_lettered: invalid, soldOutAt }) =>
   join([
-    `Requests arrive by the Kafka topic ${topic}. Those that lose are not recorded by person, so this person may have sent one.`,
+    `Requests arrive by the Kafka topic ${topic}. None is recorded for this person, who may still have sent one.`,
     lag && `Records that are not read yet: ${count(lag)}.`,
     lag === 0 && (state === 'no_topic' ? 'The topic does not exist.' : 'The topic is read to its end.'),
     invalid && `Invalid records that were dead-lettered: ${count(invalid)}.`,

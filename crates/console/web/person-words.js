@@ -260,6 +260,7 @@ export const words = {
         already_won: '이미 받은 쿠폰 안내',
         cancelled: '취소된 신청 안내',
         draw_pending: '추첨 대기 안내',
+        not_eligible: '참여 조건 미충족 안내',
         invalid_wish: '고를 수 없는 항목 안내',
       },
       saga: {
@@ -505,6 +506,7 @@ export const words = {
         already_won: 'Shown the same coupon again',
         cancelled: 'Told about the cancellation',
         draw_pending: 'Told that a draw is due',
+        not_eligible: 'Told that the conditions are not met',
         invalid_wish: 'Told that the choice does not exist',
       },
       saga: {

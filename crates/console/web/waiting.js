@@ -5,18 +5,24 @@ import { failingIntakes } from './campaigns-intake.js';
 
 const KEPT_MS = 30_000;
 
-// Draws without their number, refused events, sagas that gave up, records that could not be processed, a ledger that is
-// behind, a server that answers no claims, failing intake topics, and events that a restore has paused.
+// Draws without their number, refused events, sagas that gave up, records that could not be processed, failing background
+// tasks, a server that answers no claims, failing intake topics, and events that a restore has paused.
 export async function decisions() {
-  const [events, sagas, letters, ledger, draws, restore, intakes] = await Promise.all([
-    optional('refused-events'),
-    optional('sagas?state=needs_attention&limit=1000'),
+  const health = await optional('health');
+  const failing = health?.tasks.filter(({ failure }) => failure) ?? [];
+  // What stops a task often stops other sources too. The page must still show the cause.
+  const skipIfExplained = (problem) => {
+    if (failing.length === 0) throw problem;
+    return undefined;
+  };
+  const [events, sagas, letters, draws, restore, intakes = []] = await Promise.all([
+    optional('refused-events').catch(skipIfExplained),
+    optional('sagas?state=needs_attention&limit=1000').catch(skipIfExplained),
     // Kafka may not answer. The other sources still count.
     api('dead-letters').catch((problem) => ({ groups: [], problem })),
-    optional('ledger'),
-    optional('overview?draw=due'),
-    latestRestore(),
-    failingIntakes(),
+    optional('overview?draw=due').catch(skipIfExplained),
+    latestRestore().catch(skipIfExplained),
+    failingIntakes().catch(skipIfExplained),
   ]);
   return {
     events: events?.causes ?? [],
@@ -26,9 +32,10 @@ export async function decisions() {
     ),
     letters: letters.groups,
     lettersProblem: 'problem' in letters ? letters.problem.message : undefined,
-    ledger: ledger?.stalled || ledger?.fenced ? ledger : undefined,
-    // A server knows only itself. If its copy of the log is behind, it answers nothing, and each page says so.
-    server: ledger?.node_failure,
+    // Tasks of one kind that fail for the same cause are one problem.
+    tasks: Object.values(Object.groupBy(failing, ({ task, failure }) => JSON.stringify([task, failure?.cause]))),
+    // A server knows only itself. If its copy of the log is behind, each page says so.
+    server: health?.not_ready,
     // People who pressed in time wait for the random number.
     draws: draws?.campaigns ?? [],
     intakes,
@@ -37,8 +44,8 @@ export async function decisions() {
   };
 }
 
-export const numberOf = ({ events, sagas, letters, draws, paused, ledger, server, intakes }) =>
-  [events, sagas, letters, draws, paused, ledger, server, intakes].flat().filter(Boolean).length;
+export const numberOf = ({ events, sagas, letters, draws, paused, tasks, server, intakes }) =>
+  [events, sagas, letters, draws, paused, tasks, server, intakes].flat().filter(Boolean).length;
 
 // The number for the menu. All pages of a tab share it for a while.
 export async function waiting() {
