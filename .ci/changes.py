@@ -29,17 +29,17 @@ CRATES = {
 PATHS = {
     # Rust tests check the links and the snippets of all pages.
     "*.md docs/*": "tests docs",
-    "docs/reference/* interop/reference/*": "reference",
+    "docs/reference/* docs-tools/reference/*": "reference",
     "README.md .ci/tests/* .github/*": "self-test",
     "Cargo.lock deny.toml": f"{RUST} licences databases advisories macos",
     "deploy/*": "tests alerts gateway event-page deploy packages",
     "examples/*": "tests examples",
     "fuzz/*": "fuzz",
-    "interop/console/*": "console event-page pictures",
-    "interop/event-page/*": "event-page",
-    "interop/docs/*": "docs",
+    "browser-tests/console/*": "console event-page pictures",
+    "browser-tests/event-page/*": "event-page",
+    "docs-tools/commands/*": "docs",
     "interop/openapi/*": "openapi",
-    "interop/pictures/*": "pictures",
+    "docs-tools/pictures/*": "pictures",
 }
 
 
@@ -50,10 +50,19 @@ def changed_files(base: str) -> list[str]:
     return (changed + new).decode().split("\0")[:-1]
 
 
+def crate_of(path: str) -> str | None:
+    """Returns the name of the crate that has a file."""
+    match path.split("/"):
+        case ["crates", ("server" | "dibs") as crate, *_] | ["crates", _, crate, *_]:
+            return crate
+        case _:
+            return None
+
+
 def stages_for(path: str) -> set[str] | None:
     """Returns the stages that check a file. `None` if no rule matches, so that it needs the whole gate."""
     found = [stages for patterns, stages in PATHS.items() if any(fnmatch(path, each) for each in patterns.split())]
     for crates, stages in CRATES.items():
-        if any(path.startswith(f"crates/{crate}/") for crate in crates.split()):
+        if crate_of(path) in crates.split():
             found += [RUST, stages]
     return {"lint", *" ".join(found).split()} if found else None

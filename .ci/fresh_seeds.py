@@ -13,12 +13,12 @@ from counts import CARGO, Counts, find_counts
 
 # The tests that read SEED or WORLD, by the root of their test binary.
 SIMULATIONS = {
-    "crates/sim/tests/worlds.rs": ["nothing_acknowledged_is_ever_lost", "nodes_never_contradict_each_other"],
-    "crates/saga/tests/machine/main.rs": ["every_saga_ends_and_the_databases_agree"],
-    "crates/backup/tests/copies/main.rs": ["every_copy_is_a_prefix_of_the_true_history_or_is_refused"],
-    "crates/takeover/tests/histories.rs": ["a_take_over_gives_nothing_out_twice_and_keeps_what_is_proved"],
+    "crates/testing/sim/tests/worlds.rs": ["nothing_acknowledged_is_ever_lost", "nodes_never_contradict_each_other"],
+    "crates/messaging/saga/tests/machine/main.rs": ["every_saga_ends_and_the_databases_agree"],
+    "crates/recovery/backup/tests/copies/main.rs": ["every_copy_is_a_prefix_of_the_true_history_or_is_refused"],
+    "crates/recovery/takeover/tests/histories.rs": ["a_take_over_gives_nothing_out_twice_and_keeps_what_is_proved"],
     "crates/server/tests/take_overs.rs": ["a_standby_equals_the_original_up_to_the_position_of_the_ledger"],
-    "crates/broker/src/lib.rs": [
+    "crates/kafka/broker/src/lib.rs": [
         "one_log_explains_everything_that_clients_see",
         "no_partition_has_two_owners",
         "clients_never_get_contradicting_answers",

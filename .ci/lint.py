@@ -22,7 +22,7 @@ TARGET = Path(os.environ.get("CARGO_TARGET_DIR", SETTINGS.parents[1] / "target")
 TOOLS = TARGET / "linters"
 UNLINTED = Path(".ci/unlinted.txt")
 UNTYPED = Path(".ci/untyped.txt")
-OPENAPI = Path("crates/http/src/openapi.json")
+OPENAPI = Path("crates/web/http/src/openapi.json")
 # openapi-typescript needs the library of TypeScript 5, which has a slower `tsc`.
 TSC = TOOLS / "node/node_modules/typescript-7/bin/tsc"
 LANGUAGES = {

@@ -105,9 +105,9 @@ STAGES = (
         is_background=True,
     ),
     Stage("tests", "cargo test --workspace --locked --no-fail-fast", 40 * MINUTE, True, ("build",)),
-    debug_suite("reference", "interop/reference/generate.py --check", 10),
+    debug_suite("reference", "docs-tools/reference/generate.py --check", 10),
     # These two mostly wait, and the databases leave a processor free.
-    debug_suite("docs", "interop/docs/run", 15, "jq", "curl", "sqlite3", *DATABASES, is_background=True),
+    debug_suite("docs", "docs-tools/commands/run", 15, "jq", "curl", "sqlite3", *DATABASES, is_background=True),
     debug_suite("kafka-client", "interop/run java spring-intake", 15, "java", "maven", is_background=True),
     Stage(
         "databases",
@@ -121,8 +121,8 @@ STAGES = (
     experiment("broker-crash", "kill-broker --rounds 3", 10, is_gate=True),
     experiment("database-failover", "failover database --quick", 10, "postgresql", is_gate=True),
     experiment("gateway", "gateway", 10, "nginx", is_gate=True),
-    debug_suite("event-page", "INTEROP_LIMIT=1800 interop/event-page/run", 35, *BROWSER, "nginx", is_background=True),
-    debug_suite("console", "INTEROP_LIMIT=1800 interop/console/run", 35, *BROWSER),
+    debug_suite("event-page", "INTEROP_LIMIT=1800 browser-tests/event-page/run", 35, *BROWSER, "nginx", is_background=True),
+    debug_suite("console", "INTEROP_LIMIT=1800 browser-tests/console/run", 35, *BROWSER),
     debug_suite("openapi", "interop/run openapi", 20, "venv", is_background=True),
     debug_suite("examples", "examples/check", 40, *EXAMPLES),
     Stage(
@@ -152,7 +152,7 @@ STAGES = (
     Stage("client-failover", xtask("failover client"), 25 * MINUTE, False, ("programs", "kafka-jars"), ("venv",)),
     Stage("truncation", xtask("failover truncation"), 15 * MINUTE, needs=("programs", "kafka-jars")),
     Stage("release", "cargo build --locked --release --bin dibs", 60 * MINUTE),
-    release_suite("pictures", "interop/pictures/run", 20, *BROWSER),
+    release_suite("pictures", "docs-tools/pictures/run", 20, *BROWSER),
     release_suite("deploy", "deploy/check", 25),
     release_suite("packages", "deploy/package-check", 25, "npm", "iproute2"),
     release_suite("kafka-clients", "interop/run", 60, *CLIENTS),

@@ -45,7 +45,7 @@ def libraries() -> list[Library]:
     targets = [f"--target={target}" for target in TARGETS]
     tree = cargo("tree", "--package=dibs", "--edges=normal,no-proc-macro", "--prefix=none", *targets)
     linked = {" ".join(line.split()[:2]) for line in tree.splitlines()}
-    found = [Library("qr 0.7.2", "MIT OR Apache-2.0", ("Paul Miller",), ROOT / "crates/console/vendor")]
+    found = [Library("qr 0.7.2", "MIT OR Apache-2.0", ("Paul Miller",), ROOT / "crates/web/console/vendor")]
     for package in json.loads(cargo("metadata", "--format-version=1"))["packages"]:
         if package["source"] and f"{package['name']} v{package['version']}" in linked:
             name = f"{package['name']} {package['version']}"

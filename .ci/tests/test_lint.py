@@ -30,8 +30,8 @@ def lint(tmp_path):
 
 def test_good_files_pass(lint):
     files = {
-        "crates/console/web/new.js": "document.title = 'new';\n",
-        "crates/console/web/new.css": "a {\n  color: red;\n}\n",
+        "crates/web/console/web/new.js": "document.title = 'new';\n",
+        "crates/web/console/web/new.css": "a {\n  color: red;\n}\n",
         "interop/new.js": "console.log(process.argv);\n",
         "new.py": "print(1)\n",
         "new": '#!/bin/sh\necho "$1"\n',
@@ -45,9 +45,9 @@ def test_good_files_pass(lint):
     [
         ("interop/new.js", "missing();\n", "eslint"),
         ("interop/new.js", "console.log( 1 )\n", "prettier"),
-        ("crates/console/web/new.css", "a{color:red}\n", "prettier"),
-        ("crates/console/web/new.html", "<p   >text</p>\n", "prettier"),
-        ("crates/console/web/new.js", WRONG_TYPE, "tsc"),
+        ("crates/web/console/web/new.css", "a{color:red}\n", "prettier"),
+        ("crates/web/console/web/new.html", "<p   >text</p>\n", "prettier"),
+        ("crates/web/console/web/new.js", WRONG_TYPE, "tsc"),
         ("new.py", "import os\n", "ruff check"),
         ("new", "#!/usr/bin/env python3\nimport os\n", "ruff check"),
         ("new.py", "print( 1 )\n", "ruff format"),
@@ -63,10 +63,10 @@ def test_a_bad_new_file_fails(lint, name, text, linter):
 
 def test_a_listed_file_is_not_linted_even_if_a_new_one_imports_it(lint):
     files = {
-        "crates/console/web/old.js": WRONG_TYPE,
-        "crates/console/web/new.js": "import { size } from './old.js';\nconsole.log(size);\n",
+        "crates/web/console/web/old.js": WRONG_TYPE,
+        "crates/web/console/web/new.js": "import { size } from './old.js';\nconsole.log(size);\n",
     }
-    assert lint(files, unlinted=["crates/console/web/old.js"]) == []
+    assert lint(files, unlinted=["crates/web/console/web/old.js"]) == []
 
 
 def test_a_listed_file_must_exist(lint):
@@ -75,16 +75,16 @@ def test_a_listed_file_must_exist(lint):
 
 
 def test_only_a_listed_module_may_have_a_parameter_without_a_type(lint):
-    files = {"crates/console/web/new.js": "export const twice = (n) => 2 * n;\n"}
+    files = {"crates/web/console/web/new.js": "export const twice = (n) => 2 * n;\n"}
     assert lint(files) == ["tsc"]
     assert lint(files, untyped=files) == []
 
 
 def test_a_renamed_member_of_an_answer_fails_the_module_that_reads_it(lint):
-    document = "crates/http/src/openapi.json"
-    names = (document, "crates/console/web/api.js", "crates/console/web/api-types.ts")
+    document = "crates/web/http/src/openapi.json"
+    names = (document, "crates/web/console/web/api.js", "crates/web/console/web/api-types.ts")
     files = {name: (ROOT / name).read_text() for name in names}
-    files["crates/console/web/new.js"] = (
+    files["crates/web/console/web/new.js"] = (
         "import { api, campaignPath } from './api.js';\nconsole.log((await api(campaignPath('a'))).ends_at);\n"
     )
     assert lint(files) == []

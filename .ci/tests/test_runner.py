@@ -250,8 +250,8 @@ def test_changed_runs_the_stages_of_the_changed_files(run, commit, tmp_path):
     table = [*(gate(name, "true") for name in ("lint", "tests", "crash", "console")), Stage("fuzz", "true", 60)]
     base = commit()
     assert run(table, "--changed")[0] == 2
-    (tmp_path / "crates/log").mkdir(parents=True)
-    (tmp_path / "crates/log/new.rs").touch()
+    (tmp_path / "crates/kafka/log").mkdir(parents=True)
+    (tmp_path / "crates/kafka/log/new.rs").touch()
     assert started(run(table, "--changed")[1]) == ["lint", "tests", "crash"]
     commit()
     assert started(run(table, "--changed", base, "--all")[1]) == ["lint", "tests", "crash", "fuzz"]

@@ -4,7 +4,7 @@ import re
 import subprocess
 from pathlib import Path
 
-from changes import CRATES, PATHS, RUST
+from changes import CRATES, PATHS, RUST, crate_of
 
 from stages import STAGES
 
@@ -41,7 +41,7 @@ def test_the_gate_needs_no_release_build():
 
 
 def test_every_crate_has_its_stages():
-    crates = {manifest.parent.name for manifest in ROOT.glob("crates/*/Cargo.toml")}
+    crates = {crate_of(str(manifest.relative_to(ROOT))) for manifest in ROOT.glob("crates/**/Cargo.toml")}
     assert crates == set(" ".join(CRATES).split())
 
 

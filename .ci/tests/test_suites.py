@@ -46,10 +46,10 @@ def test_interop_passes_only_if_a_client_ends_well(run, client, limit, status, t
 def test_a_browser_suite_passes_only_if_it_ends_well(run, node, limit, status):
     programs = dict.fromkeys(("npm", "chromium-headless-shell", "zbarimg", "soffice"), "true")
     programs |= {"node": node, "fc-list": "echo font"}
-    assert run(["interop/event-page/run"], programs, DIBS="/bin/true", INTEROP_LIMIT=str(limit))[0] == status
+    assert run(["browser-tests/event-page/run"], programs, DIBS="/bin/true", INTEROP_LIMIT=str(limit))[0] == status
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="interop/docs/run needs root")
+@pytest.mark.skipif(os.geteuid() != 0, reason="docs-tools/commands/run needs root")
 @pytest.mark.parametrize(
     ("preparation", "session", "limit", "failed"),
     [
@@ -62,7 +62,7 @@ def test_a_browser_suite_passes_only_if_it_ends_well(run, node, limit, status):
 def test_a_page_passes_only_if_its_commands_end_well(run, tmp_path, preparation, session, limit, failed):
     page = tmp_path / "page.md"
     page.write_text(f"<!-- run: {preparation} -->\n```console\n{session}\n```\n")
-    result = run(["interop/docs/run", page], {}, DIBS="/bin/true", INTEROP_LIMIT=str(limit))
+    result = run(["docs-tools/commands/run", page], {}, DIBS="/bin/true", INTEROP_LIMIT=str(limit))
     assert result == (failed, [f"{1 - failed} passed, {failed} failed, 0 skipped"])
 
 

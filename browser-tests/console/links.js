@@ -27,7 +27,7 @@ async function chooseKind(page, kind) {
   await field(page, '값의 종류').selectOption(kind);
 }
 
-const CUSTOMERS = `${process.env.EXAMPLES}/../crates/sheets/testdata/customers.xlsx`;
+const CUSTOMERS = `${process.env.EXAMPLES}/../crates/support/sheets/testdata/customers.xlsx`;
 const UNZIP =
   'import sys, zipfile; z = zipfile.ZipFile(sys.argv[1]); print(*(z.read(n).decode() for n in z.namelist()))';
 

@@ -196,7 +196,7 @@ class ApiPages:
     def render(self) -> dict[str, str]:
         successes = [example for example in self.examples if example.status < 300]
         if missing := [route.name for route in self.routes if not any(map(route.matches, successes))]:
-            raise GenerationError(f"Add an example to interop/reference/story.py for: {', '.join(missing)}")
+            raise GenerationError(f"Add an example to docs-tools/reference/story.py for: {', '.join(missing)}")
         pages = {"api-types.md": page("HTTP API: Types", *self.format_types())}
         index = []
         for tag in dict.fromkeys([*FIRST_TAGS, *sorted(route.operation["tags"][0] for route in self.routes)]):

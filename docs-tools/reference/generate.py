@@ -31,7 +31,7 @@ def check(pages: dict[str, str]) -> None:
         after = reduce_to_shape(pages.get(name, ""))
         differences += difflib.unified_diff(before, after, name, "the program", lineterm="")
     if differences:
-        advice = "docs/reference is out of date. Run: cargo build && interop/reference/generate.py"
+        advice = "docs/reference is out of date. Run: cargo build && docs-tools/reference/generate.py"
         raise GenerationError("\n".join([*differences, advice]))
     print(f"{len(pages)} passed, 0 failed")
 

@@ -33,10 +33,10 @@ TEST_VARIABLES = {"UPDATE"}
 def check_variables(root: Path) -> None:
     """Fails if the sources read a variable by a literal name that the table lacks."""
     known = TEST_VARIABLES | {name for names in OTHER_VARIABLES for name in names.split()}
-    for file in root.glob("crates/*/src/**/*.rs"):
+    for file in root.glob("crates/**/src/**/*.rs"):
         if "tests" in file.relative_to(root).with_suffix("").parts:
             continue
         source = file.read_text(encoding="utf-8").partition("\nmod tests {")[0]
         names = re.findall(r'(?:env::var(?:_os)?\("|take\("(?=OTEL_))(\w+)"', source)
         if missing := sorted(set(names) - known):
-            raise GenerationError(f"{file} reads {', '.join(missing)}. Add that to interop/reference/variables.py.")
+            raise GenerationError(f"{file} reads {', '.join(missing)}. Add that to docs-tools/reference/variables.py.")

@@ -1,6 +1,6 @@
 //! Parses arbitrary bytes as certificates and public keys. Nothing may panic, and the text of a subject must stay short.
 //!
-//! Use the files of `crates/certificate/testdata` as the initial corpus.
+//! Use the files of `crates/support/certificate/testdata` as the initial corpus.
 
 #![no_main]
 

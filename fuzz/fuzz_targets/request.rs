@@ -1,7 +1,7 @@
 //! Parses arbitrary bytes as requests of a Kafka client: frames, headers and bodies of every API in every
 //! version. Parsing must not panic.
 //!
-//! Use the lines of `crates/broker/testdata/requests.hex` as the initial corpus.
+//! Use the lines of `crates/kafka/broker/testdata/requests.hex` as the initial corpus.
 
 #![no_main]
 

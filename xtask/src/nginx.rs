@@ -15,7 +15,7 @@ use rustix::process::{Pid, Resource, Signal, getrlimit, kill_process};
 use crate::server::Server;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
-const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/cluster/testdata");
+const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/engine/cluster/testdata");
 /// Starts nginx with the soft limit of files that systemd gives it. Debian installs it outside of a user's path.
 const START: &str = r#"ulimit -Sn 1024; PATH=$PATH:/usr/sbin; exec nginx -e stderr -g 'daemon off;' -c "$0""#;
 

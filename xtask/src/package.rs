@@ -147,16 +147,16 @@ fn npm(out: &Path) -> anyhow::Result<PathBuf> {
         ("package.json", include_str!("../../deploy/package/npm/package.json")),
         ("README.md", include_str!("../../deploy/package/npm/README.md")),
         ("LICENSE", include_str!("../../LICENSE")),
-        ("dibs.js", include_str!("../../crates/console/event/dibs.js")),
+        ("dibs.js", include_str!("../../crates/web/console/event/dibs.js")),
         ("dibs.d.ts", include_str!("../../deploy/package/npm/dibs.d.ts")),
-        ("dibs-button.js", include_str!("../../crates/console/event/dibs-button.js")),
+        ("dibs-button.js", include_str!("../../crates/web/console/event/dibs-button.js")),
         ("dibs-button.d.ts", include_str!("../../deploy/package/npm/dibs-button.d.ts")),
-        ("dibs-scenes.js", include_str!("../../crates/console/event/dibs-scenes.js")),
-        ("dibs-view.js", include_str!("../../crates/console/event/dibs-view.js")),
-        ("dibs-visitor.js", include_str!("../../crates/console/event/dibs-visitor.js")),
+        ("dibs-scenes.js", include_str!("../../crates/web/console/event/dibs-scenes.js")),
+        ("dibs-view.js", include_str!("../../crates/web/console/event/dibs-view.js")),
+        ("dibs-visitor.js", include_str!("../../crates/web/console/event/dibs-visitor.js")),
         (
             "dibs-words.js",
-            concat!("export default ", include_str!("../../crates/console/event/dibs-words.json")),
+            concat!("export default ", include_str!("../../crates/web/console/event/dibs-words.json")),
         ),
     ] {
         tree.add(&format!("package/{name}"), text.replace("{version}", VERSION))?;

@@ -353,9 +353,9 @@ mod tests {
         ("issue_rate", "issue_rate = '500/s'", "issue_rate = 'unlimited'", "issue_rate = '900/s'"),
         (
             "ledger_tls",
-            "ledger = 'postgres://u:SECRET@h/d?sslmode=verify-full&sslrootcert=../cluster/testdata/ca.pem'",
+            "ledger = 'postgres://u:SECRET@h/d?sslmode=verify-full&sslrootcert=../engine/cluster/testdata/ca.pem'",
             "ledger = 'postgres://u@h/d?sslmode=require'",
-            "ledger = 'postgres://u@other/d?sslmode=verify-full&sslrootcert=../cluster/testdata/ca.pem'",
+            "ledger = 'postgres://u@other/d?sslmode=verify-full&sslrootcert=../engine/cluster/testdata/ca.pem'",
         ),
         ("kafka_tls", "kafka_listen = 'tls'", "kafka_listen = 'plaintext'", ""),
         ("kafka_authorizer", "kafka_listen = 'authorizer'", "kafka_listen = 'loopback'", ""),

@@ -79,7 +79,7 @@ fn add_argument(command: &str, arg: &Arg, lines: &mut Lines) {
 }
 
 fn add_api(released: &Lines, lines: &mut Lines) {
-    let api: Value = serde_json::from_str(include_str!("../../../http/src/openapi.json")).unwrap();
+    let api: Value = serde_json::from_str(include_str!("../../../web/http/src/openapi.json")).unwrap();
     let members = |value: &Value| value.as_object().cloned().unwrap_or_default();
     for (path, methods) in members(&api["paths"]) {
         for (method, operation) in members(&methods) {

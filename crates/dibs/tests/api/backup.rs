@@ -124,7 +124,8 @@ impl Place {
     fn new() -> Place {
         // In memory if the system offers that, because each command syncs many files.
         let place = Place(tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap());
-        let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../backup/tests/data/first-format.tar.gz");
+        let samples =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../recovery/backup/tests/data/first-format.tar.gz");
         assert!(
             Command::new("tar")
                 .arg("-C")

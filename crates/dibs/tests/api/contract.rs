@@ -14,7 +14,7 @@ use crate::{
 };
 
 pub(crate) static OPENAPI: LazyLock<Value> =
-    LazyLock::new(|| serde_json::from_str(include_str!("../../../http/src/openapi.json")).unwrap());
+    LazyLock::new(|| serde_json::from_str(include_str!("../../../web/http/src/openapi.json")).unwrap());
 
 /// The documented responses that have occurred in a test.
 #[derive(Default)]

@@ -20,7 +20,7 @@ pub(crate) const OWN_ROUND: &str = r#"{"round":1000,"signature":"859cf0a84501e2c
 
 /// Returns the path of `ca.pem`, or of `localhost.pem` and `localhost.key.pem`, which this authority has issued.
 pub(crate) fn certificate(name: &str) -> String {
-    format!("{}/../cluster/testdata/{name}", env!("CARGO_MANIFEST_DIR"))
+    format!("{}/../engine/cluster/testdata/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
 #[derive(Clone, Copy, PartialEq)]

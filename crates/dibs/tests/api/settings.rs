@@ -175,7 +175,7 @@ fn mistakes_in_a_plan_get_a_warning_or_a_refusal_with_the_next_step() {
 
 #[test]
 fn the_editor_of_the_console_knows_every_setting_for_marketers() {
-    let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../console/web")).unwrap();
+    let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../web/console/web")).unwrap();
     let files = folder
         .map(|file| file.unwrap())
         .filter(|file| file.file_name().to_string_lossy().starts_with("editor"));

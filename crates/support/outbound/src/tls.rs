@@ -165,12 +165,12 @@ mod tests {
     use super::*;
 
     fn file(path: &str) -> PathBuf {
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)
     }
 
     #[test]
     fn public_authorities_are_trusted_on_a_system_without_certificates() {
-        let config = config(Vec::new(), Some(&file("cluster/testdata/ca.pem")), None).unwrap();
+        let config = config(Vec::new(), Some(&file("engine/cluster/testdata/ca.pem")), None).unwrap();
         let RootCerts::Specific(trusted) = config.root_certs() else { panic!("no list of CAs") };
         assert!(trusted.iter().any(|root| String::from_utf8_lossy(root.der()).contains("ISRG Root X1")));
     }
@@ -178,7 +178,8 @@ mod tests {
     #[test]
     fn the_file_of_the_system_may_have_a_byte_order_mark_but_needs_a_certificate() {
         let saved = tempfile::NamedTempFile::new().unwrap();
-        fs::write(&saved, format!("\u{feff}{}", include_str!("../../cluster/testdata/ca.pem"))).unwrap();
+        fs::write(&saved, format!("\u{feff}{}", include_str!("../../../engine/cluster/testdata/ca.pem")))
+            .unwrap();
         assert_eq!(with_file(Vec::new(), saved.path()).unwrap().len(), 1);
         let error = with_file(Vec::new(), &file("outbound/Cargo.toml")).unwrap_err().to_string();
         assert!(error.contains("it has no certificate") && error.contains("SSL_CERT_FILE"), "{error}");
@@ -187,7 +188,7 @@ mod tests {
     #[test]
     fn a_chain_may_be_joined_from_files_without_a_last_newline() {
         let saved = tempfile::NamedTempFile::new().unwrap();
-        let part = format!("\u{feff}{}", include_str!("../../cluster/testdata/ca.pem").trim_end());
+        let part = format!("\u{feff}{}", include_str!("../../../engine/cluster/testdata/ca.pem").trim_end());
         fs::write(&saved, part.repeat(2)).unwrap();
         assert_eq!(read_certificates(saved.path()).unwrap().len(), 2);
         fs::write(&saved, &part[..200]).unwrap();
@@ -196,7 +197,7 @@ mod tests {
 
     #[test]
     fn unusable_files_are_reported_before_the_first_call() {
-        let certificate = file("cluster/testdata/localhost.pem");
+        let certificate = file("engine/cluster/testdata/localhost.pem");
         for (key, expected) in [
             ("cluster/testdata/missing.pem", "cannot read"),
             ("cluster/testdata/ca.pem", "no unencrypted private key"),

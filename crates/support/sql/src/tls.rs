@@ -245,7 +245,7 @@ mod tests {
     #[test]
     fn root_certificates_may_start_with_a_byte_order_mark() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let pem = include_str!("../../dibs/tests/data/p256.crt.pem");
+        let pem = include_str!("../../../dibs/tests/data/p256.crt.pem");
         std::fs::write(&file, format!("\u{feff}{}", pem.replace('\n', "\r\n"))).unwrap();
         let root_certificates = Some(file.path().to_owned());
         Tls { mode: TlsMode::VerifyFull, root_certificates, ..Tls::default() }.client_config().unwrap();

@@ -1,4 +1,4 @@
-// The types of the API, for `.ci/lint.py`. It generates `dibs-openapi` from crates/http/src/openapi.json.
+// The types of the API, for `.ci/lint.py`. It generates `dibs-openapi` from crates/web/http/src/openapi.json.
 import type { components, paths } from 'dibs-openapi';
 
 export type Schemas = components['schemas'];

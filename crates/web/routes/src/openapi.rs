@@ -1,6 +1,6 @@
 //! Makes the OpenAPI 3.1 document from the table of routes and the types of `dibs-api`.
 //!
-//! The server reads and serves the file `crates/http/src/openapi.json`, so that a review shows each change of the API. A test keeps
+//! The server reads and serves the file `crates/web/http/src/openapi.json`, so that a review shows each change of the API. A test keeps
 //! it current.
 
 mod problems;

@@ -306,7 +306,7 @@ async fn a_certificate_must_be_trusted_and_name_the_host() {
     let port = tls_server().await;
     let authority = |pem: &[u8]| trust(vec![CertificateDer::from_pem_slice(pem).unwrap()]).unwrap();
     let ours = authority(include_bytes!("../../testdata/ca.pem"));
-    let other = authority(include_bytes!("../../../dibs/tests/data/p256.crt.pem"));
+    let other = authority(include_bytes!("../../../../dibs/tests/data/p256.crt.pem"));
     for (tls, host, expected) in [
         (&ours, "localhost", "int(3)"),
         (&ours, "127.0.0.1", "not valid for name"),

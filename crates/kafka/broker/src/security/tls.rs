@@ -89,8 +89,8 @@ mod tests {
     #[test]
     fn a_key_store_may_start_with_a_byte_order_mark() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let key = include_str!("../../../dibs/tests/data/p256.pem");
-        let certificate = include_str!("../../../dibs/tests/data/p256.crt.pem");
+        let key = include_str!("../../../../dibs/tests/data/p256.pem");
+        let certificate = include_str!("../../../../dibs/tests/data/p256.crt.pem");
         fs::write(&file, format!("\u{feff}{key}{certificate}").replace('\n', "\r\n")).unwrap();
         server_config(|name| match name {
             "ssl.keystore.type" => Some("PEM"),

@@ -32,14 +32,14 @@ const WEBHOOKS: [Webhook; 2] = [
             "redeemed",
             "unredeemed",
         ],
-        payload_schema: include_str!("../../../../docs/events/coupon.schema.json"),
+        payload_schema: include_str!("../../../../../docs/events/coupon.schema.json"),
     },
     Webhook {
         id: "campaignEvent",
         name: "CampaignEvent",
         summary: "A campaign has changed",
         types: &["created", "changed", "opened", "sold_out", "closed", "round_opened", "round_closed"],
-        payload_schema: include_str!("../../../../docs/events/campaign.schema.json"),
+        payload_schema: include_str!("../../../../../docs/events/campaign.schema.json"),
     },
 ];
 

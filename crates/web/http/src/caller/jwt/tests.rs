@@ -157,7 +157,7 @@ fn keys_on_both_curves_verify_their_tokens() {
 
 #[test]
 fn rsa_keys_verify_the_algorithm_that_is_named_with_them() {
-    let pem = include_str!("../../../../dibs/tests/data/rsa.pem");
+    let pem = include_str!("../../../../../dibs/tests/data/rsa.pem");
     let text: String = pem.lines().filter(|line| !line.starts_with('-')).collect();
     let der = data_encoding::BASE64.decode(text.as_bytes()).unwrap();
     let pair = signature::RsaKeyPair::from_pkcs8(&der).unwrap();
@@ -274,7 +274,7 @@ fn arrays_and_repeated_claims_are_refused() {
 
 #[test]
 fn a_pem_file_with_two_keys_is_refused() {
-    let pem = include_str!("../../../../dibs/tests/data/rsa.pub.pem");
+    let pem = include_str!("../../../../../dibs/tests/data/rsa.pub.pem");
     assert_eq!(key_file::public(format!("a comment: é\r\n{pem}\n\n").as_bytes()).unwrap().len(), 1);
     let error = key_file::public(format!("{pem}{pem}").as_bytes()).err().unwrap();
     assert!(format!("{error:#}").contains("several keys"));
@@ -282,7 +282,7 @@ fn a_pem_file_with_two_keys_is_refused() {
 
 #[test]
 fn a_pasted_pem_key_may_have_any_white_space() {
-    let pem = include_str!("../../../../dibs/tests/data/rsa.pub.pem");
+    let pem = include_str!("../../../../../dibs/tests/data/rsa.pub.pem");
     for line_end in ["\r\n", "\r", "\n\n", "\r\n\r\n", " ", "", "\n    ", " \t\n"] {
         let keys = key_file::public(pem.replace('\n', line_end).as_bytes());
         assert_eq!(keys.unwrap().len(), 1, "{line_end:?}");
@@ -404,7 +404,7 @@ fn a_secret_in_base64_is_decoded_as_leniently_as_in_java() {
         assert!(verifies(&file, &[255; 32]) && !verifies(&file, file.trim().as_bytes()), "{file}");
     }
     assert!(verifies(&"/".repeat(45), &[255; 33]));
-    let pem = data_encoding::BASE64.encode(include_bytes!("../../../../dibs/tests/data/rsa.pub.pem"));
+    let pem = data_encoding::BASE64.encode(include_bytes!("../../../../../dibs/tests/data/rsa.pub.pem"));
     for (file, reason) in [("!".repeat(44), "not base64"), (ones, "at least 32 bytes"), (pem, "PEM")] {
         assert!(
             key_file::base64_secret(file.as_bytes()).err().unwrap().to_string().contains(reason),

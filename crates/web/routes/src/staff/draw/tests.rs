@@ -253,7 +253,7 @@ fn scripts_with_ten_accounts_get_their_fair_share() {
 fn every_recipe_accepts_a_draw() {
     let mut refused = BTreeSet::new();
     let files = Vec::from_iter(
-        std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/events")).unwrap(),
+        std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/events")).unwrap(),
     );
     let paths = files
         .into_iter()

@@ -103,7 +103,7 @@ fn times_that_a_campaign_has_run_through_are_no_mistakes() {
 
 #[test]
 fn no_recipe_has_a_mistake() {
-    for file in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/events")).unwrap() {
+    for file in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/events")).unwrap() {
         let request: Create = serde_json::from_slice(&std::fs::read(file.unwrap().path()).unwrap()).unwrap();
         let (id, spec) = request.spec(None).unwrap();
         assert_eq!(mistakes_in(&spec, None, new_year()), "", "{id}");

@@ -3,13 +3,13 @@
 //! A module and the modules inside it are one unit, so they may use each other. The units in one parent may not, directly or
 //! through others. A name that a parent imports or exports counts for the module that defines it.
 
-#![allow(missing_docs, reason = "tests need no documentation for users")]
-
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
     path::Path,
 };
+
+use crate::workspace::{folder_of, read_packages};
 
 /// Uses that close a circle today. Remove one when you mend it, and add none.
 const KNOWN: &str = "log: error uses config, log: topics uses partition, log: writer uses partition, \
@@ -130,10 +130,8 @@ fn circles(name: &str, modules: &Modules) -> BTreeSet<(String, String)> {
 
 #[test]
 fn no_crate_has_a_circle_of_modules() {
-    let xtask = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let crates = fs::read_dir(xtask.with_file_name("crates")).unwrap().map(|entry| entry.unwrap().path());
     let mut found = Vec::new();
-    for folder in crates.chain([xtask.to_owned()]) {
+    for folder in read_packages().iter().map(folder_of) {
         let mut modules = Modules::new();
         read_modules(&folder.join("src"), &[], &mut modules);
         let name = folder.file_name().unwrap().to_str().unwrap();
