@@ -10,7 +10,7 @@ CRATES = {
     "model decide sim": "crash docs reference fresh-seeds fuzz",
     "log": "crash broker-crash crash-long disk-full power-cut fresh-seeds fuzz",
     "flow presses health": "demo crash databases failover crash-long stall cluster-faults fresh-seeds",
-    "coupon keys audit": "demo docs console examples",
+    "coupon keys audit beacon": "demo docs console examples",
     "ledger sql conformance": "databases crash ledger-faults relay-faults",
     "relay": "databases docs examples relay-faults",
     "reconcile backup dead-letters trace outbound setting-file": "databases docs",

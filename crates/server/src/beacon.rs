@@ -9,7 +9,7 @@ use std::{
 };
 
 use anyhow::{Context, ensure};
-use dibs_audit::draw::signed_seed;
+use dibs_beacon::signed_seed;
 use dibs_flow::{Flow, now};
 use dibs_health::TaskKind;
 use dibs_model::{Beacon, CampaignId, CampaignSpec, Command, Round, Verdict};

@@ -4,7 +4,7 @@
 
 use std::{path::Path, sync::Arc};
 
-use dibs_audit::draw::signed_seed;
+use dibs_beacon::signed_seed;
 use dibs_flow::CLAIMS_TOPIC;
 use dibs_keys::Secret;
 use dibs_log::{DiskStorage, Store, StoreConfig};

@@ -5,7 +5,8 @@ use dibs_api::{
     campaigns::{BeaconKind, Campaign, Draw, Verification},
     results::{WinnerPage, WinnerState},
 };
-use dibs_audit::draw::{OrderCheck, verify_seed};
+use dibs_audit::draw::OrderCheck;
+use dibs_beacon::verify_seed;
 use dibs_model::{Beacon, Setting};
 
 use crate::cli::{

@@ -5,10 +5,9 @@ use dibs_api::{
     intake::Rejection,
     live::{LastCoupon, Opening, OpeningCrowd, OpeningPress},
 };
-use std::{sync::Arc, time::Duration};
+use std::{fmt::Display, sync::Arc, time::Duration};
 
 use axum::{Json, extract::State};
-use dibs_client::ClientError;
 use dibs_decide::Claim;
 use dibs_flow::{
     Flow, Partition, Unfit,
@@ -123,7 +122,7 @@ pub(crate) async fn intake_rejection(app: &App, id: &str, user: &str) -> Option<
 }
 
 /// Waits for a reader of attempts.
-pub async fn within<T>(read: impl Future<Output = Result<T, ClientError>>) -> Result<T, Problem> {
+pub async fn within<T>(read: impl Future<Output = Result<T, impl Display>>) -> Result<T, Problem> {
     let read = timeout(READ_TIME, read).await;
     read.map_err(|_| Problem::kafka_failed("the attempts could not be read in time; retry the request"))?
         .map_err(Problem::kafka_failed)

@@ -6,7 +6,7 @@ use dibs_api::{
     Time,
     campaigns::{BeaconKind, Draw, DrawState, Verification},
 };
-use dibs_audit::draw::verify_seed;
+use dibs_beacon::verify_seed;
 use dibs_decide::{Campaign, Summary};
 use dibs_flow::{Partition, now};
 use dibs_model::{Beacon, CampaignId, CampaignSpec};

@@ -13,7 +13,7 @@ use dibs_api::{
     Time,
     campaigns::{DrawSeed, DrawState, OfRound},
 };
-use dibs_audit::draw::signed_seed;
+use dibs_beacon::signed_seed;
 use dibs_decide::{Campaign, draw::signature_bytes};
 use dibs_model::{CampaignSpec, Command, Round, Verdict, limits::SEED_BYTES};
 use hyper::header;
