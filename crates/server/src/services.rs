@@ -8,7 +8,7 @@ use dibs_backup::Conversion;
 use dibs_broker::Broker;
 use dibs_client::ClientConfig;
 use dibs_cluster::{DatabaseLog, has_open_log};
-use dibs_flow::{Answer, Flow, Heartbeat, LocalTopics, feed::IntakeTopics, tail::Tail};
+use dibs_flow::{Answer, Flow, Heartbeat, LocalTopics, intake::IntakeTopics, tail::Tail};
 use dibs_health::TaskKind;
 use dibs_http::{App, Tls};
 use dibs_keys::Secret;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use dibs_client::ClientConfig;
 use dibs_cluster::{DatabaseLog, KafkaLog, NoIntakeTopics};
-use dibs_flow::{Flow, RemoteLog, feed::IntakeTopics};
+use dibs_flow::{Flow, RemoteLog, intake::IntakeTopics};
 use dibs_log::Store;
 
 use crate::config::ClusterConfig;

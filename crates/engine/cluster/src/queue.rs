@@ -67,7 +67,7 @@ pub(crate) fn channel() -> (Commands, CommandQueue) {
 }
 
 impl Commands {
-    /// Adds a record. The caller holds the lock of its partition's intake.
+    /// Adds a record. The caller holds the lock of its partition's append queue.
     pub(crate) fn add(&self, record: Outgoing) -> Result<(), AppendError> {
         if self.is_discarding.load(Ordering::SeqCst) {
             return Err(AppendError::Unavailable);
@@ -77,7 +77,7 @@ impl Commands {
 }
 
 impl CommandQueue {
-    /// Drops exactly the records whose callers `abandon` has told. It takes the lock of each intake, so no record arrives after it.
+    /// Drops exactly the records whose callers `abandon` has told. It takes the lock of each append queue, so no record arrives after it.
     pub(crate) fn discard(&mut self, abandon: &dyn Fn()) {
         self.is_discarding.store(true, Ordering::SeqCst);
         abandon();

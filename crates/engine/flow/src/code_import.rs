@@ -12,10 +12,10 @@ use dibs_log::{
 use dibs_model::{CampaignId, CodeSource, Verdict, limits};
 
 use crate::{
+    append_queue::CommandError,
     batch_writer::{BATCH_BYTES, BatchWriter},
     clock::Clock,
     error::FlowError,
-    intake::CommandError,
     remote::{RemoteLog, end_offset},
     settings::check_secret,
     topics::CODES_TOPIC,

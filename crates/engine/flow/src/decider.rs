@@ -21,9 +21,9 @@ use dibs_model::{CampaignId, Command, Offset, Terms, Timestamp, Verdict};
 use tokio::time::Instant;
 
 use crate::{
+    append_queue::{Answer, Pending},
     archive::{Archiver, has_archived_codes},
     due::due_commands,
-    intake::{Answer, Pending},
     partition::Partition,
     remote::Ticket,
     spans,
@@ -213,8 +213,8 @@ impl Decider {
     /// Applies a chunk. Remembers only the verdicts that a caller waits for.
     fn apply(&mut self) -> Result<(), RecordError> {
         let Decider { partition, reader, decided, events, .. } = self;
-        // A caller is in the intake before its record can be read.
-        let awaited = partition.intake().first_ticket();
+        // A caller is in the append queue before its record can be read.
+        let awaited = partition.append_queue().first_ticket();
         let mut state = partition.state.write().expect("no panic while locked");
         let passed = reader.pass(|entry| {
             let ticket =
@@ -243,20 +243,20 @@ impl Decider {
         passed
     }
 
-    /// Sends the verdicts to the callers. The intake is locked only while they are taken out of its queue.
+    /// Sends the verdicts to the callers. The append queue is locked only while they are taken out of its queue.
     fn answer(&mut self) {
         if self.decided.is_empty() {
             return;
         }
-        let mut intake = self.partition.intake();
-        let mut replies = Vec::with_capacity(self.decided.len().min(intake.len()));
+        let mut append_queue = self.partition.append_queue();
+        let mut replies = Vec::with_capacity(self.decided.len().min(append_queue.len()));
         for d in self.decided.drain(..) {
-            replies.extend(intake.decided(d.ticket).map(|waiting| (d, waiting)));
+            replies.extend(append_queue.decided(d.ticket).map(|waiting| (d, waiting)));
         }
         if !replies.is_empty() {
-            intake.end_silence();
+            append_queue.end_silence();
         }
-        drop(intake);
+        drop(append_queue);
         let partition = self.partition.number;
         match self.partition.workers.get().filter(|_| replies.len() as u64 >= RUSH) {
             Some(workers) => drop(workers.spawn(async move { deliver(partition, replies) })),
@@ -268,7 +268,7 @@ impl Decider {
     fn note_working(&self) {
         let partition = &self.partition;
         if partition.cluster.as_ref().is_none_or(|cluster| cluster.is_current()) {
-            let silent_since = partition.intake().silent_since();
+            let silent_since = partition.append_queue().silent_since();
             partition.outages.note_working(silent_since.unwrap_or_else(Instant::now));
         }
     }
@@ -289,7 +289,7 @@ impl Decider {
         let state = self.partition.state();
         for (id, command) in due_commands(&state, now, self.partition.issuance.next_offset()) {
             // A failed append is repeated at the next check.
-            if self.partition.intake().send(id.as_str(), &command).is_ok() {
+            if self.partition.append_queue().send(id.as_str(), &command).is_ok() {
                 self.sent = Some((id.clone(), command, Instant::now()));
             }
         }
@@ -303,7 +303,7 @@ impl Decider {
             self.partition.is_checkout_in_shop.filter(|wanted| *wanted != in_log && is_due)
         {
             self.declared = Some(Instant::now());
-            drop(self.partition.intake().send("", &Command::Checkout { is_in_shop }));
+            drop(self.partition.append_queue().send("", &Command::Checkout { is_in_shop }));
         }
     }
 
@@ -323,8 +323,8 @@ impl Decider {
         let partition = &self.partition;
         let is_due = self.probed.is_none_or(|at| at.elapsed() > COMMAND_TIMEOUT);
         let is_silent = || {
-            let intake = partition.intake();
-            intake.silent_since().is_some() && intake.len() == 0
+            let append_queue = partition.append_queue();
+            append_queue.silent_since().is_some() && append_queue.len() == 0
         };
         let is_doubted =
             || if partition.cluster.is_some() { is_silent() } else { partition.task.failing_for().is_some() };
@@ -333,11 +333,11 @@ impl Decider {
         }
         self.probed = Some(Instant::now());
         let campaign = partition.state().campaigns().first().map(|campaign| campaign.id().clone());
-        let mut intake = partition.intake();
+        let mut append_queue = partition.append_queue();
         match campaign {
             // A failed append is repeated. Nobody waits for the answer.
-            Some(id) => drop(intake.command(id.as_str(), &Command::Open, "")),
-            None => intake.end_silence(),
+            Some(id) => drop(append_queue.command(id.as_str(), &Command::Open, "")),
+            None => append_queue.end_silence(),
         }
     }
 
@@ -369,8 +369,8 @@ impl Decider {
         self.partition.counters.failed_commits.increment(1);
         {
             // Locked across both calls. Otherwise a command that is appended between them would never be answered.
-            let mut intake = self.partition.intake();
-            intake.abandon();
+            let mut append_queue = self.partition.append_queue();
+            append_queue.abandon();
             if let Err(error) = self.partition.log.reset() {
                 tracing::error!(partition = self.partition.number, %error, "the log takes no more records");
                 let broken = matches!(error, CommitError::Broken(_));

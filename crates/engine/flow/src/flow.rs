@@ -25,6 +25,7 @@ use metrics::gauge;
 use tokio::{runtime::Handle, sync::watch};
 
 use crate::{
+    append_queue::CommandError,
     archive::{has_archived_codes, new_archive},
     clock::Clock,
     code_import::CodeImport,
@@ -33,7 +34,6 @@ use crate::{
     error::FlowError,
     heartbeat::Heartbeat,
     identity::{CompareError, Mismatch, compare_unnamed},
-    intake::CommandError,
     issuer::{IssueError, Issuer, IssuerStorage, Issuing, Sharing},
     issuing::Issuers,
     partition::{Partition, reach_end},

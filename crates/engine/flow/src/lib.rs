@@ -1,14 +1,15 @@
 //! The pipeline. Data flows forward, one file for each step:
 //!
 //! ```text
-//! intake topic ─ feed ─┐
-//!       claim ─ line ──┴─ gate ─ intake ─ LOG ─ decider ─ verdict
-//!                                          └─── issuer ── LEDGER
+//! topic ─ intake ─┐
+//! claim ─ line ───┴─ gate ─ append queue ─ LOG ─ decider ─ verdict
+//!                                           └─── issuer ── LEDGER
 //! ```
 //!
 //! [`Flow`] starts everything over a [`Store`](dibs_log::Store) and a ledger. This crate does not know HTTP, the command line or
 //! the Kafka protocol.
 
+pub mod append_queue;
 mod archive;
 mod batch_writer;
 mod borrowed_json;
@@ -21,7 +22,6 @@ mod dead_letter;
 pub mod decider;
 mod due;
 mod error;
-pub mod feed;
 mod flow;
 pub mod gate;
 mod heartbeat;
@@ -47,6 +47,7 @@ mod throttle;
 mod topics;
 mod transit;
 
+pub use append_queue::{Answer, CommandError};
 pub use borrowed_json::BorrowedJson;
 pub use cipher::Cipher;
 pub use clock::{Clock, now, real_now};
@@ -55,11 +56,10 @@ pub use config::FlowConfig;
 pub use decider::Decider;
 pub use dibs_ledger::lower_thread_priority;
 pub use error::FlowError;
-pub use feed::{LocalTopics, feed};
 pub use flow::Flow;
 pub use futures_util::future::BoxFuture;
 pub use heartbeat::Heartbeat;
-pub use intake::{Answer, CommandError};
+pub use intake::{LocalTopics, feed};
 pub use issuance::Issuance;
 pub use issuer::{IssueError, Issuer};
 pub use line::{Arrival, Line};

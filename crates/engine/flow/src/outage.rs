@@ -5,7 +5,7 @@ use std::{sync::Mutex, time::Duration};
 use dibs_model::{Command, Timestamp, limits::MIN_OUTAGE_MS};
 use tokio::{sync::oneshot::error::TryRecvError, time::Instant};
 
-use crate::intake::{Intake, Waiter};
+use crate::append_queue::{AppendQueue, Waiter};
 
 /// A running process counts as down after this long without a working log. A busy disk can cause shorter stalls.
 const STALL: Duration = Duration::from_secs(5);
@@ -48,7 +48,7 @@ impl OutageWatch {
     }
 
     /// Appends an `outage` if one is due, or if the last one was lost. Later commands follow it in the log.
-    pub(crate) fn report(&self, observe: impl FnOnce() -> Observation, intake: &Mutex<Intake>) {
+    pub(crate) fn report(&self, observe: impl FnOnce() -> Observation, append_queue: &Mutex<AppendQueue>) {
         let mut uptime = self.0.lock().expect("no panic while locked");
         let stalled = uptime.worked_at.elapsed();
         if uptime.down_since.is_none() && stalled < STALL {
@@ -72,8 +72,8 @@ impl OutageWatch {
         if is_finished || !has_reservations {
             *uptime = Uptime { worked_at: Instant::now(), down_since: None, report: None };
         } else {
-            let mut intake = intake.lock().expect("no panic while locked");
-            uptime.report = intake.command("", &Command::Outage { since }, "").ok();
+            let mut append_queue = append_queue.lock().expect("no panic while locked");
+            uptime.report = append_queue.command("", &Command::Outage { since }, "").ok();
         }
     }
 

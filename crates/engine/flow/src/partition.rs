@@ -24,12 +24,12 @@ use tokio::{
 
 pub use self::claims::{ClaimOutcome, Form};
 use crate::{
+    append_queue::{Answer, AppendQueue, CommandError, Waiter},
     clock::Clock,
     config::FlowConfig,
     counters::Counters,
     due::due_commands,
     identity::{CompareError, Mismatch, Origin, read_record},
-    intake::{Answer, CommandError, Intake, Waiter},
     issuance::Issuance,
     outage::{Observation, OutageWatch},
     queue::Queues,
@@ -72,9 +72,9 @@ pub struct Partition {
     pub(crate) archive: Arc<dyn Archive>,
     /// The imported codes of all partitions. Those of old campaigns leave memory with them.
     pub(crate) code_lists: Arc<CodeLists>,
-    /// Lock order: this, then the state, then the intake.
+    /// Lock order: this, then the state, then the append queue.
     queues: Queues,
-    intake: Mutex<Intake>,
+    append_queue: Mutex<AppendQueue>,
     /// Notified after each group of records that was decided.
     pub(crate) moved: Notify,
     pub(crate) caught_up: AtomicBool,
@@ -96,7 +96,7 @@ pub struct Partition {
     code_index: CodeIndex,
     /// See [`FlowConfig::is_checkout_in_shop`].
     pub(crate) is_checkout_in_shop: Option<bool>,
-    /// Locked before the state and the intake.
+    /// Locked before the state and the append queue.
     pub(crate) outages: OutageWatch,
 }
 
@@ -123,7 +123,7 @@ impl Partition {
             state: RwLock::new(state),
             archive,
             code_lists,
-            intake: Mutex::new(Intake::new(appender, config.in_flight)),
+            append_queue: Mutex::new(AppendQueue::new(appender, config.in_flight)),
             queues: Queues::default(),
             moved: Notify::new(),
             caught_up: AtomicBool::new(false),
@@ -165,19 +165,19 @@ impl Partition {
         search.found
     }
 
-    pub(crate) fn intake(&self) -> MutexGuard<'_, Intake> {
-        self.intake.lock().expect("no panic while locked")
+    pub(crate) fn append_queue(&self) -> MutexGuard<'_, AppendQueue> {
+        self.append_queue.lock().expect("no panic while locked")
     }
 
     /// Number of commands that are appended and not decided.
     pub fn in_flight(&self) -> u64 {
-        self.intake().len() as u64
+        self.append_queue().len() as u64
     }
 
     /// Whether the cluster answers commands, as far as this node knows.
     pub(crate) fn is_answering(&self) -> bool {
         let is_short = |since: Instant| since.elapsed() < MAX_SILENCE;
-        self.cluster.is_none() || self.intake().silent_since().is_none_or(is_short)
+        self.cluster.is_none() || self.append_queue().silent_since().is_none_or(is_short)
     }
 
     /// Appends an `outage` if this node was down. Call it before any command that can find a reservation overdue.
@@ -191,7 +191,7 @@ impl Partition {
             }
         };
         if !self.stopping.load(Ordering::Acquire) {
-            self.outages.report(observe, &self.intake);
+            self.outages.report(observe, &self.append_queue);
         }
     }
 
@@ -277,7 +277,7 @@ impl Partition {
 
     /// Whether a stopping decider may end: no caller can still get an answer.
     pub(crate) fn is_drained(&self) -> bool {
-        self.cluster.is_none() || !self.intake().has_callers()
+        self.cluster.is_none() || !self.append_queue().has_callers()
     }
 
     /// Whether the log accepts no more records until a restart.
@@ -353,7 +353,7 @@ impl Partition {
         if self.is_ready() {
             self.report_outage();
         }
-        let waiter = self.intake().command_at(campaign, command, actor, revision)?;
+        let waiter = self.append_queue().command_at(campaign, command, actor, revision)?;
         self.answer(waiter).await
     }
 
@@ -386,7 +386,7 @@ impl Partition {
         command: &Command<'_>,
         actor: &str,
     ) -> Result<impl Future<Output = Result<Answer, CommandError>> + use<'_>, CommandError> {
-        let waiter = self.intake().command(campaign, command, actor)?;
+        let waiter = self.append_queue().command(campaign, command, actor)?;
         Ok(self.answer(waiter))
     }
 
@@ -399,7 +399,7 @@ impl Partition {
                 .collect();
             let mut last = None;
             for (id, command) in &due {
-                match self.intake().command(id.as_str(), command, "") {
+                match self.append_queue().command(id.as_str(), command, "") {
                     Ok(waiter) => last = Some(waiter),
                     Err(CommandError::Overloaded) if last.is_some() => break,
                     Err(error) => return Err(error),
@@ -413,7 +413,7 @@ impl Partition {
     /// Tells all callers that the outcome of their commands is unknown. For the cluster's client, after it has given up on
     /// a record.
     pub fn abandon(&self) {
-        self.intake().abandon();
+        self.append_queue().abandon();
         self.announce_progress();
     }
 

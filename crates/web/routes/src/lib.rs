@@ -18,7 +18,7 @@ mod write;
 use std::{ops::Deref, sync::Arc};
 
 use dibs_client::ClientConfig;
-use dibs_flow::feed::IntakeTopics;
+use dibs_flow::intake::IntakeTopics;
 use dibs_http::{App, caller, customers, view, wire};
 pub use host::{
     AskBeacon, Auditor, ErasureQueue, ErasureState, Host, Misfit, RehearsalPlan, Rehearse, TestClock,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dibs_flow::feed::{FoundTopic, IntakeReader, IntakeTopics, Position};
+use dibs_flow::intake::{FoundTopic, IntakeReader, IntakeTopics, Position};
 use dibs_model::{CampaignId, Offset, Timestamp};
 use futures_util::future::BoxFuture;
 

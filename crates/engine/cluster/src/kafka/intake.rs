@@ -14,7 +14,7 @@ use dibs_client::{
     Cluster, CommittedOffset, FetchedBatches, Fetcher, FetcherConfig, Isolation, OffsetReset, OffsetSpec,
     Properties, TopicPartition,
 };
-use dibs_flow::feed::{FoundTopic, IntakeReader, IntakeTopics, Position, Progress, Visit};
+use dibs_flow::intake::{FoundTopic, IntakeReader, IntakeTopics, Position, Progress, Visit};
 use dibs_log::records::records_of;
 use dibs_model::{CampaignId, Offset, Timestamp};
 use futures_util::future::BoxFuture;

@@ -16,8 +16,8 @@ use tokio::{sync::oneshot, time::Instant};
 
 use super::Partition;
 use crate::{
+    append_queue::{Answer, AppendQueue, ClaimRecord, CommandError, Reply},
     gate::{self, Gate},
-    intake::{Answer, ClaimRecord, CommandError, Intake, Reply},
     line::Arrival,
     queue::{Passed, QueuePlace, Submitted},
 };
@@ -70,7 +70,9 @@ impl Partition {
     pub fn peek(&self, campaign: &str, claim: Claim<'_>) -> Gate {
         match self.judge(campaign, claim) {
             Judgement::Refused(verdict) => Gate::Refuse(verdict),
-            Judgement::Possible(limit) if self.has_capacity(&self.intake(), campaign, limit) => Gate::Admit,
+            Judgement::Possible(limit) if self.has_capacity(&self.append_queue(), campaign, limit) => {
+                Gate::Admit
+            }
             Judgement::Possible(_) => Gate::Wait,
         }
     }
@@ -93,9 +95,9 @@ impl Partition {
         }
     }
 
-    fn has_capacity(&self, intake: &Intake, campaign: &str, limit: InFlightLimit) -> bool {
+    fn has_capacity(&self, append_queue: &AppendQueue, campaign: &str, limit: InFlightLimit) -> bool {
         // The other nodes have about as many claims in flight.
-        intake.in_flight(campaign) * self.nodes.load(Ordering::Relaxed) < limit.claims
+        append_queue.in_flight(campaign) * self.nodes.load(Ordering::Relaxed) < limit.claims
     }
 
     /// What a claim must name in a campaign. A claim to an unknown campaign counts as refused, and must not be submitted: the campaign
@@ -174,12 +176,12 @@ impl Partition {
     /// Appends a claim if the in-flight limit of its judgement still allows it, and no other claim waits. Otherwise it joins the queue.
     fn take_turn(&self, record: ClaimRecord, limit: InFlightLimit, caller: oneshot::Sender<Turn>) {
         if !self.queues.has(record.campaign()) {
-            let mut intake = self.intake();
+            let mut append_queue = self.append_queue();
             // Each record since the judgement may have been a win.
             let decided = self.decided_to.load(Ordering::Acquire) - limit.as_of;
             let limit = InFlightLimit { claims: limit.claims.saturating_sub(decided), ..limit };
-            if self.has_capacity(&intake, record.campaign(), limit) {
-                return intake.claim(record, Box::new(caller));
+            if self.has_capacity(&append_queue, record.campaign(), limit) {
+                return append_queue.claim(record, Box::new(caller));
             }
         }
         // A caller that has gone can ask again.
@@ -249,11 +251,11 @@ impl Partition {
             Judgement::Refused(verdict) => return Some(Ok(Submitted::Refused(verdict))),
             Judgement::Possible(limit) => limit,
         };
-        let mut intake = self.intake();
-        if !self.has_capacity(&intake, record.campaign(), limit) {
+        let mut append_queue = self.append_queue();
+        if !self.has_capacity(&append_queue, record.campaign(), limit) {
             return None;
         }
-        Some(intake.try_claim(record.clone()).map(Submitted::Appended))
+        Some(append_queue.try_claim(record.clone()).map(Submitted::Appended))
     }
 }
 

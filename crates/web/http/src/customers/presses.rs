@@ -11,7 +11,7 @@ use axum::{Json, extract::State};
 use dibs_decide::Claim;
 use dibs_flow::{
     Flow, Partition, Unfit,
-    feed::{Attempt, Attempts, Subscription},
+    intake::{Attempt, Attempts, Subscription},
 };
 use dibs_model::{Counter, Shortage, Timestamp, Verdict};
 use dibs_presses::{

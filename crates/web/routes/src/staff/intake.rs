@@ -4,7 +4,7 @@ use std::{collections::HashMap, time::Duration};
 
 use dibs_api::intake::{IntakeState, IntakeStatus};
 use dibs_client::similar;
-use dibs_flow::feed::{Counts, Subscription, TopicStatus};
+use dibs_flow::intake::{Counts, Subscription, TopicStatus};
 use dibs_model::CampaignId;
 use futures_util::future::join_all;
 

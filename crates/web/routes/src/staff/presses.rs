@@ -8,7 +8,7 @@ use dibs_api::{
     claims::values_of,
     people::{OfUser, PressOfUser, PressesOfUser},
 };
-use dibs_flow::feed::Subscription;
+use dibs_flow::intake::Subscription;
 use dibs_model::Timestamp;
 
 use crate::{

@@ -161,7 +161,7 @@ impl Pending {
 }
 
 /// The commands of one partition that are in flight.
-pub(crate) struct Intake {
+pub(crate) struct AppendQueue {
     appender: Appender,
     /// In the order of their tickets.
     queue: VecDeque<Pending>,
@@ -179,9 +179,9 @@ pub(crate) struct Intake {
     abandoned: u64,
 }
 
-impl Intake {
-    pub(crate) fn new(appender: Appender, limit: usize) -> Intake {
-        Intake {
+impl AppendQueue {
+    pub(crate) fn new(appender: Appender, limit: usize) -> AppendQueue {
+        AppendQueue {
             appender,
             queue: VecDeque::new(),
             left: 0,
@@ -240,11 +240,11 @@ impl Intake {
         self.queue.push_back(Pending { ticket, hash, claim: Some(record), reply, repeats: Vec::new() });
     }
 
-    /// Like [`Intake::claim`], for a caller that must know at once whether the claim was appended.
+    /// Like [`AppendQueue::claim`], for a caller that must know at once whether the claim was appended.
     pub(crate) fn try_claim(&mut self, record: ClaimRecord) -> Result<Waiter, CommandError> {
         let (reply, mut waiter) = oneshot::channel::<Result<Answer, CommandError>>();
         self.claim(record, Box::new(reply));
-        // A verdict cannot arrive while the intake is locked.
+        // A verdict cannot arrive while the append queue is locked.
         if let Ok(Err(error)) = waiter.try_recv() { Err(error) } else { Ok(waiter) }
     }
 
@@ -258,7 +258,7 @@ impl Intake {
         self.command_at(campaign, command, actor, None)
     }
 
-    /// Like [`Intake::command`]. The log rejects the command if the campaign has another revision.
+    /// Like [`AppendQueue::command`]. The log rejects the command if the campaign has another revision.
     pub(crate) fn command_at(
         &mut self,
         campaign: &str,

@@ -26,8 +26,8 @@ use super::{
     topics::{IntakeTopics, blocking},
 };
 use crate::{
+    append_queue::{ClaimRecord, Waiter},
     gate::Gate,
-    intake::{ClaimRecord, Waiter},
     partition::Partition,
     queue::Submitted,
 };
@@ -50,7 +50,7 @@ pub(super) struct Feeder {
     published: Vec<Option<Position>>,
     /// Submitted and not answered, oldest first.
     unanswered: VecDeque<(TopicClaim, Waiter)>,
-    /// The intake's count of abandoned commands, from before the first unanswered claim.
+    /// The append queue's count of abandoned commands, from before the first unanswered claim.
     abandoned: u64,
     delays: Delays,
     task: Task,
@@ -222,7 +222,7 @@ impl Feeder {
             Some(submitted) => submitted,
             None => {
                 self.settle(0).await?;
-                self.abandoned = partition.intake().abandoned();
+                self.abandoned = partition.append_queue().abandoned();
                 partition.submit(self.campaign(), claim, "").await.map_err(|_| Interruption::Retry)?
             }
         };
@@ -254,11 +254,11 @@ impl Feeder {
         match partition.peek(self.campaign(), claim) {
             Gate::Admit => {
                 // One lock covers the check and the append, so that no commit can fail between them.
-                let mut intake = partition.intake();
-                if intake.abandoned() != self.abandoned {
+                let mut queue = partition.append_queue();
+                if queue.abandoned() != self.abandoned {
                     return None;
                 }
-                intake.try_claim(ClaimRecord::new(self.campaign(), claim, "")).ok().map(Submitted::Appended)
+                queue.try_claim(ClaimRecord::new(self.campaign(), claim, "")).ok().map(Submitted::Appended)
             }
             // In a cluster, the node must catch up with the log before it refuses a claim.
             Gate::Refuse(verdict) if verdict != Verdict::Paused && partition.cluster.is_none() => {
