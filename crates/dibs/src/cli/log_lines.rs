@@ -1,18 +1,26 @@
 //! Writes log messages to standard error, one line for each: time, level, message and fields, as text or as JSON.
 
 use std::{
-    fmt::{self, Write as _},
+    fmt,
     io::{IsTerminal, Write as _},
     sync::OnceLock,
 };
 
 use serde_json::{Map, Value, json};
 use tracing::{
-    Event, Level, Metadata, Subscriber,
+    Event, Level,
     field::{Field, Visit},
     level_filters::LevelFilter,
-    span,
-    subscriber::Interest,
+};
+use tracing_subscriber::{
+    Layer, Registry,
+    field::MakeExt,
+    filter::Targets,
+    fmt::{
+        self as lines, FmtContext, FormatEvent, FormatFields,
+        format::{Writer, debug_fn},
+    },
+    layer::SubscriberExt,
 };
 
 /// The form of a line.
@@ -38,142 +46,71 @@ pub(super) fn write_to_stderr(verbose: u8, is_server: bool, format: LogFormat) {
         (1, _) => LevelFilter::DEBUG,
         _ => LevelFilter::TRACE,
     };
-    let levels = std::env::var("RUST_LOG").ok().and_then(|text| Levels::parse(&text));
+    let levels = std::env::var("RUST_LOG").ok().and_then(|text| parse_levels(&text));
+    let levels = levels.unwrap_or_else(|| Targets::new().with_default(default));
     let is_colored = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-    let lines =
-        LogLines { levels: levels.unwrap_or_else(|| Levels(vec![(String::new(), default)])), is_colored };
-    tracing::subscriber::set_global_default(lines).expect("logging is set up once");
+    // Reporting a failed write would panic on a full disk or a closed terminal.
+    let layer = lines::layer().with_writer(std::io::stderr).log_internal_errors(false);
+    let layer = match format {
+        LogFormat::Text => layer
+            .with_ansi(is_colored)
+            .with_target(false)
+            .fmt_fields(debug_fn(write_field).delimited(" "))
+            .boxed(),
+        LogFormat::Json => layer.event_format(JsonLines).boxed(),
+    };
+    tracing::subscriber::set_global_default(Registry::default().with(layer).with(levels))
+        .expect("logging is set up once");
 }
 
 /// Writes a message that no level hides, such as the last error. Only the text form has the `prefix`.
 pub(super) fn print(level: Level, prefix: &str, message: &str) {
-    write_line(if is_json() {
+    let line = if is_json() {
         json_line(level, "dibs", Map::from_iter([("message".to_owned(), message.into())]))
     } else {
         format!("{prefix}{message}")
-    });
+    };
+    // The terminal may have been closed.
+    let _ = std::io::stderr().write_all((line + "\n").as_bytes());
 }
 
 fn is_json() -> bool {
     FORMAT.get() == Some(&LogFormat::Json)
 }
 
-fn write_line(mut line: String) {
-    line.push('\n');
-    // The terminal may have been closed.
-    let _ = std::io::stderr().write_all(line.as_bytes());
+/// Parses `RUST_LOG`: `info`, `dibs_flow=debug`, or several of them with commas. `None` if it is empty or invalid.
+fn parse_levels(text: &str) -> Option<Targets> {
+    let parts = Vec::from_iter(text.split(',').map(str::trim).filter(|part| !part.is_empty()));
+    parts.join(",").parse().ok().filter(|_| !parts.is_empty())
 }
 
-/// Minimum log level by module path prefix, longest prefix first.
-struct Levels(Vec<(String, LevelFilter)>);
-
-impl Levels {
-    /// Parses `RUST_LOG`: `info`, `dibs_flow=debug`, or several of them with commas. `None` if it is empty or invalid.
-    fn parse(text: &str) -> Option<Levels> {
-        let mut levels = Vec::new();
-        for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-            levels.push(match part.split_once('=') {
-                Some((module, level)) => (module.to_owned(), level.parse().ok()?),
-                None => match part.parse() {
-                    Ok(level) => (String::new(), level),
-                    Err(_) => (part.to_owned(), LevelFilter::TRACE),
-                },
-            });
-        }
-        levels.sort_by_key(|(module, _)| std::cmp::Reverse(module.len()));
-        (!levels.is_empty()).then_some(Levels(levels))
+fn write_field(line: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Result {
+    if field.name() != "message" {
+        write!(line, "{field}=")?;
     }
-
-    fn of(&self, module: &str) -> LevelFilter {
-        let found = self.0.iter().find(|(prefix, _)| module.starts_with(prefix.as_str()));
-        found.map_or(LevelFilter::OFF, |(_, level)| *level)
-    }
-}
-
-struct LogLines {
-    levels: Levels,
-    is_colored: bool,
-}
-
-impl Subscriber for LogLines {
-    fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
-        if self.enabled(metadata) { Interest::always() } else { Interest::never() }
-    }
-
-    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.is_event() && *metadata.level() <= self.levels.of(metadata.target())
-    }
-
-    fn max_level_hint(&self) -> Option<LevelFilter> {
-        self.levels.0.iter().map(|(_, level)| *level).max()
-    }
-
-    fn event(&self, event: &Event<'_>) {
-        if is_json() {
-            let mut fields = JsonFields(Map::new());
-            event.record(&mut fields);
-            return write_line(json_line(*event.metadata().level(), event.metadata().target(), fields.0));
-        }
-        let (dimmed, color, end) = if self.is_colored {
-            ("\x1b[2m", color(*event.metadata().level()), "\x1b[0m")
-        } else {
-            ("", "", "")
-        };
-        let now = jiff::Timestamp::now();
-        let level = event.metadata().level();
-        let mut line = Line(format!("{dimmed}{now:.6}{end} {color}{level:>5}{end}"));
-        event.record(&mut line);
-        write_line(line.0);
-    }
-
-    // Dibs has no spans.
-    fn new_span(&self, _: &span::Attributes<'_>) -> span::Id {
-        span::Id::from_u64(1)
-    }
-    fn record(&self, _: &span::Id, _: &span::Record<'_>) {}
-    fn record_follows_from(&self, _: &span::Id, _: &span::Id) {}
-    fn enter(&self, _: &span::Id) {}
-    fn exit(&self, _: &span::Id) {}
-}
-
-fn color(level: Level) -> &'static str {
-    match level {
-        Level::ERROR => "\x1b[31m",
-        Level::WARN => "\x1b[33m",
-        Level::INFO => "\x1b[32m",
-        Level::DEBUG => "\x1b[34m",
-        Level::TRACE => "\x1b[35m",
-    }
-}
-
-/// A line to which the message and the fields are added.
-struct Line(String);
-
-impl Visit for Line {
-    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        self.0.push(' ');
-        if field.name() != "message" {
-            self.0.push_str(field.name());
-            self.0.push('=');
-        }
-        // Writing to a string does not fail.
-        let _ = write!(WithoutControls(&mut self.0), "{value:?}");
-    }
+    write_escaped(line, &format!("{value:?}"))
 }
 
 /// Escapes control characters. A value may come from a client, and must not forge lines or control the terminal.
-struct WithoutControls<'t>(&'t mut String);
+fn write_escaped(line: &mut impl fmt::Write, text: &str) -> fmt::Result {
+    text.chars().try_for_each(|char| {
+        if char.is_control() { write!(line, "{}", char.escape_default()) } else { line.write_char(char) }
+    })
+}
 
-impl fmt::Write for WithoutControls<'_> {
-    fn write_str(&mut self, text: &str) -> fmt::Result {
-        for char in text.chars() {
-            if char.is_control() {
-                self.0.extend(char.escape_default());
-            } else {
-                self.0.push(char);
-            }
-        }
-        Ok(())
+/// The released JSON format. The library's own cannot have `message` at the top and the other fields nested.
+struct JsonLines;
+
+impl<N: for<'a> FormatFields<'a> + 'static> FormatEvent<Registry, N> for JsonLines {
+    fn format_event(
+        &self,
+        _: &FmtContext<'_, Registry, N>,
+        mut line: Writer<'_>,
+        event: &Event<'_>,
+    ) -> fmt::Result {
+        let mut fields = JsonFields(Map::new());
+        event.record(&mut fields);
+        writeln!(line, "{}", json_line(*event.metadata().level(), event.metadata().target(), fields.0))
     }
 }
 
@@ -220,34 +157,39 @@ impl Visit for JsonFields {
 mod tests {
     use super::*;
 
+    fn level_of(levels: &Targets, module: &str) -> LevelFilter {
+        let all = [Level::TRACE, Level::DEBUG, Level::INFO, Level::WARN, Level::ERROR];
+        all.into_iter().find(|level| levels.would_enable(module, level)).into()
+    }
+
     #[test]
     fn the_longest_prefix_selects_the_level() {
-        let levels = Levels::parse("warn, dibs_flow=debug,dibs_flow::gate=off").unwrap();
-        assert_eq!(levels.of("hyper"), LevelFilter::WARN);
-        assert_eq!(levels.of("dibs_flow::issuer"), LevelFilter::DEBUG);
-        assert_eq!(levels.of("dibs_flow::gate"), LevelFilter::OFF);
-        assert_eq!(Levels::parse("dibs_http").unwrap().of("dibs_http::jwt"), LevelFilter::TRACE);
+        let levels = parse_levels("warn, dibs_flow=debug,dibs_flow::gate=off").unwrap();
+        assert_eq!(level_of(&levels, "hyper"), LevelFilter::WARN);
+        assert_eq!(level_of(&levels, "dibs_flow::issuer"), LevelFilter::DEBUG);
+        assert_eq!(level_of(&levels, "dibs_flow::gate"), LevelFilter::OFF);
+        assert_eq!(level_of(&parse_levels("dibs_http").unwrap(), "dibs_http::jwt"), LevelFilter::TRACE);
     }
 
     #[test]
     fn dibs_selects_all_crates_of_dibs() {
-        let levels = Levels::parse("dibs=debug").unwrap();
+        let levels = parse_levels("dibs=debug").unwrap();
         for module in ["dibs::cli::relay", "dibs_server::data", "dibs_erasure::cluster::session"] {
-            assert_eq!(levels.of(module), LevelFilter::DEBUG);
+            assert_eq!(level_of(&levels, module), LevelFilter::DEBUG);
         }
-        assert_eq!(levels.of("hyper"), LevelFilter::OFF);
+        assert_eq!(level_of(&levels, "hyper"), LevelFilter::OFF);
     }
 
     #[test]
     fn invalid_levels_are_ignored() {
-        assert!(Levels::parse("").is_none());
-        assert!(Levels::parse("dibs=loud").is_none());
+        assert!(parse_levels("").is_none());
+        assert!(parse_levels("dibs=loud").is_none());
     }
 
     #[test]
     fn control_characters_are_escaped() {
         let mut text = String::new();
-        write!(WithoutControls(&mut text), "kim\n\x1b[2Jö").unwrap();
+        write_escaped(&mut text, "kim\n\x1b[2Jö").unwrap();
         assert_eq!(text, "kim\\n\\u{1b}[2Jö");
     }
 }
