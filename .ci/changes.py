@@ -7,7 +7,7 @@ from passes import git
 RUST = "format clippy tests"
 # Crates, and the stages that they need in addition to those of all Rust code.
 CRATES = {
-    "model decide sim": "crash docs reference fresh-seeds fuzz",
+    "model decide sim cases": "crash docs reference fresh-seeds fuzz",
     "log": "crash broker-crash crash-long disk-full power-cut fresh-seeds fuzz",
     "flow presses health": "demo crash databases failover crash-long stall cluster-faults fresh-seeds",
     "coupon keys audit beacon": "demo docs console examples",

@@ -14,10 +14,10 @@ from counts import CARGO, Counts, find_counts
 # The tests that read SEED or WORLD, by the root of their test binary.
 SIMULATIONS = {
     "crates/testing/sim/tests/worlds.rs": ["nothing_acknowledged_is_ever_lost", "nodes_never_contradict_each_other"],
-    "crates/messaging/saga/tests/machine/main.rs": ["every_saga_ends_and_the_databases_agree"],
+    "crates/messaging/saga/tests/integration/main.rs": ["every_saga_ends_and_the_databases_agree"],
     "crates/recovery/backup/tests/copies/main.rs": ["every_copy_is_a_prefix_of_the_true_history_or_is_refused"],
     "crates/recovery/takeover/tests/histories.rs": ["a_take_over_gives_nothing_out_twice_and_keeps_what_is_proved"],
-    "crates/server/tests/take_overs.rs": ["a_standby_equals_the_original_up_to_the_position_of_the_ledger"],
+    "crates/server/tests/integration/main.rs": ["a_standby_equals_the_original_up_to_the_position_of_the_ledger"],
     "crates/kafka/broker/src/lib.rs": [
         "one_log_explains_everything_that_clients_see",
         "no_partition_has_two_owners",

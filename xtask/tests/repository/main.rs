@@ -4,4 +4,5 @@ mod circles;
 mod layers;
 mod links;
 mod snippets;
+mod targets;
 mod workspace;

@@ -40,6 +40,7 @@ mod intake;
 mod intake_results;
 mod intake_shapes;
 mod invalid_requests;
+mod kafka;
 mod limits;
 mod link_lists;
 mod links;

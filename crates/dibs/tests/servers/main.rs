@@ -14,7 +14,7 @@ mod reconcile;
 mod releases;
 
 #[expect(dead_code, reason = "shared with the tests of the Kafka tools")]
-#[path = "../kafka/broker.rs"]
+#[path = "../api/kafka/broker.rs"]
 mod broker;
 #[expect(dead_code, reason = "shared with the tests of the API")]
 #[path = "../api/contract.rs"]

@@ -1,0 +1,5 @@
+//! The SQLite ledger. `servers` tests the other databases.
+
+mod crash;
+mod files;
+mod sqlite;

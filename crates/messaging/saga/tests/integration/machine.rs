@@ -1,0 +1,10 @@
+//! Tests of the state machine: transcripts, random sagas compared with a simple second implementation, and a simulation
+//! with faults.
+
+mod conversion;
+mod log;
+mod memory;
+mod pages;
+mod simulation;
+mod transcripts;
+mod twin;

@@ -1,9 +1,0 @@
-//! Tests of the state machine: transcripts, random sagas compared with a simple second implementation, and a simulation
-//! with faults.
-
-mod conversion;
-mod log;
-mod pages;
-mod simulation;
-mod transcripts;
-mod twin;

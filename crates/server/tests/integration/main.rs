@@ -1,0 +1,4 @@
+//! The server as a library.
+
+mod in_process;
+mod take_overs;
