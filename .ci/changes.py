@@ -24,6 +24,9 @@ CRATES = {
     " cluster-faults cluster-migration client-failover truncation apache-kafka",
     "saga": "docs kafka-clients fresh-seeds",
     "server dibs": "reference databases crash docs failover cluster-migration deploy packages",
+    # The code that generated cases check.
+    "model decide cases sim log broker flow ledger coupon audit saga backup takeover erasure sheets routes server"
+    " dibs": "all-cases",
 }
 # Patterns of other paths, and their stages. Every pattern that matches counts.
 PATHS = {

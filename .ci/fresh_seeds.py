@@ -1,17 +1,18 @@
 #!/usr/bin/env python3
-"""Runs the simulations with seeds that `cargo test` never uses. It always starts at 0."""
+"""Runs the simulations and the property tests with seeds that `cargo test` never uses."""
 
 import argparse
 import json
 import os
 import random
+import re
 import subprocess
 import sys
 from pathlib import Path
 
 from counts import CARGO, Counts, find_counts
 
-# The tests that read SEED or WORLD, by the root of their test binary.
+# The tests that read SEED, by the root of their test binary.
 SIMULATIONS = {
     "crates/testing/sim/tests/worlds.rs": ["nothing_acknowledged_is_ever_lost", "nodes_never_contradict_each_other"],
     "crates/messaging/saga/tests/integration/main.rs": ["every_saga_ends_and_the_databases_agree"],
@@ -38,7 +39,7 @@ def build_test_binaries() -> dict[Path, str]:
 
 def passes(binary: str, tests: list[str], seeds: range) -> bool:
     for seed in seeds:
-        environment = {**os.environ, "SEED": str(seed), "WORLD": str(seed)}
+        environment = {**os.environ, "SEED": str(seed)}
         result = subprocess.run([binary, *tests], env=environment, capture_output=True, text=True, check=False)
         # A renamed test would match nothing, and the binary would succeed.
         if result.returncode != 0 or find_counts(CARGO, result.stdout) != [Counts(passed=len(tests))]:
@@ -46,6 +47,19 @@ def passes(binary: str, tests: list[str], seeds: range) -> bool:
             print(f"FAILED: expected {len(tests)} passed tests. Repeat it: .ci/fresh_seeds.py --first {seed} --count 1")
             return False
     return True
+
+
+def properties_pass(seed: int) -> bool:
+    """Runs the tests of every file that uses proptest, with their full counts."""
+    sources = [text for file in Path("crates").glob("**/*.rs") if "proptest" in (text := file.read_text())]
+    tests = re.findall(r"#\[test\]\s+fn (\w+)", "".join(sources))
+    environment = {**os.environ, "CASES": "full", "PROPTEST_RNG_SEED": str(seed)}
+    command = ["cargo", "test", "--workspace", "--locked", "--", *tests]
+    result = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    if result.returncode != 0:
+        print(result.stdout, result.stderr)
+        print(f"FAILED: a property test. Repeat it: CASES=full PROPTEST_RNG_SEED={seed} cargo test --workspace NAME")
+    return result.returncode == 0
 
 
 def main() -> int:
@@ -58,6 +72,7 @@ def main() -> int:
     os.chdir(Path(__file__).resolve().parents[1])
     binaries = build_test_binaries()
     results = [passes(binaries[Path(source).resolve()], tests, seeds) for source, tests in SIMULATIONS.items()]
+    results.append(properties_pass(arguments.first))
     print(Counts(results.count(True), results.count(False)))
     return 0 if all(results) else 1
 

@@ -136,6 +136,7 @@ STAGES = (
     # The gate ends here.
     Stage("advisories", ".ci/advisories", 15 * MINUTE, needs=("cargo-deny",)),
     Stage("macos", ".ci/install macos && .ci/macos", 30 * MINUTE, needs=("system",), packages=("venv",)),
+    Stage("all-cases", "CASES=full cargo test --workspace --locked --no-fail-fast", 60 * MINUTE, needs=("build",)),
     Stage("fresh-seeds", ".ci/fresh_seeds.py", 120 * MINUTE, needs=("build",)),
     experiment("crash-long", "crash --rounds 30", 25),
     experiment("broker-crash-long", "kill-broker --rounds 15", 25),

@@ -285,15 +285,14 @@ async fn take_back_all_receipts(world: &World, flow: &Flow) -> usize {
 
 #[tokio::test]
 async fn a_take_over_gives_nothing_out_twice_and_keeps_what_is_proved() {
-    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let (mut by_ledger, mut by_receipt) = (0, 0);
-    for seed in number("SEED").map_or(0..number("SEEDS").unwrap_or(60), |seed| seed..seed + 1) {
+    for seed in dibs_cases::seeds(60) {
         println!("seed {seed}");
         let (ledger, receipts) = history(seed).await;
         (by_ledger, by_receipt) = (by_ledger + ledger, by_receipt + receipts);
     }
     assert!(
-        by_ledger.min(by_receipt) > 50 || number("SEED").is_some(),
+        by_ledger.min(by_receipt) > dibs_cases::count(50) as usize || dibs_cases::single_seed().is_some(),
         "{by_ledger} and {by_receipt} coupons"
     );
 }

@@ -418,15 +418,14 @@ async fn history(seed: u64, keeps_tail: bool, reached: &mut Reached) -> Result<(
 
 #[tokio::test]
 async fn a_standby_equals_the_original_up_to_the_position_of_the_ledger() {
-    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let mut reached = Reached::default();
-    for seed in number("SEED").map_or(0..number("SEEDS").unwrap_or(40), |seed| seed..seed + 1) {
+    for seed in dibs_cases::seeds(60) {
         history(seed, true, &mut reached).await.unwrap();
     }
     println!("{reached:?}");
     let Reached { take_overs, kills, refusals, lost_erasures, missing_wins } = reached;
     let rarest = [take_overs, kills, refusals, lost_erasures, missing_wins].into_iter().min();
-    assert!(rarest > Some(0) || number("SEED").is_some(), "{reached:?}");
+    assert!(rarest > Some(0) || dibs_cases::single_seed().is_some(), "{reached:?}");
 }
 
 #[tokio::test]

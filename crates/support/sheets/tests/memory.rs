@@ -173,7 +173,11 @@ fn any_repeated_pieces_get_a_short_answer() {
         ];
         let runs = vec((select(pieces), select(vec![1, 1, 2, 300, 12_000])), 1..8);
         let parts = select(vec![SHEET, SHEET, SHARED, STYLES, MAIN, ""]);
-        let config = ProptestConfig { cases: 150, failure_persistence: None, ..ProptestConfig::default() };
+        let config = ProptestConfig {
+            cases: dibs_cases::count(150),
+            failure_persistence: None,
+            ..ProptestConfig::default()
+        };
         let result = TestRunner::new(config).run(&(parts, runs), |(part, runs)| {
             let text =
                 || runs.iter().map(|(text, count)| text.repeat(*count)).collect::<String>().into_bytes();

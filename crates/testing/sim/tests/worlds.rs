@@ -14,25 +14,29 @@ use dibs_sim::{Mutation, Summary, Violation, run, run_cluster};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// A kind of world.
-type World = fn(u64, Mutation) -> Result<Summary, Violation>;
+#[derive(Clone, Copy)]
+struct World {
+    run: fn(u64, Mutation) -> Result<Summary, Violation>,
+    full_count: u32,
+}
+
+impl World {
+    /// The seeds of an ordinary run. Each planted bug must show among them.
+    fn usual_seeds(self) -> Range<u64> {
+        0..dibs_cases::count(self.full_count).into()
+    }
+}
 
 /// One server with the log in its data folder.
-fn server(seed: u64, mutation: Mutation) -> Result<Summary, Violation> {
-    block_on(run(seed, mutation))
-}
+const SERVER: World = World { run: |seed, mutation| block_on(run(seed, mutation)), full_count: 2_000 };
 
 /// Several servers with the log in a Kafka cluster.
-fn cluster(seed: u64, mutation: Mutation) -> Result<Summary, Violation> {
-    block_on(run_cluster(seed, mutation))
-}
+const CLUSTER: World =
+    World { run: |seed, mutation| block_on(run_cluster(seed, mutation)), full_count: 1_200 };
 
 fn block_on<T>(world: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     runtime.expect("a runtime starts").block_on(world)
-}
-
-fn from_env(name: &str) -> Option<u64> {
-    Some(std::env::var(name).ok()?.parse().unwrap_or_else(|_| panic!("{name} is a whole number")))
 }
 
 /// Runs the seeds on all cores until `each` returns false or all are done.
@@ -49,7 +53,7 @@ fn worlds(
             scope.spawn(move || {
                 loop {
                     let seed = next.fetch_add(1, Relaxed);
-                    if seed >= seeds.end || results.send(world(seed, mutation)).is_err() {
+                    if seed >= seeds.end || results.send((world.run)(seed, mutation)).is_err() {
                         return;
                     }
                 }
@@ -65,9 +69,9 @@ fn worlds(
 }
 
 /// Runs worlds without a deliberate bug.
-fn run_healthy(world: World, seeds: u64) {
+fn run_healthy(world: World) {
     let (mut number, mut total) = (0, Summary::default());
-    let seeds = from_env("SEED").map_or(0..from_env("SEEDS").unwrap_or(seeds), |seed| seed..seed + 1);
+    let seeds = dibs_cases::seeds(world.full_count);
     worlds(world, seeds, Mutation::None, |result| {
         number += 1;
         total += result.unwrap_or_else(|violation| panic!("\n{violation}"));
@@ -78,40 +82,40 @@ fn run_healthy(world: World, seeds: u64) {
     let is_useful = total.wins > number && total.unknown > number && total.restarts > number;
     let has_rare_commands =
         total.draws.min(total.changes).min(total.reminders).min(total.admissions) > number / 50;
-    assert!(is_useful && has_rare_commands || from_env("SEED").is_some());
+    assert!(is_useful && has_rare_commands || dibs_cases::single_seed().is_some());
 }
 
 #[test]
 fn nothing_acknowledged_is_ever_lost() {
-    run_healthy(server, 2_000);
+    run_healthy(SERVER);
 }
 
 #[test]
 fn nodes_never_contradict_each_other() {
-    run_healthy(cluster, 500);
+    run_healthy(CLUSTER);
 }
 
 /// Returns the first violation that the mutation causes and `is_meant` accepts.
 fn find_violation(world: World, mutation: Mutation, mut is_meant: impl FnMut(&str) -> bool) {
     let mut found = None;
-    worlds(world, 0..3_000, mutation, |result| {
+    worlds(world, world.usual_seeds(), mutation, |result| {
         found = result.err().filter(|violation| is_meant(&violation.what));
         found.is_none()
     });
-    let violation = found.unwrap_or_else(|| panic!("3,000 worlds with {mutation:?} did not show its fault"));
+    let violation = found.unwrap_or_else(|| panic!("the worlds with {mutation:?} did not show its fault"));
     println!("{mutation:?}: SEED={} {}", violation.seed, violation.what);
 }
 
 /// The simulation must detect this: the disk loses acknowledged records.
 #[test]
 fn a_disk_that_does_not_sync_is_found_out() {
-    find_violation(server, Mutation::FsyncIgnored, |what| what.starts_with("lost: a client was told"));
+    find_violation(SERVER, Mutation::FsyncIgnored, |what| what.starts_with("lost: a client was told"));
 }
 
 /// The simulation must detect this: a replaced issuer writes rows a second time.
 #[test]
 fn a_ledger_without_fencing_is_found_out() {
-    for world in [server, cluster] {
+    for world in [SERVER, CLUSTER] {
         find_violation(world, Mutation::EpochIgnored, |what| what.contains("ledger"));
     }
 }
@@ -119,14 +123,14 @@ fn a_ledger_without_fencing_is_found_out() {
 /// The simulation must detect this: a caller gets the verdict of another record.
 #[test]
 fn nodes_without_tickets_are_found_out() {
-    find_violation(cluster, Mutation::TicketsIgnored, |what| what.ends_with("is another's"));
+    find_violation(CLUSTER, Mutation::TicketsIgnored, |what| what.ends_with("is another's"));
 }
 
 /// The simulation must detect this: a node that is behind does not find what another one has acknowledged.
 #[test]
 fn nodes_that_answer_from_an_old_copy_are_found_out() {
     let mut missing = vec!["is not found", "is unknown", "its retry is told"];
-    find_violation(cluster, Mutation::EndIgnored, |what| {
+    find_violation(CLUSTER, Mutation::EndIgnored, |what| {
         missing.retain(|fault| !what.contains(fault));
         missing.is_empty()
     });
@@ -136,20 +140,21 @@ fn nodes_that_answer_from_an_old_copy_are_found_out() {
 #[test]
 fn simulation_detects_the_faults_of_rules_1() {
     let mut missing = vec!["the retry", "not open yet", "has no codes for"];
-    worlds(server, 0..500, Mutation::OldRules, |result| {
+    worlds(SERVER, SERVER.usual_seeds(), Mutation::OldRules, |result| {
         if let Err(violation) = result {
             missing.retain(|fault| !violation.what.contains(fault));
         }
         !missing.is_empty()
     });
-    assert_eq!(missing, [""; 0], "500 worlds with the old rules did not show these faults");
+    assert_eq!(missing, [""; 0], "the worlds with the old rules did not show these faults");
 }
 
 #[test]
 fn same_seed_gives_the_same_summary() {
-    for seed in 0..20 {
-        for world in [server, cluster] {
-            let again = || world(seed, Mutation::None).unwrap_or_else(|violation| panic!("\n{violation}"));
+    for seed in dibs_cases::seeds(40) {
+        for world in [SERVER, CLUSTER] {
+            let again =
+                || (world.run)(seed, Mutation::None).unwrap_or_else(|violation| panic!("\n{violation}"));
             assert_eq!(again(), again());
         }
     }

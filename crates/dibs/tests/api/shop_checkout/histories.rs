@@ -414,6 +414,5 @@ fn run_history(seed: u64) {
 
 #[test]
 fn no_history_of_dibs_and_the_shop_spends_a_unit_twice_or_shows_what_the_table_contradicts() {
-    let variable = |name| std::env::var(name).ok().map(|number| number.parse::<u64>().unwrap());
-    variable("SEED").map_or(0..variable("SEEDS").unwrap_or(8), |seed| seed..seed + 1).for_each(run_history);
+    dibs_cases::seeds(20).for_each(run_history);
 }

@@ -60,7 +60,7 @@ mod disk {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
+    #![proptest_config(ProptestConfig::with_cases(dibs_cases::count(64)))]
 
     /// The number and size of batches must not change the content of the tables.
     #[test]

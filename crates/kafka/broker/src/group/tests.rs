@@ -386,7 +386,7 @@ impl Simulation {
 
 #[test]
 fn clients_never_get_contradicting_answers() {
-    seeds::run_each(seeds::seeds(1000), |seed| {
+    seeds::run_each(dibs_cases::seeds(1000), |seed| {
         let mut simulation = Simulation::new(seed);
         for _ in 0..300 {
             simulation.step(false);

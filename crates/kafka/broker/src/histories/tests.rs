@@ -9,10 +9,6 @@ use super::{
     simulation::{Simulation, Summary},
 };
 
-fn from_env(name: &str) -> Option<u64> {
-    Some(std::env::var(name).ok()?.parse().unwrap_or_else(|_| panic!("{name} is a whole number")))
-}
-
 /// Prints the seed when a run panics.
 struct NameOnPanic(u64);
 
@@ -38,11 +34,11 @@ fn run_seed(seed: u64, verbose: bool) -> Summary {
 
 #[test]
 fn one_log_explains_everything_that_clients_see() {
-    if let Some(seed) = from_env("SEED") {
+    if let Some(seed) = dibs_cases::single_seed() {
         println!("{:?}", run_seed(seed, true));
         return;
     }
-    let (next, seeds) = (AtomicU64::new(0), from_env("SEEDS").unwrap_or(1_500));
+    let (next, seeds) = (AtomicU64::new(0), dibs_cases::seeds(1_500).end);
     let run = || {
         let mut total = Summary::default();
         while let seed @ 0.. = next.fetch_add(1, Relaxed)

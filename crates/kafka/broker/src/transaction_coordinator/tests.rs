@@ -207,9 +207,9 @@ async fn run_seed(seed: u64) -> usize {
 #[tokio::test(flavor = "multi_thread")]
 async fn write_errors_never_tear_a_transaction() {
     let mut committed = 0;
-    for seed in seeds::seeds(20) {
+    for seed in dibs_cases::seeds(20) {
         let run = tokio::spawn(run_seed(seed));
-        committed += run.await.unwrap_or_else(|e| panic!("WORLD={seed} repeats this run: {e}"));
+        committed += run.await.unwrap_or_else(|e| panic!("SEED={seed} repeats this run: {e}"));
     }
     assert!(committed > 0, "nothing was committed");
 }

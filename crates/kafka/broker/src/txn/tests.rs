@@ -495,7 +495,7 @@ fn committed(offset: i64) -> CommittedOffset {
 
 #[test]
 fn readers_see_exactly_the_committed_transactions() {
-    let seeds = seeds::seeds(300);
+    let seeds = dibs_cases::seeds(300);
     let committed = seeds::run_each(seeds.clone(), |seed| {
         let mut simulation = Simulation::new(seed);
         (0..400).for_each(|_| simulation.step());

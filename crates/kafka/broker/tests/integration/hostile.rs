@@ -45,7 +45,8 @@ fn mutate(rng: &mut fastrand::Rng, frame: &mut Vec<u8>) {
 
 #[test]
 fn malformed_requests_allocate_little_memory() {
-    let rounds = std::env::var("ROUNDS").ok().and_then(|n| n.parse().ok()).unwrap_or(1_000_000);
+    let rounds =
+        std::env::var("ROUNDS").ok().and_then(|n| n.parse().ok()).unwrap_or(dibs_cases::count(1_000_000));
     let samples = samples();
     // The first call reads the table of request formats. It must not count.
     let _ = dibs_broker::read_requests(&[0, 0, 0, 8, 0, 18, 0, 0, 0, 0, 0, 0]);

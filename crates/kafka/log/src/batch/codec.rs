@@ -163,7 +163,9 @@ mod tests {
     /// Packs `mib` MiB of zeros, in one frame or in one frame per MiB.
     fn packed_zeros(codec: u8, mib: usize, one_frame: bool) -> Vec<u8> {
         let mut frame = Vec::new();
-        pack(codec, &vec![0; if one_frame { mib << 20 } else { 1 << 20 }], &mut frame).unwrap();
+        if codec != 4 {
+            pack(codec, &vec![0; if one_frame { mib << 20 } else { 1 << 20 }], &mut frame).unwrap();
+        }
         match codec {
             4 if one_frame => zstd_frame(mib * 8),
             4 => zstd_frame(8).repeat(mib),

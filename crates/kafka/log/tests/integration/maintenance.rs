@@ -408,7 +408,7 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 1_000, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: dibs_cases::count(1_000), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn compaction_does_not_change_what_readers_of_committed_transactions_see(seed in any::<u64>(), steps in vec(step(), 1..120)) {

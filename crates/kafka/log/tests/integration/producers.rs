@@ -556,7 +556,7 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 1_500, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: dibs_cases::count(1_500), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn producers_and_transactions_match_the_model(seed in any::<u64>(), steps in vec(step(), 1..60)) {

@@ -302,7 +302,7 @@ fn a_log_start_that_a_killed_process_has_left_stays_after_a_power_cut() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 4_000, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: dibs_cases::count(4_000), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn committed_records_survive_every_failure_and_power_cut(seed in any::<u64>(), actions in vec(action(), 1..80)) {

@@ -209,8 +209,7 @@ fn work(server: &Server, random: &mut Rng, most: u32) {
 
 #[test]
 fn every_copy_is_a_prefix_of_the_true_history_or_is_refused() {
-    let variable = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
-    let seeds = variable("SEED").map_or(0..variable("SEEDS").unwrap_or(12), |seed| seed..seed + 1);
+    let seeds = dibs_cases::seeds(120);
     let (mut accepted, mut refused) = (0, 0);
     for seed in seeds.clone() {
         println!("SEED={seed}");

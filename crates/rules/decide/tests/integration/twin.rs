@@ -117,13 +117,50 @@ fn compare_states(state: &State, twin: &Twin) {
     }
 }
 
+/// The changes, verdicts and situations that the schedules must reach.
+fn goals() -> Vec<&'static str> {
+    let changes = schedules::settings(false).filter(|setting| setting.can_change()).map(Setting::name);
+    let others = [
+        "a numbered draw",
+        "a late restock",
+        "a draw with two winners",
+        "a reminder",
+        "an end",
+        "a recovered win",
+        "draw_pending",
+        "coupon_expired",
+        "expired",
+        "extended",
+        "hold_limit",
+        "not_cancellable",
+        "a release",
+        "a sweep",
+        "an admission",
+        "queued",
+        "recalled",
+        "redemptions_stopped",
+        "a blocked order",
+        "a deletion",
+        "an outage",
+        "a replacement",
+        "a replacement after a withdrawal",
+        "passes_waitlist",
+    ];
+    changes.chain(others).collect()
+}
+
 /// The comparison with the twin is useless for what the schedules never reach.
 #[test]
 fn schedules_reach_draws_reminders_ends_and_every_change() {
     let (mut runner, schedules) = (TestRunner::deterministic(), schedule());
     let mut reached = BTreeSet::new();
-    // As many as `decide_equals_its_twin` runs.
+    let mut missing = goals();
+    // The full count of `decide_equals_its_twin`.
     for _ in 0..2_000 {
+        missing.retain(|name| !reached.contains(name));
+        if missing.is_empty() {
+            break;
+        }
         let mut state = State::new(7);
         for step in schedules.new_tree(&mut runner).unwrap().current() {
             let deadline = state.campaign("c").and_then(Campaign::first_deadline);
@@ -165,34 +202,6 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
             }
         }
     }
-    let changes = schedules::settings(false).filter(|setting| setting.can_change()).map(Setting::name);
-    let others = [
-        "a numbered draw",
-        "a late restock",
-        "a draw with two winners",
-        "a reminder",
-        "an end",
-        "a recovered win",
-        "draw_pending",
-        "coupon_expired",
-        "expired",
-        "extended",
-        "hold_limit",
-        "not_cancellable",
-        "a release",
-        "a sweep",
-        "an admission",
-        "queued",
-        "recalled",
-        "redemptions_stopped",
-        "a blocked order",
-        "a deletion",
-        "an outage",
-        "a replacement",
-        "a replacement after a withdrawal",
-        "passes_waitlist",
-    ];
-    let missing: Vec<_> = changes.chain(others).filter(|name| !reached.contains(name)).collect();
     assert_eq!(missing, [""; 0]);
 }
 
@@ -231,7 +240,7 @@ fn the_unit_that_was_kept_for_a_reservation_goes_to_the_waitlist() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 2_000, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: dibs_cases::count(2_000), ..ProptestConfig::default() })]
     #[test]
     fn decide_equals_its_twin(steps in schedule(), cut in 0usize..120) {
         let mut state = State::new(7);

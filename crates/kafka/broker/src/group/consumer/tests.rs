@@ -124,7 +124,7 @@ impl Simulation {
             records: Vec::new(),
             committed: BTreeMap::new(),
             newest: 0,
-            verbose: std::env::var("WORLD").is_ok(),
+            verbose: dibs_cases::single_seed().is_some(),
             rng,
         };
         for i in 0..simulation.rng.usize(1..6) {
@@ -182,7 +182,7 @@ impl Simulation {
         self.check();
     }
 
-    /// Prints the steps that assign_as_leader to a failure if `WORLD` selects one seed.
+    /// Prints the steps that assign_as_leader to a failure if `SEED` selects one seed.
     fn print_state(&self, i: usize) {
         if !self.verbose {
             return;
@@ -555,7 +555,7 @@ fn recorded(group: &ConsumerGroup) -> String {
 
 #[test]
 fn no_partition_has_two_owners() {
-    seeds::run_each(seeds::seeds(500), |seed| {
+    seeds::run_each(dibs_cases::seeds(500), |seed| {
         let mut simulation = Simulation::new(seed);
         for _ in 0..300 {
             simulation.step(false);

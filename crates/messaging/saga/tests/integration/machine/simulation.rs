@@ -310,17 +310,11 @@ impl World {
     }
 }
 
-fn seeds(default: u64) -> std::ops::Range<u64> {
-    let number = |name: &str| std::env::var(name).ok().map(|n| n.parse::<u64>().expect("a number"));
-    match number("SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("SEEDS").unwrap_or(default),
-    }
-}
+const FULL_COUNT: u32 = 2_000;
 
 #[test]
 fn every_saga_ends_and_the_databases_agree() {
-    for seed in seeds(2_000) {
+    for seed in dibs_cases::seeds(FULL_COUNT) {
         World::new(seed, false).run().unwrap_or_else(|error| panic!("SEED={seed}: {error}"));
     }
 }
@@ -328,5 +322,5 @@ fn every_saga_ends_and_the_databases_agree() {
 /// A command can arrive after its compensation. Services must remember compensations, and the simulation notices if not.
 #[test]
 fn services_that_forget_compensations_are_found_out() {
-    assert!((0..300).any(|seed| World::new(seed, true).run().is_err()));
+    assert!((0..dibs_cases::count(FULL_COUNT).into()).any(|seed| World::new(seed, true).run().is_err()));
 }

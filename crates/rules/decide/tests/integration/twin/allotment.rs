@@ -290,7 +290,7 @@ fn with_params(
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: dibs_cases::count(400), ..ProptestConfig::default() })]
     #[test]
     fn decide_equals_the_twin_of_allotments((create, steps) in schedule(), cut in 0usize..150) {
         compare(&create, steps, cut);
@@ -298,7 +298,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: dibs_cases::count(300), ..ProptestConfig::default() })]
     /// Draws, restores, changes and all other commands meet an allotment. The counters of a snapshot are computed from its wins.
     #[test]
     fn counters_follow_the_wins_under_all_commands(

@@ -167,7 +167,7 @@ fn accepted(spec: &CampaignSpec, (setting, value): &(Setting, Json), now: Timest
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 1_000, max_shrink_iters: 100, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: dibs_cases::count(1_000), max_shrink_iters: 100, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn an_accepted_change_has_its_effect(
