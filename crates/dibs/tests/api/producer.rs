@@ -20,8 +20,8 @@ pub(crate) fn message(value: impl AsRef<[u8]>) -> Message {
 }
 
 pub(crate) struct Producer {
-    cluster: Cluster,
-    runtime: Runtime,
+    pub(crate) cluster: Cluster,
+    pub(crate) runtime: Runtime,
 }
 
 impl Producer {

@@ -41,8 +41,16 @@ fn every_node_reports_the_intake_and_a_correction_keeps_the_order() {
         assert!(status["last_error"].as_str().unwrap().contains("memberId"), "{status}");
     }
 
+    let Producer { cluster, runtime } = &producer;
+    let outdated = runtime.block_on(cluster.committed("dibs-intake-c", None)).unwrap();
+
     call(&nodes[2], "POST", "/v1/campaigns/c/change", r#"{"intake_user_field":"memberId"}"#)
         .expect_status(200);
+    for node in nodes {
+        assert_eq!(wait_for_status(node, "ok")["accepted"], 150);
+    }
+    // After a rebalance, the commit of the former node can arrive last.
+    runtime.block_on(cluster.commit_for_ever("dibs-intake-c", &outdated)).unwrap();
     for node in nodes {
         assert_eq!(wait_for_status(node, "ok")["accepted"], 150);
     }

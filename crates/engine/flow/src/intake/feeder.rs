@@ -17,7 +17,7 @@ use futures_util::{
 use metrics::{Counter, counter};
 use tokio::{
     sync::watch,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 use super::{
@@ -38,6 +38,9 @@ const IN_FLIGHT: usize = 4_096;
 const RETRY: Duration = Duration::from_millis(100);
 /// How often an idle feeder checks that its settings are current.
 const IDLE_CHECK: Duration = Duration::from_millis(250);
+/// How often an idle feeder checks that its positions were not overwritten.
+const POSITION_CHECK: Duration = Duration::from_secs(5);
+const POSITION_TIMEOUT: Duration = Duration::from_secs(1);
 /// Longest wait for the backlog of one partition. The other partitions then continue without it.
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -48,6 +51,7 @@ pub(super) struct Feeder {
     sources: Vec<Source>,
     /// The positions that were set last, by partition.
     published: Vec<Option<Position>>,
+    positions_checked_at: Instant,
     /// Submitted and not answered, oldest first.
     unanswered: VecDeque<(TopicClaim, Waiter)>,
     /// The append queue's count of abandoned commands, from before the first unanswered claim.
@@ -107,6 +111,7 @@ impl Feeder {
             task,
             topics: topics.clone(),
             published: vec![None; sources.len()],
+            positions_checked_at: Instant::now(),
             sources,
             unanswered: VecDeque::new(),
             abandoned: 0,
@@ -164,6 +169,7 @@ impl Feeder {
             return Ok(());
         }
         self.settle(0).await?;
+        self.forget_overwritten().await;
         self.publish();
         self.task.idle();
         let any_readable = select_all(self.sources.iter_mut().map(|source| source.reader.readable()));
@@ -295,6 +301,29 @@ impl Feeder {
         self.reading.record(Claim { user, key, params: params.as_deref() }, *submitted_us, Ok(verdict));
         self.delays.record(answered);
         self.task.progress();
+    }
+
+    /// Makes the next [`Feeder::publish`] repair the positions that another node has overwritten.
+    ///
+    /// Nothing fences the last commit of the campaign's former node. On a quiet topic, its old position would show as lag for ever.
+    async fn forget_overwritten(&mut self) {
+        if self.positions_checked_at.elapsed() < POSITION_CHECK {
+            return;
+        }
+        self.positions_checked_at = Instant::now();
+        let Reading { subscription, topic, .. } = &*self.reading;
+        // After a failure, the next check tries again.
+        let Ok(Ok(stored)) =
+            timeout(POSITION_TIMEOUT, self.topics.positions(&subscription.campaign, topic)).await
+        else {
+            return;
+        };
+        // An operator's reset with Kafka's tools has no settings, and stays.
+        for (partition, position) in
+            stored.into_iter().filter(|(_, position)| position.progress.settings.is_some())
+        {
+            self.published[partition as usize] = Some(position);
+        }
     }
 
     /// Sets the position in each partition to the first record whose claim is not answered.
