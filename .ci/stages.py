@@ -95,6 +95,7 @@ STAGES = (
     Stage("build", ".ci/one_build.py", 30 * MINUTE),
     # What experiments and suites need.
     Stage("programs", "cargo build --workspace --locked --bins", 30 * MINUTE),
+    Stage("tests", "cargo test --workspace --locked --no-fail-fast", 40 * MINUTE, True, ("build",)),
     # Clippy uses the time in which the next stages wait. It would lock their target folder, so it has its own.
     Stage(
         "clippy",
@@ -104,7 +105,6 @@ STAGES = (
         is_gate=True,
         is_background=True,
     ),
-    Stage("tests", "cargo test --workspace --locked --no-fail-fast", 40 * MINUTE, True, ("build",)),
     debug_suite("reference", "docs-tools/reference/generate.py --check", 10),
     # These two mostly wait, and the databases leave a processor free.
     debug_suite("docs", "docs-tools/commands/run", 15, "jq", "curl", "sqlite3", *DATABASES, is_background=True),
@@ -121,7 +121,9 @@ STAGES = (
     experiment("broker-crash", "kill-broker --rounds 3", 10, is_gate=True),
     experiment("database-failover", "failover database --quick", 10, "postgresql", is_gate=True),
     experiment("gateway", "gateway", 10, "nginx", is_gate=True),
-    debug_suite("event-page", "INTEROP_LIMIT=1800 browser-tests/event-page/run", 35, *BROWSER, "nginx", is_background=True),
+    debug_suite(
+        "event-page", "INTEROP_LIMIT=1800 browser-tests/event-page/run", 35, *BROWSER, "nginx", is_background=True
+    ),
     debug_suite("console", "INTEROP_LIMIT=1800 browser-tests/console/run", 35, *BROWSER),
     debug_suite("openapi", "interop/run openapi", 20, "venv", is_background=True),
     debug_suite("examples", "examples/check", 40, *EXAMPLES),

@@ -11,7 +11,7 @@ use kafka_protocol::ResponseError;
 
 use super::TransactionCoordinator;
 use crate::{
-    BrokerConfig, seeds,
+    BrokerConfig,
     server::Broker,
     topics::Partition,
     txn::{EPOCH_BUMP, End, Producer},
