@@ -65,3 +65,21 @@ fn every_node_reports_the_intake_and_a_correction_keeps_the_order() {
         });
     }
 }
+
+#[test]
+fn losers_share_their_questions_for_the_end_of_the_log() {
+    const USERS: u64 = 10_000;
+    let Cluster { nodes, kafka } = &Cluster::start();
+    let producer = Producer::connect(&kafka.bootstrap);
+    producer.create_topic("requests", 1);
+    call(&nodes[0], "POST", "/v1/campaigns", r#"{"id":"c","stock":1,"intake_topic":"requests"}"#)
+        .expect_status(201);
+    producer.send("requests", (0..USERS).map(|user| message(user.to_string())));
+    assert_eq!(wait_for_status(&nodes[0], "ok")["accepted"], USERS);
+    for node in nodes {
+        let metrics = call(node, "GET", "/metrics", "");
+        let requests =
+            metrics.text().lines().find_map(|line| line.strip_prefix("dibs_kafka_requests_total ")).unwrap();
+        assert!(requests.parse::<u64>().unwrap() < USERS / 2, "{requests} requests to Kafka");
+    }
+}

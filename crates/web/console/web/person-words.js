@@ -45,7 +45,7 @@ export const words = {
     ],
     nowhereHints: [
       '고객 ID가 맞다면, 위에서 고객이 말한 이벤트를 고르세요. 보낼 답변이 나옵니다.',
-      'Kafka 토픽으로 요청했다가 당첨되지 않은 고객은 검색되지 않습니다.',
+      'Kafka 토픽에서 아직 읽지 않았거나 형식이 잘못된 요청은 검색되지 않습니다.',
       '쿠폰을 사용한 주문의 번호로는 찾을 수 없습니다. Dibs가 사가로 처리한 주문만 주문 번호로 찾습니다.',
       '개인정보를 삭제한 고객은 쿠폰 번호로만 찾을 수 있습니다.',
     ],
@@ -295,7 +295,7 @@ export const words = {
     ],
     nowhereHints: [
       'If the user id is right, choose the customer’s event above to get an answer to send.',
-      'A customer who sent a request by a Kafka topic and lost is not found.',
+      'A request on a Kafka topic is not found while it is unread, or if it is invalid.',
       'The order number of a redemption cannot be searched. Only orders that Dibs runs as sagas can.',
       'Erased users can be found only by a coupon code.',
     ],

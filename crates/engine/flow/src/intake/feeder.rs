@@ -160,7 +160,11 @@ impl Feeder {
         if has_read {
             self.task.progress();
         }
-        while let Some(partition) = self.next_partition() {
+        if self.next_partition().is_some() {
+            // In a cluster, a refusal needs a state that is newer than its request. One round trip covers all that are read.
+            self.reading.flow.partition(self.campaign()).catch_up().await.map_err(|_| Interruption::Retry)?;
+        }
+        while let Some(partition) = self.next_partition().filter(|_| !*stop.borrow()) {
             self.settle(IN_FLIGHT - 1).await?;
             self.check_current()?;
             self.submit_next(partition).await?;
@@ -224,7 +228,7 @@ impl Feeder {
         let (user, key, params) = (user.clone(), key.clone(), params.clone());
         let claim = Claim { user: &user, key: &key, params: params.as_deref() };
         let partition = self.reading.flow.partition(self.campaign()).clone();
-        let submitted = match self.submit_behind_unanswered(&partition, claim) {
+        let submitted = match self.try_submit(&partition, claim) {
             Some(submitted) => submitted,
             None => {
                 self.settle(0).await?;
@@ -252,13 +256,10 @@ impl Feeder {
         Ok(())
     }
 
-    /// Submits a claim while earlier ones are in flight. `None` if it needs their answers first, or if there are none.
-    fn submit_behind_unanswered(&self, partition: &Partition, claim: Claim<'_>) -> Option<Submitted> {
-        if self.unanswered.is_empty() {
-            return None;
-        }
+    /// Refuses a claim, or appends it behind those in flight. `None` if it needs their answers first, or is the first in flight.
+    fn try_submit(&self, partition: &Partition, claim: Claim<'_>) -> Option<Submitted> {
         match partition.peek(self.campaign(), claim) {
-            Gate::Admit => {
+            Gate::Admit if !self.unanswered.is_empty() => {
                 // One lock covers the check and the append, so that no commit can fail between them.
                 let mut queue = partition.append_queue();
                 if queue.abandoned() != self.abandoned {
@@ -266,12 +267,11 @@ impl Feeder {
                 }
                 queue.try_claim(ClaimRecord::new(self.campaign(), claim, "")).ok().map(Submitted::Appended)
             }
-            // In a cluster, the node must catch up with the log before it refuses a claim.
-            Gate::Refuse(verdict) if verdict != Verdict::Paused && partition.cluster.is_none() => {
+            Gate::Refuse(verdict) if verdict != Verdict::Paused => {
                 partition.counters.refused(verdict);
                 Some(Submitted::Refused(verdict))
             }
-            Gate::Refuse(_) | Gate::Wait => None,
+            Gate::Admit | Gate::Refuse(_) | Gate::Wait => None,
         }
     }
 

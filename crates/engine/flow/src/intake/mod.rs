@@ -32,7 +32,7 @@ use futures_util::future::{BoxFuture, OptionFuture, join};
 use tokio::{
     sync::watch,
     task::JoinHandle,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 
 pub use self::{
@@ -53,7 +53,7 @@ use crate::flow::Flow;
 const INTERVAL: Duration = Duration::from_millis(500);
 /// Longest time for which positions wait for the recorder of attempts.
 const RECORDING_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a stopping server waits for positions to be saved.
+/// How long a stopping server waits for the last verdicts, and then for positions to be saved.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Takes claims from the intake topics of all campaigns that this process issues, present and future, until `stop` is true.
@@ -106,8 +106,12 @@ impl Feeders {
             () = supervising => {}
             () = self.stopped() => {}
         }
-        for (_, feeder) in campaigns.into_values().filter_map(|supervised| supervised.feeder) {
-            let _ = feeder.await;
+        let deadline = Instant::now() + STOP_TIMEOUT;
+        for (_, mut feeder) in campaigns.into_values().filter_map(|supervised| supervised.feeder) {
+            if timeout_at(deadline, &mut feeder).await.is_err() {
+                feeder.abort();
+                let _ = feeder.await;
+            }
         }
     }
 
