@@ -35,6 +35,9 @@ pub(crate) fn publish_events(
     // The log has the time of each event. A webhook is slow enough to read it.
     let times = matches!(target, Target::Webhook(_)).then(|| flow.partitions().to_vec());
     let task = flow.health().register(TaskKind::Relay, "");
+    if let (Target::Kafka(brokers), None) = (&target, config.own_topic()) {
+        runtime.spawn(brokers.watch(flow.health().register(TaskKind::Relay, "brokers")));
+    }
     let publish = move || {
         let _running = task.running();
         lower_thread_priority();
@@ -51,11 +54,6 @@ pub(crate) fn publish_events(
                     let time = partitions.get(partition as usize)?.time_of(offset)?;
                     jiff::Timestamp::from_millisecond(time.0).ok()
                 });
-            }
-            let mut stopping = stop.clone();
-            tokio::select! {
-                () = relay.reach_target() => {}
-                _ = stopping.wait_for(|stop| *stop) => return Ok(()),
             }
             relay.run(stop).await
         });

@@ -80,7 +80,11 @@ fn fetch(api: &ApiClient) -> anyhow::Result<Status> {
         Err(error) => return Err(error),
     };
     attention.extend(attention::collect(api, &ledger, &campaigns));
-    let openings::Findings { failures, warnings } = openings::check(api, &campaigns);
+    let openings::Findings { failures, warnings } = if attention::is_ledger_away(&ledger) {
+        openings::Findings::default()
+    } else {
+        openings::check(api, &campaigns)
+    };
     attention.extend(failures);
     campaigns.retain(is_current);
     let backlog = ledger["records_behind"].as_u64();

@@ -10,9 +10,9 @@ use serde_json::json;
 
 use crate::{
     checks::{check, create_campaign, verdict},
-    intake::Shop,
-    producer::message,
-    server::{dibs_command, wait_until},
+    intake::{KAFKA, Shop},
+    producer::{Producer, message},
+    server::{Server, dibs_command, wait_until},
 };
 
 fn wait_for_failing(shop: &Shop, expected: &[&str]) {
@@ -53,6 +53,36 @@ fn a_task_that_no_event_needs_only_warns_in_the_checks() {
     shop.api.claim("summer", "kim").expect_status(201);
     wait_for_failing(&shop, &["attempts"]);
     assert_eq!(verdict(&check(&shop.server, "tasks")), (true, true));
+}
+
+#[test]
+fn the_brokers_of_events_are_missed_before_the_next_event() {
+    let mut brokers = Server::start(&KAFKA);
+    let address = brokers.kafka_address();
+    let shop = Shop::on(Server::start(&[KAFKA, ["--events", &format!("kafka://{address}/wins")]].concat()));
+    let producer = Producer::connect(&address);
+    wait_until("the relay has connected", || producer.has_topic("wins").then_some(()));
+    brokers.kill();
+    wait_until("the outage is reported", || {
+        shop.api.get("/v1/health").text().contains("Kafka cannot be used").then_some(())
+    });
+}
+
+#[test]
+fn lost_sagas_stay_reported_after_their_topic_was_created_again() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "[saga.bill]\nstep = [{ name = 'debit', command = 'wallet' }]").unwrap();
+    let shop = Shop::on(Server::start(&[KAFKA, ["--sagas", file.path().to_str().unwrap()]].concat()));
+    let wait_for_sagas = || {
+        wait_until("the sagas run", || {
+            (shop.producer.has_topic("dibs.sagas") && shop.api.get("/v1/sagas").status == 200).then_some(())
+        });
+    };
+    wait_for_sagas();
+    shop.producer.delete_topic("dibs.sagas");
+    wait_for_sagas();
+    wait_for_failing(&shop, &["sagas"]);
+    assert!(shop.api.get("/v1/health").text().contains("earlier sagas"));
 }
 
 #[test]

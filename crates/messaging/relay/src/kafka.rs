@@ -11,6 +11,8 @@ use dibs_client::{
     ClientConfig, ClientError, Cluster, NewTopic, Producer, ProducerConfig, ProducerRecord, Properties,
     TopicDescription, batch::Header, partition_for_key,
 };
+use dibs_health::Task;
+use futures_util::future::BoxFuture;
 use serde_json::Value;
 use tokio::{
     sync::watch,
@@ -25,6 +27,8 @@ use crate::{
 
 /// Stands for the type of the aggregate in the name of a topic.
 pub const AGGREGATE_TYPE: &str = "{aggregatetype}";
+/// Time between two checks of the brokers, and the time limit of each.
+const WATCH_INTERVAL: Duration = Duration::from_secs(5);
 /// Size in bytes at which a batch is full. Larger batches cost less per event.
 const BATCH_BYTES: usize = 256 << 10;
 /// Time between two checks whether the topics of a slow delivery still exist.
@@ -155,7 +159,30 @@ impl KafkaTarget {
         find_or_create(&self.cluster().await?, &topic).await.map(drop)
     }
 
-    pub(crate) async fn cluster(&mut self) -> Result<Cluster, ClientError> {
+    /// Keeps checking that the brokers respond. Otherwise their outage would show only with the next event, and only on one node.
+    pub fn watch(&self, task: Task) -> BoxFuture<'static, ()> {
+        let mut config = self.connection.clone();
+        (config.request_timeout, config.api_timeout) = (WATCH_INTERVAL, WATCH_INTERVAL);
+        Box::pin(async move {
+            let _running = task.running();
+            let connected = tokio::sync::OnceCell::new();
+            let ask = || async {
+                connected
+                    .get_or_try_init(|| Cluster::connect(config.clone()))
+                    .await?
+                    .topics(Some(&[]), false)
+                    .await
+            };
+            loop {
+                let _ = task
+                    .track(async { ask().await.map_err(|error| format!("Kafka cannot be used: {error}")) })
+                    .await;
+                sleep(WATCH_INTERVAL).await;
+            }
+        })
+    }
+
+    async fn cluster(&mut self) -> Result<Cluster, ClientError> {
         Ok(match &self.cluster {
             Some(cluster) => cluster.clone(),
             None => self.cluster.insert(Cluster::connect(self.connection.clone()).await?).clone(),

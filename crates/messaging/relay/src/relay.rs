@@ -125,24 +125,6 @@ impl Relay {
         Relay { task, ..self }
     }
 
-    /// Waits until the brokers of a Kafka target respond. Without this, a wrong address shows only with the first event.
-    pub fn reach_target(&mut self) -> BoxFuture<'_, ()> {
-        Box::pin(async {
-            let Target::Kafka(kafka) = &mut self.target else { return };
-            loop {
-                let connected = tokio::select! {
-                    connected = kafka.cluster() => connected,
-                    never = report_wait(&mut self.failing, &self.task) => match never {},
-                };
-                let Err(error) = connected else { return };
-                tracing::warn!(%error, "the brokers of the events cannot be reached, trying again");
-                self.task.fail(error);
-                publish_gauge(&self.task);
-                sleep(RETRY).await;
-            }
-        })
-    }
-
     /// Sets a function that returns the JSON of a payload as the service wrote it, or `None` to keep the text. MySQL changes the
     /// spaces and the order of fields in its type `json`.
     #[must_use]

@@ -31,7 +31,7 @@ pub(super) fn collect(api: &ApiClient, ledger: &Value, campaigns: &[Campaign]) -
         ("queue", Ok(campaigns.iter().filter_map(check_queue).collect())),
         ("intake", check_campaigns(api, "intake_failing=true", "The intake topic fails its check", "show")),
         ("draws", check_campaigns(api, "draw=due", "A draw waits for its seed", "draw")),
-        ("events", check_events(api)),
+        ("events", if is_ledger_away(ledger) { Ok(Vec::new()) } else { check_events(api) }),
         ("sagas", check_sagas(api)),
         ("dead_letters", check_dead_letters(api)),
     ];
@@ -43,6 +43,11 @@ pub(super) fn collect(api: &ApiClient, ledger: &Value, campaigns: &[Campaign]) -
         }
     }
     items
+}
+
+/// Whether the database does not respond. The checks that need it would each wait, and then repeat that.
+pub(super) fn is_ledger_away(ledger: &Value) -> bool {
+    ledger["reason"]["error"].is_string()
 }
 
 fn check_ledger(ledger: &Value) -> Vec<String> {

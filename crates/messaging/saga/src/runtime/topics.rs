@@ -58,9 +58,14 @@ pub(crate) async fn watch(
             .await
             .is_ok_and(|found| found.is_none_or(|found| found.id != log.id))
         {
-            return ClientError::Config(format!(
-                "the topic {SAGAS_TOPIC} was deleted, and with it the running sagas"
-            ));
+            let loss = format!(
+                "the topic {SAGAS_TOPIC} was deleted, and the sagas that were running are lost. Find them in your services"
+            );
+            // New sagas continue in a new topic. The loss stays in the registry as an ended task.
+            let lost = node.health.register(TaskKind::Sagas, "earlier sagas");
+            lost.fail(&loss);
+            drop(lost.running());
+            return ClientError::Config(loss);
         }
     }
 }

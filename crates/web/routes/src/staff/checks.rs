@@ -477,7 +477,7 @@ async fn events(app: &RouteState) -> Events {
     };
     let causes = list.causes(CAUSES).await.map_err(|error| error.to_string());
     let refused = causes.map(|causes| causes.iter().map(|cause| cause.count as u64).sum());
-    let (failing_seconds, error) = match (relay.failure, relay.activity) {
+    let (failing_seconds, error) = match (app.flow.health().failure(TaskKind::Relay), relay.activity) {
         (Some(failure), _) => (Some(failure.duration.as_secs().max(1)), Some(failure.cause)),
         (None, Activity::Starting) => (None, Some("the outbox has not been read yet".to_owned())),
         (None, Activity::Standby) => (None, None),
