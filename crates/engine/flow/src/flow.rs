@@ -422,8 +422,6 @@ impl Flow {
         }
         let cause = if self.is_broken() {
             "the log cannot be written any more: restart the server, which verifies it"
-        } else if self.partitions.iter().any(|partition| partition.task.is_stuck()) {
-            "writing the log makes no progress: check the disk"
         } else if !self.partitions.iter().all(|partition| partition.is_answering()) {
             "the shared log accepts no claims"
         } else if self.was_replayed() && !self.is_replayed() {

@@ -73,6 +73,11 @@ impl Health {
         failures.max_by_key(|failure| failure.duration)
     }
 
+    /// Whether a task of this kind has ended, or has had work without progress for [`STALL`].
+    pub fn is_stuck(&self, kind: TaskKind) -> bool {
+        self.prune().iter().any(|entry| entry.kind == kind && entry.task.is_stuck())
+    }
+
     /// Removes the finished tasks, and returns the others.
     fn prune(&self) -> MutexGuard<'_, Vec<Entry>> {
         let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -160,8 +160,7 @@ impl Task {
         self.state().failing_since().map(|since| since.elapsed())
     }
 
-    /// Whether the task has ended, or has had work without progress for [`STALL`].
-    pub fn is_stuck(&self) -> bool {
+    pub(crate) fn is_stuck(&self) -> bool {
         let state = self.state();
         state.ended_at.is_some() || state.stalled_since().is_some()
     }

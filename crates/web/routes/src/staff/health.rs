@@ -8,7 +8,7 @@ use dibs_api::{
     health::{NodeHealth, TaskFailure, TaskHealth, TaskState},
 };
 use dibs_flow::real_now;
-use dibs_health::{Activity, Report};
+use dibs_health::{Activity, Report, TaskKind};
 use dibs_http::{LoginHealth, UserSource};
 use dibs_model::Timestamp;
 
@@ -39,10 +39,14 @@ pub(super) fn is_ready(app: &RouteState) -> bool {
 
 /// Why this node cannot answer claims. `None` if it can, or will as soon as it has replayed the log.
 pub(super) fn claim_failure(app: &RouteState) -> Option<String> {
+    if let Some(failure) = app.flow.claim_failure() {
+        return Some(failure);
+    }
+    if app.flow.health().is_stuck(TaskKind::Decider) {
+        return Some("writing the log makes no progress: check the disk".to_owned());
+    }
     let lacks_keys = matches!(&app.users, UserSource::Jwt(verifier) if !verifier.has_keys());
-    app.flow
-        .claim_failure()
-        .or_else(|| lacks_keys.then(|| "the keys of users' JWTs were not fetched yet".to_owned()))
+    lacks_keys.then(|| "the keys of users' JWTs were not fetched yet".to_owned())
 }
 
 fn describe(Report { kind, subject, activity, failure }: Report) -> TaskHealth {
