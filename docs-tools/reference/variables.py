@@ -27,7 +27,7 @@ OTHER_VARIABLES = {
     "OTEL_SERVICE_NAME": "Name of the service in traces.",
     "OTEL_RESOURCE_ATTRIBUTES": "Further attributes of the service, as `NAME=VALUE,NAME=VALUE`.",
 }
-TEST_VARIABLES = {"UPDATE"}
+TEST_VARIABLES = {"CASES", "UPDATE"}
 
 
 def check_variables(root: Path) -> None:

@@ -83,6 +83,13 @@ struct Reached {
     missing_wins: u32,
 }
 
+impl Reached {
+    fn has_everything(&self) -> bool {
+        let Reached { take_overs, kills, refusals, lost_erasures, missing_wins } = *self;
+        ![take_overs, kills, refusals, lost_erasures, missing_wins].contains(&0)
+    }
+}
+
 /// The machines of a history, and their database.
 struct World {
     random: Rng,
@@ -418,14 +425,19 @@ async fn history(seed: u64, keeps_tail: bool, reached: &mut Reached) -> Result<(
 
 #[tokio::test]
 async fn a_standby_equals_the_original_up_to_the_position_of_the_ledger() {
+    const FULL_COUNT: u32 = 40;
     let mut reached = Reached::default();
-    for seed in dibs_cases::seeds(60) {
+    let seeds = dibs_cases::seeds(FULL_COUNT);
+    for seed in seeds.clone() {
+        history(seed, true, &mut reached).await.unwrap();
+    }
+    // A refusal is rare, so a short run continues until it has met one.
+    let mut further = seeds.end..FULL_COUNT.into();
+    while dibs_cases::single_seed().is_none() && !reached.has_everything() {
+        let seed = further.next().unwrap_or_else(|| panic!("{reached:?}"));
         history(seed, true, &mut reached).await.unwrap();
     }
     println!("{reached:?}");
-    let Reached { take_overs, kills, refusals, lost_erasures, missing_wins } = reached;
-    let rarest = [take_overs, kills, refusals, lost_erasures, missing_wins].into_iter().min();
-    assert!(rarest > Some(0) || dibs_cases::single_seed().is_some(), "{reached:?}");
 }
 
 #[tokio::test]

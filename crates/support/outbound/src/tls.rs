@@ -181,7 +181,7 @@ mod tests {
         fs::write(&saved, format!("\u{feff}{}", include_str!("../../../engine/cluster/testdata/ca.pem")))
             .unwrap();
         assert_eq!(with_file(Vec::new(), saved.path()).unwrap().len(), 1);
-        let error = with_file(Vec::new(), &file("outbound/Cargo.toml")).unwrap_err().to_string();
+        let error = with_file(Vec::new(), &file("support/outbound/Cargo.toml")).unwrap_err().to_string();
         assert!(error.contains("it has no certificate") && error.contains("SSL_CERT_FILE"), "{error}");
     }
 
@@ -199,15 +199,15 @@ mod tests {
     fn unusable_files_are_reported_before_the_first_call() {
         let certificate = file("engine/cluster/testdata/localhost.pem");
         for (key, expected) in [
-            ("cluster/testdata/missing.pem", "cannot read"),
-            ("cluster/testdata/ca.pem", "no unencrypted private key"),
+            ("engine/cluster/testdata/missing.pem", "cannot read"),
+            ("engine/cluster/testdata/ca.pem", "no unencrypted private key"),
             ("dibs/tests/data/p256.pem", "is not a usable key for the certificate"),
         ] {
             let identity = Identity { certificate: certificate.clone(), key: file(key) };
             let error = config(Vec::new(), None, Some(&identity)).unwrap_err().to_string();
             assert!(error.contains(key) == file(key).exists() && error.contains(expected), "{error}");
         }
-        let error = config(Vec::new(), Some(&file("outbound/Cargo.toml")), None).unwrap_err();
+        let error = config(Vec::new(), Some(&file("support/outbound/Cargo.toml")), None).unwrap_err();
         assert!(error.to_string().contains("it has no certificate"), "{error}");
     }
 }

@@ -263,7 +263,7 @@ async fn user_ids_in_an_intake_topic_become_claims_in_the_same_order() {
     assert_eq!(users(coupons_of_c(&ledger_a).await), expected);
     let letters = flow.store().partition("coupon_create-dlt", 0).unwrap();
     let failures: Vec<_> = read_all(&letters).iter().map(failure).collect();
-    assert_eq!(failures[0], (100, "dibs.MalformedUser".into(), "a long has 8 bytes, this has 5".into()));
+    assert_eq!(failures[0], (100, "dibs.MalformedUser".into(), "a long has 8 bytes, this has 5. Dibs cannot read Avro, Protobuf or the wire format of a schema registry".into()));
     assert_eq!((failures.len(), failures[1].0), (2, 101));
     flow.stop().await;
 
