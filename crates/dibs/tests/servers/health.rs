@@ -3,7 +3,7 @@
 mod cases;
 mod valve;
 
-use std::{cell::Cell, collections::BTreeSet, thread};
+use std::{cell::Cell, collections::BTreeSet, sync::Mutex, thread};
 
 use dibs_health::TaskKind;
 use serde_json::{Value, json};
@@ -16,6 +16,9 @@ use crate::{
 };
 
 const STOCK: usize = 5;
+
+/// Servers start one at a time. Dozens that create their tables at once would time out in the database.
+static STARTING: Mutex<()> = Mutex::new(());
 
 /// One way in which a task can fail.
 struct Case {
@@ -40,7 +43,9 @@ struct Event {
 impl Event {
     fn start(case: &Case) -> Event {
         let flags = Vec::from_iter(case.flags.split_whitespace().chain(["--admin-key", ADMIN_KEY]));
+        let turn = STARTING.lock();
         let mut server = Server::start(&flags);
+        drop(turn);
         let kafka = flags.contains(&"--kafka-listen").then(|| server.kafka_address());
         let event = Event { server, kafka, users: Cell::new(0) };
         (case.block)(&event, false);
