@@ -379,7 +379,7 @@ async fn a_client_over_its_quota_is_throttled() {
     broker.stop().await;
 }
 
-/// Checks the sample requests of every API and version in `testdata/requests.hex`. `tests/hostile.rs` and the fuzzer
+/// Checks the sample requests of every API and version in `testdata/requests.hex`. `tests/integration/hostile.rs` and the fuzzer
 /// start from them. `UPDATE=1` regenerates the file.
 #[test]
 fn samples_are_valid_requests() {
