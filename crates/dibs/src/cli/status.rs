@@ -79,6 +79,8 @@ fn fetch(api: &ApiClient) -> anyhow::Result<Status> {
         }
         Err(error) => return Err(error),
     };
+    // A database that is away comes first, because it explains the failures of several tasks.
+    attention.splice(..0, attention::check_database(&ledger));
     attention.extend(attention::collect(api, &ledger, &campaigns));
     let openings::Findings { failures, warnings } = if attention::is_ledger_away(&ledger) {
         openings::Findings::default()

@@ -51,7 +51,7 @@ kinds! {
     /// Records claim attempts.
     Attempts("attempts", "Claim attempts are not recorded")
     /// Tells a standby that this server is alive.
-    Heartbeat("heartbeat", "A standby cannot see that this server is alive")
+    Heartbeat("heartbeat", "This server's heartbeat does not reach the database")
     /// Counts the nodes in Redis.
     Gate("gate", "The nodes do not share their limit of claims in flight")
     /// Saves the time, from which the next start computes its outage.

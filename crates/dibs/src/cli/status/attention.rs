@@ -47,14 +47,16 @@ pub(super) fn collect(api: &ApiClient, ledger: &Value, campaigns: &[Campaign]) -
 
 /// Whether the database does not respond. The checks that need it would each wait, and then repeat that.
 pub(super) fn is_ledger_away(ledger: &Value) -> bool {
-    ledger["reason"]["error"].is_string()
+    check_database(ledger).is_some()
+}
+
+pub(super) fn check_database(ledger: &Value) -> Option<Item> {
+    let error = ledger["reason"]["error"].as_str()?;
+    Some(Item::new("ledger", &format!("The ledger's database does not respond: {error}")))
 }
 
 fn check_ledger(ledger: &Value) -> Vec<String> {
     let mut messages = Vec::new();
-    if let Some(error) = ledger["reason"]["error"].as_str() {
-        messages.push(format!("The ledger's database does not respond: {error}"));
-    }
     if let Some(count) = ledger["refused"]["count"].as_u64() {
         let first = &ledger["refused"]["coupons"][0];
         messages.push(format!(

@@ -21,7 +21,7 @@ use super::{
     codes,
     health::{FREE_BYTES, claim_failure, is_backup_overdue, is_certificate_expiring},
     intake,
-    ledger::Ping,
+    ledger::{Ping, SLOW_US},
     outline,
 };
 use crate::{
@@ -33,8 +33,6 @@ use crate::{
 
 /// Difference between log and clock that customers would notice at the opening, in ms.
 const CLOCK_MS: i64 = 1_000;
-/// Latency of the database above which coupons are written later than usual, in µs.
-const LEDGER_US: u64 = 100_000;
 /// Longest wait for the inspection of the shop's table.
 const TABLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of reasons whose rejected events are counted.
@@ -155,7 +153,7 @@ impl Finding {
             Finding::Certificate { lasts, .. } => lasts,
             Finding::Clock { log_ahead_ms, jump_seconds } => log_ahead_ms <= CLOCK_MS && jump_seconds == 0,
             Finding::Disk(Ok(free_bytes)) => free_bytes >= FREE_BYTES,
-            Finding::Database(Ok(latency)) => latency <= LEDGER_US,
+            Finding::Database(Ok(latency)) => latency <= SLOW_US,
             Finding::Log { is_ready, ready, partitions, .. } => is_ready && ready == partitions,
             Finding::Events(ref events) => events.refused == Some(0) && events.error.is_none(),
             Finding::Intake(ref status) => !status.is_failing(),

@@ -15,6 +15,8 @@ use crate::RouteState;
 
 /// How long a response of the database is valid. All consoles share it.
 const VALID: Duration = Duration::from_secs(2);
+/// Latency of the database above which coupons are written later than usual, in µs.
+pub(super) const SLOW_US: u64 = 100_000;
 /// Longest wait for the database.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -37,11 +39,11 @@ impl LedgerPing {
         {
             return answer.clone();
         }
-        let start = Instant::now();
-        let answer = match tokio::time::timeout(TIMEOUT, (app.host.ping_ledger)()).await {
-            Ok(answer) => answer.map(|()| start.elapsed().as_micros() as u64),
-            Err(_) => Err(format!("no response within {} s", TIMEOUT.as_secs())),
-        };
+        let mut answer = ask(app).await;
+        // One slow response can come from a busy node, or from opening a connection.
+        if answer.as_ref().is_ok_and(|latency| *latency > SLOW_US) {
+            answer = ask(app).await;
+        }
         *latest = Some((Instant::now(), answer.clone()));
         answer
     }
@@ -51,6 +53,14 @@ impl LedgerPing {
         let limited_by = Some(app.flow.issue_limit().name().to_owned());
         let ping = self.ping(app).await;
         LedgerReason { latency_us: ping.clone().ok(), error: ping.err(), limited_by }
+    }
+}
+
+async fn ask(app: &RouteState) -> Ping {
+    let start = Instant::now();
+    match tokio::time::timeout(TIMEOUT, (app.host.ping_ledger)()).await {
+        Ok(answer) => answer.map(|()| start.elapsed().as_micros() as u64),
+        Err(_) => Err(format!("no response within {} s", TIMEOUT.as_secs())),
     }
 }
 
