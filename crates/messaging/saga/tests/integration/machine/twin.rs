@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::machine::log::{Log, empty_nest_reply, machine};
 
-const SAGAS: u64 = 3_000;
+const SAGAS: u32 = 3_000;
 
 /// How a service reacts to an attempt.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -199,7 +199,7 @@ fn actual(seed: u64, text: &str, definition: &Definition) -> (Vec<Attempt>, Saga
 
 #[test]
 fn random_sagas_send_the_commands_of_a_simple_program() {
-    for seed in 0..SAGAS {
+    for seed in dibs_cases::seeds(SAGAS) {
         let (text, definition) = definition(&mut Rng::with_seed(seed));
         let (mut expected, mut actual) = (expected(seed, &definition), actual(seed, &text, &definition));
         // Parallel commands leave before the first of them is answered.
