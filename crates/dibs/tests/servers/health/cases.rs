@@ -157,8 +157,10 @@ fn deleted_intake_topic(flags: String, connect: impl Fn(&Event) -> Producer + 's
     })
 }
 
+/// The failure lasts only if several events time out together. A single one is listed as a rejected event.
 fn unreachable_webhook() -> Case {
-    behind_valve("--events", &Endpoint::start(Tls::Off, &[]).url, Fault::Hang, "no progress")
+    behind_valve("--events", &Endpoint::start(Tls::Off, &[]).url, Fault::Hang, "the target takes no events")
+        .with_work(|event| ["x", "y", "z"].iter().for_each(|id| event.create(&json!({"id": id, "stock": 1}))))
         .with_file("--webhook-secret-file", "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw")
 }
 

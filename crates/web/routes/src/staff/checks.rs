@@ -13,7 +13,7 @@ use dibs_api::{
 };
 use dibs_decide::Phase;
 use dibs_flow::{now, rows::largest_row};
-use dibs_health::{Activity, TaskKind};
+use dibs_health::{Activity, Report, TaskKind};
 use dibs_http::{LoginHealth, Shop};
 use dibs_model::{CampaignSpec, CodeSource, Timestamp, UnusedCoupons};
 
@@ -454,12 +454,14 @@ fn tasks(app: &RouteState) -> Option<Finding> {
     use TaskKind::{Decider, Follower, Issuer, Lease, Relay, Sagas};
     let mut causes = Vec::new();
     let mut is_vital = false;
-    for kind in TaskKind::ALL.iter().filter(|kind| !matches!(kind, Issuer | Relay)) {
-        if let Some(failure) = app.flow.health().failure(*kind) {
+    // One cause can fail several tasks of a kind, and only one of them may name it.
+    for Report { kind, failure, .. } in app.flow.health().reports() {
+        if let Some(failure) = failure.filter(|_| !matches!(kind, Issuer | Relay)) {
             causes.push(format!("{}: {}", kind.effect(), failure.cause));
             is_vital |= matches!(kind, Decider | Follower | Lease | Sagas);
         }
     }
+    causes.dedup();
     (!causes.is_empty()).then_some(Finding::Tasks { causes, is_vital })
 }
 

@@ -19,7 +19,7 @@ pub(super) const FREE_BYTES: u64 = 1 << 30;
 /// Time before the expiry of a certificate from which it needs attention, in days.
 const CERTIFICATE_DAYS: u32 = 7;
 /// Age from which a daily backup is overdue.
-const BACKUP_SECONDS: u32 = 26 * 3_600;
+const BACKUP_HOURS: u32 = 26;
 /// How far the log's time can be ahead of a right clock, in ms.
 const CLOCK_TOLERANCE_MS: i64 = 60_000;
 
@@ -70,12 +70,15 @@ fn describe(Report { kind, subject, activity, failure }: Report) -> TaskHealth {
 fn find_problems(app: &RouteState) -> Vec<String> {
     let log_time = app.flow.partitions().iter().map(|partition| partition.state().now().0).max().unwrap_or(0);
     let conditions = [
-        ((app.host.free_bytes)().is_ok_and(|free| free < FREE_BYTES), "The disk has less than 1 GiB free"),
+        (
+            (app.host.free_bytes)().is_ok_and(|free| free < FREE_BYTES),
+            &*format!("The disk has less than {} GiB free", FREE_BYTES >> 30),
+        ),
         (dibs_clock::jump_ms() > 0, "The system clock has jumped ahead"),
         (log_time > dibs_flow::now().0 + CLOCK_TOLERANCE_MS, "The system clock is behind the log"),
         (
             app.tls.as_ref().is_some_and(|tls| is_certificate_expiring(*tls.validity().end())),
-            "The TLS certificate has less than 7 days left",
+            &format!("The TLS certificate has less than {CERTIFICATE_DAYS} days left"),
         ),
         (
             matches!(&app.users, UserSource::Jwt(verifier) if matches!(verifier.health(), LoginHealth::Refusing(_))),
@@ -89,7 +92,10 @@ fn find_problems(app: &RouteState) -> Vec<String> {
             dibs_takeover::unsettled(&app.flow).iter().any(|campaign| campaign.waits),
             "Campaigns are paused after a restore. See `dibs take-over show`",
         ),
-        ((app.host.last_backup)().is_some_and(is_backup_overdue), "The latest backup is older than 26 hours"),
+        (
+            (app.host.last_backup)().is_some_and(is_backup_overdue),
+            &format!("The latest backup is older than {BACKUP_HOURS} hours"),
+        ),
     ];
     conditions.into_iter().filter(|(holds, _)| *holds).map(|(_, message)| message.to_owned()).collect()
 }
@@ -99,5 +105,5 @@ pub(super) fn is_certificate_expiring(valid_until: Timestamp) -> bool {
 }
 
 pub(super) fn is_backup_overdue(made_at: Timestamp) -> bool {
-    made_at.plus_seconds(BACKUP_SECONDS) < real_now()
+    made_at.plus_seconds(BACKUP_HOURS * 3_600) < real_now()
 }
