@@ -414,3 +414,23 @@ fn a_node_publishes_events_to_the_brokers_of_the_shop() {
         String::from_utf8_lossy(&output.stdout).contains(r#""user":"ann""#).then_some(())
     });
 }
+
+#[test]
+fn the_first_node_waits_while_another_process_creates_tables() {
+    let mut shop = Installation::new("DIBS_TEST_POSTGRES");
+    // The lock holds for a whole database, and must not delay the other tests.
+    shop.log = shop.log.replace("dibs", "postgres");
+    let key = dibs_sql::MIGRATION_LOCK;
+    std::thread::scope(|scope| {
+        // Longer than the time limit of an ordinary statement.
+        let hold = format!("SELECT 1 FROM pg_advisory_xact_lock({key}), pg_sleep(8)");
+        let is_held =
+            format!("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND query = '{hold}'");
+        let shop = &shop;
+        let holder = scope.spawn(move || shop.sql(&hold));
+        wait_until("the lock is held", || {
+            (holder.is_finished() || !shop.sql(&is_held).is_empty()).then_some(())
+        });
+        create(&shop.start("a", &[]), &json!({"id": "c", "stock": 1}));
+    });
+}

@@ -41,6 +41,7 @@ pub(super) async fn create(session: &mut Session) -> Result<(), SqlError> {
     let statements = tables.map(|(name, columns)| {
         format!("CREATE TABLE IF NOT EXISTS {} ({columns}){engine}", session.table(name))
     });
+    session.extend_limit();
     if !session.is_postgres() {
         for statement in &statements {
             session.run(statement).await?;

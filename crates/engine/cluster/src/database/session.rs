@@ -89,6 +89,11 @@ impl Session {
         self.with_connection(async |db| db.run(sql).await).await
     }
 
+    /// Lets statements take longer until the next write, for example while another node creates the tables.
+    pub(super) fn extend_limit(&mut self) {
+        self.limit = LONGEST_LIMIT;
+    }
+
     async fn with_connection<T>(
         &mut self,
         statement: impl AsyncFnOnce(&mut Connection) -> Result<T, SqlError>,
