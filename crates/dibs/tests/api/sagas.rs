@@ -150,7 +150,7 @@ fn the_check_and_the_server_report_a_start_that_cannot_occur() {
     for (topic, kind, events, code, expected) in [
         ("dibs.coupons", "won", "dibs.coupons", 2, Some("The types are created")),
         ("dibs.coupons", "isued", "dibs.coupons", 2, Some(r#"Did you mean "issued"?"#)),
-        ("dibs.coupon", "issued", "dibs.coupons", 2, Some("Did you mean dibs.coupons?")),
+        ("dibs.coupon", "issued", "dibs.coupons", 0, Some("Did you mean dibs.coupons?")),
         ("dibs.orders", "paid", "dibs.coupons", 0, Some("no events to dibs.orders")),
         ("dibs.coupons", "issued", "off", 0, Some("needs --events dibs.coupons")),
         ("wins", "issued", "kafka://127.0.0.1:1/wins", 0, Some("needs --events wins")),

@@ -59,7 +59,7 @@ fn check_type(name: &str) -> Option<String> {
     })
 }
 
-/// The prefix of Dibs is not reserved, so an unknown topic can be the shop's own. Only a misspelling is rejected.
+/// The prefix of Dibs is not reserved, so an unknown topic can be the shop's own. `dibs status` reports it while it is missing.
 fn check_topic(topic: &str, event_topics: &[String]) -> Option<Finding> {
     let typed = topic.strip_prefix(OWN_PREFIX)?.trim_end_matches(DEAD_LETTER_SUFFIX);
     let known = event_topics.iter().map(String::as_str).chain([
@@ -71,7 +71,7 @@ fn check_topic(topic: &str, event_topics: &[String]) -> Option<Finding> {
     let known = Vec::from_iter(known.filter_map(|name| name.strip_prefix(OWN_PREFIX)));
     let why = format!("Dibs publishes no events to {topic}, unless --events names it");
     (!known.contains(&typed)).then(|| match closest(typed, known.into_iter()) {
-        Some(meant) => Finding::Mistake(format!("{why}. Did you mean {OWN_PREFIX}{meant}?")),
+        Some(meant) => Finding::Doubt(format!("{why}. Did you mean {OWN_PREFIX}{meant}?")),
         None => Finding::Doubt(why),
     })
 }
