@@ -16,7 +16,7 @@ CRATES = {
     "reconcile backup dead-letters trace outbound setting-file": "databases docs",
     "takeover clock": "databases crash ledger-faults fresh-seeds",
     "erasure": "databases docs cluster-erasure",
-    "api http routes": "docs reference console event-page openapi examples gateway",
+    "api http routes": "docs reference console event-page openapi openapi-all-cases examples gateway",
     "console sheets": "console event-page packages pictures",
     "rush": "demo docs gateway",
     "broker certificate": "broker-crash kafka-client broker-crash-long kafka-clients fresh-seeds fuzz",
@@ -41,7 +41,7 @@ PATHS = {
     "browser-tests/console/*": "console event-page pictures",
     "browser-tests/event-page/*": "event-page",
     "docs-tools/commands/*": "docs",
-    "interop/openapi/*": "openapi",
+    "interop/openapi/*": "openapi openapi-all-cases",
     "docs-tools/pictures/*": "pictures",
 }
 

@@ -21,8 +21,10 @@ from counts import SKIP, Counts, count
 LIMIT = Path(__file__).resolve().parents[1] / "interop/limit"
 # Lines that are shown from the log of a failed stage.
 TAIL_LINES = 150
-# A failed test with the start of its output, as cargo or one of our suites prints it.
-FAILED_TEST = re.compile(r"^(?:---- .+ stdout ----|FAILED\b.*)(?:\n(?!---- |FAILED|failures:).*){0,6}", re.MULTILINE)
+# A failed test with the start of its output, as cargo or one of our suites prints it, or a panic in its later output.
+FAILED_TEST = re.compile(
+    r"^(?:---- .+ stdout ----|FAILED\b.*|thread .+ panicked at .+)(?:\n(?!---- |FAILED|failures:).*){0,6}", re.MULTILINE
+)
 # Failed tests of each stage that the report repeats.
 REPORTED_TESTS = 5
 VERSION_WIDTH = 14

@@ -13,6 +13,8 @@ from runner import Stage, main
 MINUTE = 60
 DEBUG = '"$CARGO_TARGET_DIR/debug/dibs"'
 RELEASE = '"$CARGO_TARGET_DIR/release/dibs"'
+# These JVMs end before the optimising compiler pays off.
+SHORT_JVM = "JAVA_TOOL_OPTIONS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC'"
 DATABASES = ("postgresql", "mariadb")
 CLUSTER = ("java", "maven", "postgresql", "redis")
 BROWSER = ("chromium-headless-shell", "korean-fonts", "npm", "decoders", "libreoffice")
@@ -96,15 +98,6 @@ STAGES = (
     # What experiments and suites need.
     Stage("programs", "cargo build --workspace --locked --bins", 30 * MINUTE),
     Stage("tests", "cargo test --workspace --locked --no-fail-fast", 40 * MINUTE, True, ("build",)),
-    # Clippy uses the time in which the next stages wait. It would lock their target folder, so it has its own.
-    Stage(
-        "clippy",
-        'nice -n 19 cargo clippy --target-dir "$CARGO_TARGET_DIR/clippy" --workspace --all-targets --test servers'
-        " --locked -- -D warnings",
-        40 * MINUTE,
-        is_gate=True,
-        is_background=True,
-    ),
     debug_suite("reference", "docs-tools/reference/generate.py --check", 10),
     # These two mostly wait, and the databases leave a processor free.
     debug_suite("docs", "docs-tools/commands/run", 15, "jq", "curl", "sqlite3", *DATABASES, is_background=True),
@@ -117,6 +110,14 @@ STAGES = (
         needs=("system", "mysql"),
         packages=(*DATABASES, "pgbouncer", "redis"),
     ),
+    # Clippy uses the time in which the next stages wait. It locks the target folder, so they must not call cargo.
+    Stage(
+        "clippy",
+        "nice -n 19 cargo clippy --workspace --all-targets --test servers --locked -- -D warnings",
+        40 * MINUTE,
+        is_gate=True,
+        is_background=True,
+    ),
     experiment("crash", "crash --rounds 10", 10, is_gate=True),
     experiment("broker-crash", "kill-broker --rounds 3", 10, is_gate=True),
     experiment("database-failover", "failover database --quick", 10, "postgresql", is_gate=True),
@@ -126,7 +127,7 @@ STAGES = (
     ),
     debug_suite("console", "INTEROP_LIMIT=1800 browser-tests/console/run", 35, *BROWSER),
     debug_suite("openapi", "interop/run openapi", 20, "venv", is_background=True),
-    debug_suite("examples", "examples/check", 40, *EXAMPLES),
+    debug_suite("examples", f"{SHORT_JVM} examples/check", 40, *EXAMPLES),
     Stage(
         "failover",
         "KAFKA_TIER=1 " + xtask(f"failover nodes --quick --only 'partition leader' --binary {DEBUG}"),
@@ -140,6 +141,13 @@ STAGES = (
     Stage("macos", ".ci/install macos && .ci/macos", 30 * MINUTE, needs=("system",), packages=("venv",)),
     Stage("all-cases", "CASES=full cargo test --workspace --locked --no-fail-fast", 60 * MINUTE, needs=("build",)),
     Stage("fresh-seeds", ".ci/fresh_seeds.py", 120 * MINUTE, needs=("build",)),
+    Stage(
+        "openapi-all-cases",
+        f"CASES=full DIBS={DEBUG} interop/run openapi",
+        20 * MINUTE,
+        needs=("programs", "system"),
+        packages=("venv",),
+    ),
     experiment("crash-long", "crash --rounds 30", 25),
     experiment("broker-crash-long", "kill-broker --rounds 15", 25),
     experiment("stall", "stall", 10),

@@ -144,10 +144,10 @@ export async function inspect(page, name) {
     () => document.documentElement.scrollWidth - document.documentElement.clientWidth,
   );
   equal(overflow, 0, `${name} is wider than the screen, in pixels`);
-  await page.evaluate(axe);
+  if (!(await page.evaluate(() => 'axe' in globalThis))) await page.evaluate(axe);
   // Without preloading: for elements with a shadow, it needs inline styles, which the pages forbid.
   const found = await page.evaluate(async () =>
-    (await globalThis.axe.run({ preload: false })).violations.map(({ id, nodes }) => [
+    (await globalThis.axe.run({ preload: false, resultTypes: ['violations'] })).violations.map(({ id, nodes }) => [
       id,
       nodes.map(({ html }) => html),
     ]),

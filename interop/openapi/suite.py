@@ -17,7 +17,7 @@ OPTIONS = [
     # Each call runs an event for some seconds.
     "--exclude-path", "/v1/campaigns/{id}/rehearsal",
     "--phases", "examples,coverage,fuzzing",
-    "--max-examples", "40",
+    "--max-examples", "40" if os.environ.get("CASES") == "full" else "4",
     "--continue-on-failure",
     "--suppress-health-check", "all",
     "--seed", "1",

@@ -43,9 +43,12 @@ async fn check_connection_limit(server: Server) {
             format!("SELECT count(*) FROM information_schema.processlist WHERE user = '{}'", place.name)
         }
     };
+    // A busy loop would starve the ledger's thread, which has a low priority.
+    let mut samples = tokio::time::interval(Duration::from_millis(50));
     while !partitions.is_empty() {
+        samples.tick().await;
         most = most.max(admin.number(&sql).await);
-        while partitions.try_join_next().is_some() {}
+        std::iter::from_fn(|| partitions.try_join_next()).for_each(Result::unwrap);
     }
     assert!((1..=CONNECTIONS as i64).contains(&most), "{most} sessions");
 }
