@@ -39,7 +39,7 @@ use crate::{
     shared_log::SharedLog,
     take_over::{SharedLedger, TakeOver, prepare_folder, save_receipts},
     test_clock::TimedParts,
-    test_database::{TestDatabase, check_table_for_tests, is_test_server},
+    test_database::{TestDatabase, check_table_for_tests},
 };
 
 /// How long the start waits for the ledger to open. The server then starts without it.
@@ -252,9 +252,8 @@ async fn open_folder(config: &mut ServerConfig) -> anyhow::Result<(Arc<Store>, O
     {
         data::check_kind(&copy, folder, wants_test_clock)?;
     }
-    let is_test_server = is_test_server(config);
     if let Some(table) = config.coupon_table.as_mut().filter(|_| wants_test_clock) {
-        table.may_be_missing = is_test_server;
+        table.may_be_missing = config.api.admin_key.is_some();
         let password = config.ledger_server.password.as_deref();
         check_table_for_tests(&config.ledger, password, table).await.context(InvalidConfig)?;
     }

@@ -11,7 +11,7 @@ use crate::{config::ServerConfig, ledger::open_ledger};
 /// have left in the shop's table.
 const MARK: &str = "test_server";
 
-/// The database of a test server with an admin key, if it outlives the data folder.
+/// The database of a test server, if it outlives the data folder.
 pub(crate) struct TestDatabase {
     url: DatabaseUrl,
     password: Option<String>,
@@ -24,7 +24,7 @@ impl TestDatabase {
     pub(crate) fn of(config: &ServerConfig, installation: String) -> Option<TestDatabase> {
         let is_in_folder =
             matches!(&config.ledger, DatabaseUrl::Sqlite(file) if file.starts_with(&config.data));
-        (is_test_server(config) && !is_in_folder).then(|| TestDatabase {
+        (config.flow.has_test_clock && !is_in_folder).then(|| TestDatabase {
             url: config.ledger.clone(),
             password: config.ledger_server.password.clone(),
             table: config.coupon_table.clone(),
@@ -92,10 +92,6 @@ impl TestDatabase {
         let Some(table) = &self.table else { return 0 };
         count_shop_rows(db, &self.url, &table.table).await.ok().flatten().unwrap_or(0)
     }
-}
-
-pub(crate) fn is_test_server(config: &ServerConfig) -> bool {
-    config.flow.has_test_clock && config.api.admin_key.is_some()
 }
 
 /// Rejects a coupon table with more rows than tests have written. They may be real, and a log with a test clock would end them.

@@ -80,7 +80,7 @@ fn a_test_server_waits_for_its_table_and_takes_the_ledger_of_a_stopped_or_killed
         win(&shop.start(TEST), user);
         assert_eq!(shop.rows(), [1, rows]);
     }
-    shop.expect_refusal(&["--test-clock"], "another installation");
+    shop.expect_refusal(&[], "another installation");
     shop.db.execute_batch("INSERT INTO wallet VALUES ('c', 'real')").unwrap();
     shop.expect_refusal(TEST, "they may be real");
 }

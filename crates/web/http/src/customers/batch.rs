@@ -3,7 +3,7 @@
 use std::{future::ready, sync::Arc};
 
 use axum::{Extension, extract::State, response::Response};
-use dibs_api::claims::{BATCH_CLAIMS, BatchedClaim, ClaimBatch};
+use dibs_api::batch::{BATCH_CLAIMS, BatchedClaim, ClaimBatch};
 use dibs_model::command::write_json_number;
 use futures_util::{
     FutureExt,
@@ -60,7 +60,7 @@ fn set_key(headers: &mut HeaderMap, key: Option<String>) -> Result<(), Problem> 
     Ok(())
 }
 
-/// The JSON of [`dibs_api::claims::BatchResults`]. The replies are JSON already.
+/// The JSON of [`dibs_api::batch::BatchResults`]. The replies are JSON already.
 fn results_json(replies: impl Iterator<Item = Reply>) -> Vec<u8> {
     let mut json = br#"{"results":["#.to_vec();
     let mut unsent_headers = HeaderMap::new();

@@ -1,10 +1,9 @@
 //! The routes of customers, and of the checkout that takes their coupons.
 
 use dibs_api::{
+    batch::{BatchResults, ClaimBatch},
     campaigns::{CampaignStatus, Choices, LaterRound, Lean},
-    claims::{
-        BatchResults, CancelledClaim, ClaimBatch, ClaimOfUser, ClaimRequest, Confirm, Extend, WhichWin, Win,
-    },
+    claims::{CancelledClaim, ClaimOfUser, ClaimRequest, Confirm, Extend, WhichWin, Win},
     coupons::{AtStore, CancelCoupon, CouponScope, Coupons, Redeem, SymbolText, Symbols, Unredeem},
     live::Opening,
 };

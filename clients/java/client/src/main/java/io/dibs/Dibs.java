@@ -60,7 +60,7 @@ public final class Dibs implements AutoCloseable {
         return retries.run("claim", key, timeout -> batcher.send(entry, timeout)).toClaimResult();
     }
 
-    /** Returns a user's latest win or place on the waitlist. */
+    /** Returns a user's latest win or place on the waitlist. Unlike {@link #couponsOf}, it does not read uses from your own table. */
     public Optional<ClaimResult> findClaim(String campaign, String user) {
         Response response = call("showClaim", Request.get("campaigns", campaign, "claims", user));
         return response.unless("no_claim").map(Response::toClaimResult);

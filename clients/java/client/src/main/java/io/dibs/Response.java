@@ -48,7 +48,8 @@ record Response(int status, JsonObject body) {
         String message = isOfDibs() ? text("detail", text("title", "")) : "this response is not from Dibs. Check its URL and your proxy";
         return new RejectedException(status, outcome(), switch (outcome()) {
             case "no_such_route" -> "check the URL of Dibs. It must be the main port of a server that is not older than this library";
-            case "admin_key_required" -> "the API key is missing, unknown, revoked or expired";
+            case "admin_key_required" -> "the API key (dibs.key or dibs.operator-key) is missing, unknown, revoked or expired";
+            case "wrong_role" -> message + ". Claims use dibs.key, and changes of a campaign use dibs.operator-key";
             default -> message;
         });
     }

@@ -45,7 +45,8 @@ public final class DibsTestServer {
     public void advance(Duration time) {
         String moved = send(request("clock/advance").POST(HttpRequest.BodyPublishers.ofString("{\"seconds\":" + time.toSeconds() + "}")));
         if (JsonParserFactory.getJsonParser().parseMap(moved).get("waiting_coupons") instanceof Number waiting && waiting.longValue() > 0) {
-            throw new IllegalStateException("The database has rejected the rows of some coupons: " + send(request("ledger")));
+            throw new IllegalStateException("The database has rejected the rows of some coupons. If they need a member or a policy, "
+                    + "commit that first: a @Transactional test never commits.\n" + send(request("ledger")));
         }
     }
 

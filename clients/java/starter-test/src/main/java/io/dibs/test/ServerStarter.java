@@ -8,6 +8,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.regex.Pattern;
 import javax.sql.DataSource;
 import org.jspecify.annotations.Nullable;
 import org.slf4j.LoggerFactory;
@@ -18,6 +19,9 @@ import org.springframework.context.event.ContextRefreshedEvent;
 
 /** Starts the test server of a context as soon as its database is known. */
 final class ServerStarter implements BeanPostProcessor, ApplicationListener<ContextRefreshedEvent> {
+    /** The server checks the table's columns only after it has found no real rows. */
+    private static final Pattern TABLE_MISFIT = Pattern.compile("dibs: .*the coupon table .* cannot be written");
+
     private final DibsTestServer server = new DibsTestServer(this::describe);
     private final AutoConfigureDibs settings;
     private final ConfigurableApplicationContext context;
@@ -32,7 +36,7 @@ final class ServerStarter implements BeanPostProcessor, ApplicationListener<Cont
         return server;
     }
 
-    /** This runs before migrations and scripts fill the coupon table. Dibs could not tell their rows from real ones. */
+    /** This runs before Hibernate can drop a table with real rows, and before scripts add rows that would look real. */
     @Override
     public Object postProcessAfterInitialization(Object bean, String name) {
         boolean isWanted = settings.database() && (settings.dataSource().isEmpty() || settings.dataSource().equals(name));
@@ -41,6 +45,9 @@ final class ServerStarter implements BeanPostProcessor, ApplicationListener<Cont
             try {
                 server.reset();
             } catch (IllegalStateException failure) {
+                if (!TABLE_MISFIT.matcher(failure.getMessage()).find()) {
+                    throw failure;
+                }
                 // Hibernate may be about to replace the table of an earlier run. The next start reports a lasting failure.
                 LoggerFactory.getLogger(getClass()).debug("Dibs starts again after the schema is created", failure);
             }

@@ -9,7 +9,7 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
-/** Warns once for each operation that is called inside a transaction. */
+/** Warns once for each operation that is called inside a transaction, or with an open JPA session. */
 final class TransactionWarning implements CallListener {
     private static final Logger LOG = LoggerFactory.getLogger(TransactionWarning.class);
 
@@ -21,6 +21,9 @@ final class TransactionWarning implements CallListener {
             LOG.warn("Dibs was called ({}) inside the transaction {}. The call holds a database connection while it waits, "
                     + "and a rollback does not undo it. Call Dibs outside of @Transactional.",
                     operation, Objects.toString(TransactionSynchronizationManager.getCurrentTransactionName(), "of this thread"));
+        } else if (!TransactionSynchronizationManager.getResourceMap().isEmpty() && reported.add(operation)) {
+            LOG.warn("Dibs was called ({}) with an open database session. After a query, that holds a connection while the call waits. "
+                    + "Set spring.jpa.open-in-view=false.", operation);
         }
     }
 }

@@ -75,6 +75,14 @@ class DibsAutoConfigurationTest {
     }
 
     @Test
+    void a_call_with_an_open_session_warns(CapturedOutput output) {
+        TransactionSynchronizationManager.bindResource(this, "session");
+        runner.run(context -> context.getBean(Dibs.class).status("c"));
+        TransactionSynchronizationManager.unbindResource(this);
+        assertThat(output).contains("open-in-view");
+    }
+
+    @Test
     void a_url_without_a_scheme_and_a_timeout_without_a_unit_fail_the_start() {
         for (String property : List.of("dibs.url=localhost:8080", "dibs.timeout=5")) {
             runner.withPropertyValues(property).run(context -> assertThat(context).getFailure().hasMessageContaining("of Dibs"));
