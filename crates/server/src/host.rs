@@ -53,12 +53,9 @@ pub(crate) fn host_functions(
                 })
             }
         }),
-        has_rows: Box::new({
+        table_warning: Box::new({
             let ledger = ledger.clone();
-            move |keys| {
-                let ledger = ledger.clone();
-                Box::pin(async move { ledger.has_rows(keys).await.map_err(|error| error.to_string()) })
-            }
+            move || ledger.table_warning()
         }),
         coupon_table: config.coupon_table.clone(),
         read_rows: Box::new({

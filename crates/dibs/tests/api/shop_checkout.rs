@@ -4,7 +4,6 @@ mod changes;
 mod grants;
 mod histories;
 mod keys;
-mod statuses;
 mod versions;
 mod views;
 

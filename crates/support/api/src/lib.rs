@@ -31,7 +31,6 @@ macro_rules! names {
     };
 }
 
-pub mod batch;
 pub mod brakes;
 pub mod campaigns;
 pub mod claims;

@@ -8,7 +8,7 @@ use dibs_sql::{Dialect, TextRow, TransientCause};
 
 use super::{
     column::{Column, Kind, Members},
-    layout::{NO_TABLE, TableLayout},
+    layout::TableLayout,
     settings::CouponTable,
     source::Source,
 };
@@ -86,18 +86,16 @@ impl CouponTable {
                 "no column of the coupon table shows a cancellation, so no coupon can be cancelled or return. Map cancelled or cancelled_at, or set checkout_reads_expiry = true"
             );
         }
-        if inspected.is_ok() {
-            self.warnings().for_each(|warning| tracing::warn!(table = self.table.name, "{warning}"));
+        if let Ok((TableLayout { name, warning: Some(warning), .. }, _)) = &inspected {
+            tracing::warn!(table = name, "{warning}");
         }
-        let is_missing =
-            matches!(&inspected, Err(OpenError::CouponTable { problem, .. }) if **problem == *NO_TABLE);
         match inspected {
             Ok((layout, Some(problem))) if is_known => {
                 tracing::warn!("{}", self.misfit(problem));
                 Ok(layout)
             }
             Ok((layout, problem)) => problem.map_or(Ok(layout), |problem| Err(self.misfit(problem))),
-            Err(error @ OpenError::CouponTable { .. }) if is_known || is_missing && self.may_be_missing => {
+            Err(error @ OpenError::CouponTable { .. }) if is_known => {
                 let error =
                     LedgerError::Transient { cause: TransientCause::Busy, detail: error.to_string().into() };
                 Err(OpenError::Prepare { ledger, error })

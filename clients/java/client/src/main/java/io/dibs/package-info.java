@@ -1,5 +1,0 @@
-/** The client of Dibs. Start with {@link io.dibs.Dibs}. */
-@NullMarked
-package io.dibs;
-
-import org.jspecify.annotations.NullMarked;

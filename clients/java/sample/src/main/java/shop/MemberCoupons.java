@@ -1,7 +1,0 @@
-package shop;
-
-import org.springframework.data.jpa.repository.JpaRepository;
-
-interface MemberCoupons extends JpaRepository<MemberCoupon, Long> {
-    long countByPolicyIdAndStatusNot(long policyId, String status);
-}
