@@ -454,7 +454,7 @@ fn tasks(app: &RouteState) -> Option<Finding> {
     use TaskKind::{Decider, Follower, Issuer, Lease, Relay, Sagas};
     let mut causes = Vec::new();
     let mut is_vital = false;
-    // One cause can fail several tasks of a kind, and only one of them may name it.
+    // The oldest failure of a kind can be a mere symptom, so all failures are listed.
     for Report { kind, failure, .. } in app.flow.health().reports() {
         if let Some(failure) = failure.filter(|_| !matches!(kind, Issuer | Relay)) {
             causes.push(format!("{}: {}", kind.effect(), failure.cause));
