@@ -131,6 +131,9 @@ pub fn json_of(setting: Setting, value: campaign::Value) -> Value {
             let mut json: Value = serde_json::from_str(&text).unwrap_or_default();
             let times = match setting {
                 Setting::Rounds => {
+                    if let Some(Value::String(zone)) = json.get_mut("midnight_zone") {
+                        zone.truncate(Zone::name_in(zone).len());
+                    }
                     json.get_mut("at").and_then(Value::as_array_mut).into_iter().flatten().collect()
                 }
                 Setting::ChoiceTimes => {
@@ -210,6 +213,8 @@ struct Rounds {
     weekdays: Option<Vec<String>>,
     /// How long each round is open.
     open_seconds: Option<u32>,
+    /// No round stays open beyond midnight in this time zone, such as `Asia/Seoul`.
+    midnight_zone: Option<String>,
     /// Keys for groups of rounds: their length, or the first round of each group.
     periods: Option<BTreeMap<String, Value>>,
 }

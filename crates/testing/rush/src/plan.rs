@@ -123,7 +123,9 @@ fn read_definition(file: &Path, round_seconds: u32) -> Result<Value, String> {
         let length = |list: Value| list.as_array().map(|list| list.len() as u64);
         let (listed, daily) = (rounds.remove("at").and_then(length), rounds.remove("daily").and_then(length));
         let days = rounds.remove("days").and_then(|days| days.as_u64());
-        rounds.retain(|field, _| !matches!(field.as_str(), "zone" | "from" | "weekdays" | "open_seconds"));
+        rounds.retain(|field, _| {
+            !matches!(field.as_str(), "zone" | "from" | "weekdays" | "open_seconds" | "midnight_zone")
+        });
         rounds.insert("every_seconds".to_owned(), round_seconds.into());
         if let Some(count) = listed.or(daily.zip(days).map(|(daily, days)| daily.saturating_mul(days))) {
             rounds.insert("count".to_owned(), count.into());

@@ -5,7 +5,7 @@ use alloc::{boxed::Box, format, string::String, vec::Vec};
 use serde_json::Value as Json;
 
 use super::json::{Parsed, number, object, word};
-use crate::{Timestamp, limits};
+use crate::{Timestamp, Zone, limits};
 
 /// Longest round and longest distance between rounds, in seconds (366 days).
 const LONGEST: u32 = 366 * 86_400;
@@ -16,6 +16,8 @@ pub struct Rounds {
     starts: Starts,
     /// `None` if a round lasts until the next one begins.
     open_seconds: Option<u32>,
+    /// No round stays open beyond midnight in this zone.
+    midnight_zone: Option<Zone>,
     periods: Vec<(Box<str>, Period)>,
 }
 
@@ -42,6 +44,7 @@ impl Rounds {
             "count",
             "at",
             "open_seconds",
+            "midnight_zone",
             "periods",
             "daily",
             "zone",
@@ -69,7 +72,10 @@ impl Rounds {
             ));
         }
         let periods = fields.get("periods").map(parse_periods).transpose()?.unwrap_or_default();
-        Ok(Rounds { starts, open_seconds, periods })
+        let zone =
+            |json: &Json| json.as_str().and_then(Zone::parse).ok_or("midnight_zone must be a time zone");
+        let midnight_zone = fields.get("midnight_zone").map(zone).transpose()?;
+        Ok(Rounds { starts, open_seconds, midnight_zone, periods })
     }
 
     /// Number of rounds.
@@ -85,9 +91,9 @@ impl Rounds {
         if let Starts::At(times) = &self.starts { Some(times[0]) } else { None }
     }
 
-    /// Whether each round is open until the next one begins.
-    pub(crate) fn last_until_next(&self) -> bool {
-        self.open_seconds.is_none()
+    /// Whether only the start of the next round can make a round end earlier in one of these than in the other.
+    pub(crate) fn both_last_until_next(&self, other: &Rounds) -> bool {
+        self.open_seconds.or(other.open_seconds).is_none() && self.midnight_zone == other.midnight_zone
     }
 
     pub(crate) fn start(&self, opens_at: Timestamp, round: u32) -> Timestamp {
@@ -100,10 +106,12 @@ impl Rounds {
     }
 
     pub(crate) fn end(&self, opens_at: Timestamp, round: u32) -> Timestamp {
-        match self.open_seconds {
-            Some(seconds) => self.start(opens_at, round).plus_seconds(seconds),
+        let start = self.start(opens_at, round);
+        let end = match self.open_seconds {
+            Some(seconds) => start.plus_seconds(seconds),
             None => self.start(opens_at, round + 1),
-        }
+        };
+        self.midnight_zone.as_ref().map_or(end, |zone| end.min(zone.end_of_days(start, 1)))
     }
 
     /// Reads the number of a round from `first` on.

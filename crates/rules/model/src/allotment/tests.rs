@@ -135,3 +135,13 @@ fn the_time_selects_the_round() {
     assert_eq!(spec.next_opening(Timestamp(11_000)), None);
     assert_eq!(spec.values()[&Setting::Rounds], Value::json(&rounds));
 }
+
+#[test]
+fn a_round_ends_with_the_next_one_or_at_midnight() {
+    const HOUR: i64 = 3_600_000;
+    // 11:00 and 17:00 in Seoul, and 11:00 three days later.
+    let at = [2, 8, 74].map(|hours| hours * HOUR);
+    let spec = spec(&json!({"rounds": {"at": at, "midnight_zone": "Asia/Seoul 0:540"}})).unwrap();
+    assert_eq!([1, 2, 3].map(|round| spec.round_end(round).0 / HOUR), [8, 15, 87]);
+    assert_eq!(spec.ends_at(), Timestamp(87 * HOUR));
+}

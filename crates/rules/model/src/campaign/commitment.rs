@@ -82,10 +82,9 @@ impl<'a> Commitment<'a> {
 
     /// The latest round can stay open until the next one begins, whenever that is.
     fn is_open_until_next(&self, changed: &CampaignSpec, round: u32) -> bool {
-        [self.spec, changed].iter().all(|spec| {
-            spec.allotment.rounds().is_some_and(|rounds| rounds.last_until_next())
-                && self.now < spec.round_end(round)
-        })
+        let rounds = self.spec.allotment.rounds().zip(changed.allotment.rounds());
+        rounds.is_some_and(|(old, new)| old.both_last_until_next(new))
+            && self.now < self.spec.round_end(round).min(changed.round_end(round))
     }
 
     /// More rounds a day would shorten a week of 7 rounds.

@@ -15,7 +15,7 @@ use std::{collections::BTreeMap, fmt, sync::LazyLock};
 use dibs_api::Time;
 use dibs_flow::now;
 use dibs_model::{
-    Allotment, CampaignId, CampaignSpec, RULES, Setting, SpecChange, SpecError, Timestamp, Zone,
+    Allotment, CampaignId, CampaignSpec, RULES, Setting, SpecChange, SpecError, Timestamp,
     allotment::Limit,
     campaign::{Fallback, Kind, SettingValues, Value},
 };
@@ -323,7 +323,8 @@ fn values(members: Members, for_null: fn(Kind) -> Option<Value>) -> Result<Setti
         let value = match member {
             None => for_null(setting.info().kind),
             Some(Member::Plain(Value::Text(name))) if setting == Setting::ValidZone && !name.is_empty() => {
-                Some(zone(&name)?)
+                let invalid = |why| invalid_field("valid_zone", format!("valid_zone: {why}"));
+                Some(Value::text(rounds::zone_for_log(&name).map_err(invalid)?))
             }
             Some(Member::Plain(value)) => Some(value),
             Some(Member::Time(text)) => Some(Value::Time(time(setting.name(), &text)?)),
@@ -351,19 +352,6 @@ fn values(members: Members, for_null: fn(Kind) -> Option<Value>) -> Result<Setti
 fn object(members: &BTreeMap<String, serde_json::Value>) -> Value {
     let json = serde_json::to_string(members).expect("it was read from JSON");
     Value::text(if members.is_empty() { "" } else { &json })
-}
-
-/// A zone as the log has it, with its offsets from 2020 to 2070. The last one holds for ever.
-fn zone(name: &str) -> Result<Value, Problem> {
-    const YEARS: [jiff::Timestamp; 2] =
-        [jiff::Timestamp::constant(1_577_836_800, 0), jiff::Timestamp::constant(3_155_760_000, 0)];
-    let zone =
-        dibs_api::zone(name).map_err(|why| invalid_field("valid_zone", format!("valid_zone: {why}")))?;
-    let changes = zone.following(YEARS[0]).take_while(|change| change.timestamp() < YEARS[1]);
-    let changes =
-        changes.map(|change| (Timestamp(change.timestamp().as_millisecond()), change.offset().seconds()));
-    let offsets = [(Timestamp(0), zone.to_offset(YEARS[0]).seconds())].into_iter().chain(changes);
-    Ok(Value::text(Zone::text_of(zone.iana_name().unwrap_or(name), offsets)))
 }
 
 /// Labels as the log has them.

@@ -55,6 +55,7 @@ pub(crate) fn value(setting: Setting) -> BoxedStrategy<Value> {
             "{}",
             r#"{"every_seconds":20,"open_seconds":8,"count":500}"#,
             r#"{"at":[12000,15000,40000]}"#,
+            r#"{"at":[12000,15000,70000],"midnight_zone":"Z 0:1439"}"#,
         ]),
         Setting::Choices => json(&["{}", r#"{"store":["a","b"]}"#]),
         Setting::Limits => json(&[

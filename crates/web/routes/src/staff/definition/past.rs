@@ -7,7 +7,7 @@ use dibs_model::{
 };
 use serde_json::{Map, Value as Json};
 
-use super::rounds::FIELDS as DAILY;
+use super::rounds::{FIELDS as DAILY, MIDNIGHT_ZONE};
 
 /// A campaign before a change.
 pub(crate) struct Stored {
@@ -40,7 +40,13 @@ pub(super) fn keep(values: &mut SettingValues, stored: &Stored, now: Timestamp) 
         values.insert(Setting::ValidZone, before[&Setting::ValidZone].clone());
     }
     let begun = committed_rounds.filter(|_| stored.has(Rule::Corrections)).unwrap_or(0);
-    if let (Some(new), Some(old)) = (rounds(values), rounds(&before)) {
+    if let (Some(mut new), Some(old)) = (rounds(values), rounds(&before)) {
+        if let (Some(Json::String(new)), Some(Json::String(old))) =
+            (new.get_mut(MIDNIGHT_ZONE), old.get(MIDNIGHT_ZONE))
+            && Zone::name_in(new) == Zone::name_in(old)
+        {
+            new.clone_from(old);
+        }
         let kept = if has_same_times(&new, &old) {
             Json::from(old)
         } else {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use dibs_model::{Timestamp, limits::ROUNDS};
+use dibs_model::{Timestamp, Zone, limits::ROUNDS};
 use jiff::civil::{Date, Time};
 use serde::Deserialize;
 use serde_json::Value;
@@ -11,6 +11,7 @@ use serde_json::Value;
 const DAYS: usize = 3_660;
 /// The fields of `Daily`. The log keeps them beside its list.
 pub(super) const FIELDS: [&str; 5] = ["daily", "zone", "from", "days", "weekdays"];
+pub(super) const MIDNIGHT_ZONE: &str = "midnight_zone";
 const WEEKDAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 
 /// The same local times on each day.
@@ -28,13 +29,17 @@ struct Daily {
 pub(super) fn for_log(mut rounds: Value) -> Result<(Value, Option<Timestamp>), String> {
     let Some(fields) = rounds.as_object_mut() else { return Ok((rounds, None)) };
     let mut end = None;
+    if let Some(Value::String(zone)) = fields.get_mut(MIDNIGHT_ZONE) {
+        *zone = zone_for_log(zone)?;
+    }
     let listed = fields.get("at").map(listed_times).transpose()?;
     let times = if FIELDS.iter().any(|name| fields.contains_key(*name)) {
         let daily = FIELDS.iter().filter_map(|name| Some((*name, fields.get(*name)?.clone())));
         let mut times = Daily::deserialize(Value::from_iter(daily))
             .map_err(|error| format!("daily needs a list of times, zone, from and days: {error}"))?
             .times()?;
-        end = times.pop().map(Timestamp).filter(|_| !fields.contains_key("open_seconds"));
+        let has_ends = ["open_seconds", MIDNIGHT_ZONE].iter().any(|name| fields.contains_key(*name));
+        end = times.pop().map(Timestamp).filter(|_| !has_ends);
         // A response has both.
         if listed.is_some_and(|listed| listed != times) {
             return Err("daily and at give different times. Set only one of them".into());
@@ -47,6 +52,18 @@ pub(super) fn for_log(mut rounds: Value) -> Result<(Value, Option<Timestamp>), S
     };
     fields.insert("at".into(), times.into());
     Ok((rounds, end))
+}
+
+/// A zone as the log has it, with its offsets from 2020 to 2070. The last one holds for ever.
+pub(super) fn zone_for_log(name: &str) -> Result<String, String> {
+    const YEARS: [jiff::Timestamp; 2] =
+        [jiff::Timestamp::constant(1_577_836_800, 0), jiff::Timestamp::constant(3_155_760_000, 0)];
+    let zone = dibs_api::zone(name)?;
+    let changes = zone.following(YEARS[0]).take_while(|change| change.timestamp() < YEARS[1]);
+    let changes =
+        changes.map(|change| (Timestamp(change.timestamp().as_millisecond()), change.offset().seconds()));
+    let offsets = [(Timestamp(0), zone.to_offset(YEARS[0]).seconds())].into_iter().chain(changes);
+    Ok(Zone::text_of(zone.iana_name().unwrap_or(name), offsets))
 }
 
 fn listed_times(at: &Value) -> Result<Vec<i64>, String> {
