@@ -75,7 +75,9 @@ def run_tsc(pages: list[Path], skipped: set[Path], api_types: Path, is_strict: b
     if not pages:
         return ""
     project = api_types.with_name("tsconfig.json")
-    options = {"noImplicitAny": is_strict, "paths": {"dibs-openapi": [str(api_types)]}}
+    # The console also serves a module of the event page.
+    folders = sorted({str(page.resolve().parent) for page in pages})
+    options = {"noImplicitAny": is_strict, "paths": {"dibs-openapi": [str(api_types)]}, "rootDirs": folders}
     files = [str(page.resolve()) for page in pages]
     settings = {"extends": str(SETTINGS / "tsconfig.json"), "compilerOptions": options, "files": files}
     project.write_text(json.dumps(settings))

@@ -88,5 +88,5 @@ export const state = (page, wanted) => page.locator(`dibs-button[data-state=${wa
 // The text of dibs.js, which runs alone and without a browser.
 export const clientScript = async ({ url }) =>
   process.env.WEB
-    ? readFileSync(join(process.env.WEB, '../event/dibs.js'), 'utf8')
+    ? readFileSync(join(process.env.WEB, '../event/dibs-client.js'), 'utf8')
     : (await fetch(`${url}/dibs.js`)).text();

@@ -20,7 +20,7 @@ async function cost(paths, user) {
 const micros = {
   live: await cost(['v1/campaigns/c/live']),
   menu: await cost(['v1/refused-events', 'v1/sagas?state=needs_attention&limit=1000', 'v1/dead-letters', 'v1/health']),
-  page: await cost(['e/c', 'dibs-page.css', 'dibs-button.css', 'dibs-button.js', 'dibs.js', 'dibs-scenes.js', 'dibs-view.js', 'dibs-visitor.js', 'dibs-words.js', 'dibs-icon.svg'], 'ann'),
+  page: await cost(['e/c', 'dibs-page.css', 'dibs-button.css', 'dibs-button.js', 'dibs-client.js', 'dibs-schedule.js', 'dibs-scenes.js', 'dibs-view.js', 'dibs-visitor.js', 'dibs-words.js', 'dibs-icon.svg'], 'ann'),
   own: await cost(['v1/campaigns/c/claims/me'], 'ann'),
   status: await cost(['v1/campaigns/c/status'], 'ann'),
 };

@@ -151,6 +151,8 @@ fn npm(out: &Path) -> anyhow::Result<PathBuf> {
         ("dibs.d.ts", include_str!("../../deploy/package/npm/dibs.d.ts")),
         ("dibs-button.js", include_str!("../../crates/web/console/event/dibs-button.js")),
         ("dibs-button.d.ts", include_str!("../../deploy/package/npm/dibs-button.d.ts")),
+        ("dibs-client.js", include_str!("../../crates/web/console/event/dibs-client.js")),
+        ("dibs-schedule.js", include_str!("../../crates/web/console/event/dibs-schedule.js")),
         ("dibs-scenes.js", include_str!("../../crates/web/console/event/dibs-scenes.js")),
         ("dibs-view.js", include_str!("../../crates/web/console/event/dibs-view.js")),
         ("dibs-visitor.js", include_str!("../../crates/web/console/event/dibs-visitor.js")),

@@ -3,27 +3,32 @@
 use std::{env, fs, io, path::Path};
 
 fn main() -> io::Result<()> {
-    list(&["web", "vendor"], "files.rs")?;
-    list(&["event"], "event_files.rs")
+    // The console describes a schedule in the words of the event page.
+    list(
+        &[files_in("web")?, files_in("vendor")?, vec!["event/dibs-schedule.js".into()]].concat(),
+        "files.rs",
+    )?;
+    list(&files_in("event")?, "event_files.rs")
 }
 
-fn list(folders: &[&str], output: &str) -> io::Result<()> {
+fn files_in(folder: &str) -> io::Result<Vec<String>> {
+    println!("cargo::rerun-if-changed={folder}");
+    fs::read_dir(folder)?.map(|file| Ok(format!("{folder}/{}", file?.file_name().display()))).collect()
+}
+
+fn list(paths: &[String], output: &str) -> io::Result<()> {
     let mut rows = Vec::new();
-    for folder in folders {
-        println!("cargo::rerun-if-changed={folder}");
-        for file in fs::read_dir(folder)? {
-            let name = file?.file_name().to_string_lossy().into_owned();
-            let media = match name.rsplit_once('.') {
-                Some((_, "js")) => "SCRIPT",
-                Some((_, "css")) => "STYLE",
-                Some((_, "html")) => "HTML",
-                Some((_, "svg")) => "IMAGE",
-                _ => continue,
-            };
-            let content =
-                format!(r#"include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/{folder}/{name}"))"#);
-            rows.push(format!(r#"("{name}", {media}, {content})"#));
-        }
+    for path in paths {
+        let name = path.rsplit('/').next().unwrap_or(path);
+        let media = match name.rsplit_once('.') {
+            Some((_, "js")) => "SCRIPT",
+            Some((_, "css")) => "STYLE",
+            Some((_, "html")) => "HTML",
+            Some((_, "svg")) => "IMAGE",
+            _ => continue,
+        };
+        let content = format!(r#"include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/{path}"))"#);
+        rows.push(format!(r#"("{name}", {media}, {content})"#));
     }
     // All nodes must make the same tag from them.
     rows.sort();

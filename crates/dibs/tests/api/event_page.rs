@@ -75,7 +75,7 @@ fn a_page_without_scripts_tells_why_a_limit_or_condition_refuses() {
     let rounds = json!({"every_seconds": 86_400, "count": 2});
     for (definition, words) in [
         (json!({"id": "a", "stock": 9, "choices": {"store": ["x"]}}), "Please choose first"),
-        (json!({"id": "b", "stock": 9, "require": {"grade": ["gold"]}}), "You cannot take part"),
+        (json!({"id": "b", "stock": 9, "require": {"grade": ["gold"]}}), "not eligible"),
         (
             json!({"id": "c", "stock": 9, "rounds": rounds, "limits": [{"per": ["round"], "max": 1}]}),
             "of this round",

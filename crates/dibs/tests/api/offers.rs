@@ -44,7 +44,7 @@ pub(crate) fn check_pages(api: &Api<'_>) {
     put_page(api, "offer", &json!({"benefit": "a".repeat(70_000)})).expect_problem(413, "too_large");
     assert_eq!(api.get_as_admin("/v1/campaigns/offer/page").expect_status(200), page);
     send(api, "POST", "/v1/pictures", b"<svg onload='alert(1)'/>").expect_problem(422, "invalid_request");
-    send(api, "POST", "/v1/pictures", &[PNG, &[0; 512 * 1024]].concat()).expect_problem(413, "too_large");
+    send(api, "POST", "/v1/pictures", &[PNG, &[0; 960 * 1024]].concat()).expect_problem(413, "too_large");
     // This server cannot know who presses.
     let checks = api.get_as_admin("/v1/campaigns/offer/checks").expect_status(200);
     let button = checks["checks"].as_array().unwrap().iter().find(|check| check["name"] == "page").unwrap();

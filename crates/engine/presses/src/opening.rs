@@ -8,7 +8,7 @@ pub const STEP_MS: i64 = 10;
 const STEPS: usize = 1_000;
 /// Largest number of first attempts.
 const MAX_PRESSES: usize = 1_500;
-/// How long after the first refusal a win still belongs to the opening, in µs. Later ones got a coupon that somebody gave back.
+/// How long after an attempt its record can still arrive, in µs.
 const SETTLED_US: i64 = 5_000_000;
 
 /// What the records tell about an opening so far.
@@ -26,8 +26,8 @@ pub struct Opening {
     pub presses: Vec<FirstPress>,
     /// Number of people who pressed in each step.
     pub crowd: Vec<u32>,
-    last_win: Option<LastCoupon>,
-    first_refusal_us: Option<i64>,
+    /// The latest attempt that has won.
+    pub last_win: Option<LastCoupon>,
     /// Number of first attempts to keep.
     wanted: usize,
 }
@@ -67,14 +67,8 @@ impl Opening {
             presses: Vec::new(),
             crowd: vec![0; STEPS],
             last_win: None,
-            first_refusal_us: None,
             wanted: people.div_ceil(each) as usize,
         }
-    }
-
-    /// The attempt that got the last coupon, if somebody came too late or `is_sold_out`.
-    pub fn last_coupon(&self, is_sold_out: bool) -> Option<LastCoupon> {
-        self.last_win.filter(|_| is_sold_out || self.first_refusal_us.is_some())
     }
 
     /// Numbers the attempts by their arrival. Needed if several nodes have numbered their own attempts.
@@ -89,11 +83,10 @@ impl Opening {
         }
     }
 
-    /// Whether later records change nothing.
-    pub(crate) fn is_final(&self) -> bool {
-        let recorded_us = self.recorded_until_us - self.opened_at_us;
-        recorded_us > STEPS as i64 * STEP_MS * 1_000 + SETTLED_US
-            && self.first_refusal_us.is_some_and(|refusal| recorded_us > refusal + SETTLED_US)
+    /// Whether later records change nothing, as long as the campaign stays sold out since this time.
+    pub(crate) fn is_final(&self, sold_out_at_us: i64) -> bool {
+        self.recorded_until_us
+            > sold_out_at_us.max(self.opened_at_us + STEPS as i64 * STEP_MS * 1_000) + SETTLED_US
     }
 
     /// Adds a record of this campaign.
@@ -111,13 +104,8 @@ impl Opening {
             "waitlisted" => "waitlisted",
             _ => "sold_out",
         };
-        if verdict == "won" {
-            let in_time = self.first_refusal_us.is_none_or(|refusal| after_us < refusal + SETTLED_US);
-            if in_time && self.last_win.is_none_or(|last| after_us >= last.after_us) {
-                self.last_win = Some(LastCoupon { after_us, number });
-            }
-        } else {
-            self.first_refusal_us = Some(self.first_refusal_us.map_or(after_us, |first| first.min(after_us)));
+        if verdict == "won" && self.last_win.is_none_or(|last| after_us >= last.after_us) {
+            self.last_win = Some(LastCoupon { after_us, number });
         }
         if (number - 1).is_multiple_of(self.each) {
             let press = FirstPress { after_us, number, verdict };
@@ -166,14 +154,12 @@ mod tests {
         for number in (1..=10).rev() {
             opening.add(&press(number, number as i64 * 1_000 - 1_500, "won"));
         }
-        assert_eq!(opening.last_coupon(false), None);
         for number in 11..=20 {
             opening.add(&press(number, 20_000, "sold_out"));
         }
-        // A repetition, and a coupon that somebody gave back an hour later.
+        // A repetition.
         opening.add(&PressRecord { count: 5, ..press(11, 20_000, "sold_out") });
-        opening.add(&press(21, 3_600_000_000, "won"));
-        assert_eq!(opening.last_coupon(false), Some(LastCoupon { after_us: 8_500, number: 10 }));
+        assert_eq!(opening.last_win, Some(LastCoupon { after_us: 8_500, number: 10 }));
         let numbers: Vec<u64> = opening.presses.iter().map(|press| press.number).collect();
         assert_eq!(numbers, (1..=13).collect::<Vec<_>>());
         assert_eq!(opening.presses[0], FirstPress { after_us: 0, number: 1, verdict: "won" });

@@ -57,7 +57,6 @@ struct Followed {
     opening: Opening,
     position: Position,
     read_at: Option<Instant>,
-    is_final: bool,
 }
 
 /// The attempts of a user in a campaign.
@@ -110,7 +109,7 @@ impl PressReader {
         self.cluster.get_or_try_init(|| Cluster::connect(self.client.clone())).await
     }
 
-    /// Returns what is known about the opening of a campaign. `opened_at_us` is in µs since the epoch.
+    /// Returns what is known about the opening of a campaign. Times are in µs since the epoch.
     ///
     /// # Errors
     /// If the topic cannot be read.
@@ -118,6 +117,7 @@ impl PressReader {
         &'a self,
         campaign: &'a str,
         opened_at_us: i64,
+        sold_out_at_us: Option<i64>,
         stock: u64,
     ) -> ClientFuture<'a, Opening> {
         Box::pin(async move {
@@ -130,16 +130,16 @@ impl PressReader {
                     opening: Opening::new(opened_at_us, stock),
                     position: Position::default(),
                     read_at: None,
-                    is_final: false,
                 };
                 openings.entry(campaign.into()).or_insert_with(|| Arc::new(AsyncMutex::new(new()))).clone()
             };
             let mut followed = followed.lock().await;
-            if !followed.is_final && followed.read_at.is_none_or(|at| at.elapsed() >= SHARED) {
+            let is_final = sold_out_at_us.is_some_and(|at| followed.opening.is_final(at));
+            if !is_final && followed.read_at.is_none_or(|at| at.elapsed() >= SHARED) {
                 self.follow(campaign, &mut followed).await?;
             }
             let mut opening = followed.opening.clone();
-            if followed.is_final {
+            if is_final {
                 opening.recorded_until_us = self.recorder.recorded_until_us();
             }
             if self.is_shared {
@@ -164,7 +164,7 @@ impl PressReader {
             .await?;
         }
         followed.opening.recorded_until_us = recorded_until_us;
-        (followed.read_at, followed.is_final) = (Some(Instant::now()), followed.opening.is_final());
+        followed.read_at = Some(Instant::now());
         Ok(())
     }
 

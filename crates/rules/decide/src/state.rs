@@ -276,7 +276,7 @@ impl State {
     pub fn next_opening(&self, now: Timestamp, seconds: u32) -> Option<&Campaign> {
         let until = now.plus_seconds(seconds);
         self.due(until).find(|campaign| {
-            let reopening = campaign.reopens_at().filter(|at| now < *at);
+            let reopening = campaign.reopens_after(now);
             reopening.or_else(|| campaign.spec().next_opening(now)).is_some_and(|at| at <= until)
         })
     }

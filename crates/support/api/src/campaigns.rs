@@ -256,6 +256,22 @@ pub struct Overview {
     pub states: BTreeMap<&'static str, usize>,
     /// Those that open or have opened around now come first.
     pub campaigns: Vec<Campaign>,
+    /// More about each of these campaigns, by its ID.
+    pub summaries: BTreeMap<String, CampaignSummary>,
+}
+
+/// What a list shows of a campaign's page and results.
+#[skip_serializing_none]
+#[derive(Serialize, JsonSchema)]
+pub struct CampaignSummary {
+    /// `benefit` of its page.
+    pub benefit: Option<Value>,
+    /// When it opened or will open. Absent for a draft that opens when it is published.
+    pub started_at: Option<Time>,
+    /// Units of all issued coupons, including cancelled ones. A coupon and its replacement count once.
+    pub won: u64,
+    /// Units that are used. Absent if the shop's table has the uses, which only the results read.
+    pub used: Option<u64>,
 }
 
 /// The definition of a campaign.

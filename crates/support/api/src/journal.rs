@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_with::skip_serializing_none;
 
-use crate::Time;
+use crate::{Time, claims::CancelReason};
 
 /// A field before and after a write. In the journal, a value above 8 KiB is `{"omitted_bytes":N}`.
 #[derive(Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -113,7 +113,7 @@ pub struct CampaignChange {
     #[serde(flatten)]
     pub signature: Signature,
     /// For `restock`: number of added coupons. For `reduce`: of removed ones. For `recover`: number of wins. For `settle`: coupons that stay unsold.
-    /// For `make_links`: number of links.
+    /// For `make_links` and `withdraw_links`: number of links.
     pub units: Option<u64>,
     /// For `restock`, `reduce` and a part: the keys that it has named.
     pub per: Option<BTreeMap<String, String>>,
@@ -123,9 +123,23 @@ pub struct CampaignChange {
     pub removed: Option<u64>,
     /// For `unredeem` and `cancel`: the coupon.
     pub rank: Option<u32>,
+    /// The coupons that it concerns. A replacement lists the old one first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub coupons: Vec<ChangedCoupon>,
+    /// For `cancel`: why staff have cancelled the coupon.
+    pub cancel_reason: Option<CancelReason>,
     /// The fields that got another value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<Difference>,
+}
+
+/// A coupon in the history of a campaign.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct ChangedCoupon {
+    /// Its rank.
+    pub rank: u32,
+    /// Its owner.
+    pub user: String,
 }
 
 impl CampaignChange {
@@ -140,12 +154,14 @@ impl CampaignChange {
             imported: None,
             removed: None,
             rank: None,
+            coupons: Vec::new(),
+            cancel_reason: None,
             changes: Vec::new(),
         }
     }
 }
 
-const CHANGES: [&str; 26] = [
+const CHANGES: [&str; 30] = [
     "create",
     "open",
     "sold_out",
@@ -172,6 +188,10 @@ const CHANGES: [&str; 26] = [
     "unredeem",
     "cancel",
     "grant",
+    "make_links",
+    "withdraw_links",
+    "download_winners",
+    "download_codes",
 ];
 
 /// Recent actions of staff.
@@ -241,4 +261,6 @@ const ACTIONS: &[&str] = &[
     "advance_clock",
     "grant",
     "delete_draft",
+    "download_winners",
+    "download_codes",
 ];

@@ -81,6 +81,8 @@ pub struct Session {
     pub signed_in: bool,
     /// Whether there are API keys. Without them, only browsers on the machine of the server are signed in.
     pub keys_exist: bool,
+    /// How long a sign-in lasts.
+    pub sign_in_days: u32,
     /// Role of the API key.
     pub role: Option<Role>,
     /// Name of the API key. Absent if none is needed.

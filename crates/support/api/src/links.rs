@@ -58,6 +58,9 @@ pub struct MakeLinks {
     /// Accepted for compatibility. It has no effect.
     #[serde(default)]
     pub allow_similar: bool,
+    /// The users are testers, whose ids fix no `id_kind`. Their links win real coupons, and only `all` withdraws them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub for_test: bool,
 }
 
 /// Personal links. A dry run has none.

@@ -213,6 +213,8 @@ pub struct Live {
     pub started_at: Option<Time>,
     /// When the latest winner claimed.
     pub last_win_at: Option<Time>,
+    /// When the last free unit went, by the log. Only with `all_taken`.
+    pub sold_out_at: Option<Time>,
     /// Open event streams of this campaign on this node.
     pub watching: usize,
     /// Absent if attempts are not recorded, or if the campaign opened before this node started.

@@ -70,6 +70,8 @@ pub struct PersonInCampaign {
     pub started_at: Option<Time>,
     /// When the latest winner claimed.
     pub last_win_at: Option<Time>,
+    /// When the last free unit went, by the log. Only with `all_taken`.
+    pub sold_out_at: Option<Time>,
     /// The place on the waitlist.
     pub waitlist_position: Option<u64>,
     /// The entry of the user in the current draw, before and after it.
@@ -141,7 +143,7 @@ pub struct PressOfUser {
     pub used_by_other: Option<Vec<String>>,
     /// What the first of them chose.
     pub choice: Option<std::collections::BTreeMap<String, String>>,
-    /// With `sold_out` and a choice, for the first 20 entries of a page: when the last unit for that choice went.
+    /// With `sold_out`, for the first 20 entries of a page: when the last unit for this attempt went.
     pub sold_out_at: Option<Time>,
     /// Number of attempts.
     pub count: u64,

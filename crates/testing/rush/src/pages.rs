@@ -13,11 +13,12 @@ use crate::tally::{Tally, lock};
 use crate::wire::encode_segment;
 
 /// What a browser loads with the page.
-pub(crate) const FILES: [&str; 9] = [
+pub(crate) const FILES: [&str; 10] = [
     "dibs-page.css",
     "dibs-button.css",
     "dibs-button.js",
-    "dibs.js",
+    "dibs-client.js",
+    "dibs-schedule.js",
     "dibs-scenes.js",
     "dibs-view.js",
     "dibs-visitor.js",

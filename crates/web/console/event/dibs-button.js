@@ -4,7 +4,7 @@
 // page; `lang`; `sign-in`, `pay` and `shop`, links; `url`, the address of Dibs, if this script comes from elsewhere;
 // `choice`, such as `store=a&item=b`; `quantity`. What has `slot="coupon"` is shown with a coupon. With `offer`, which
 // the event page sets, the element shows the offer, lets the customer choose, and keeps a copy of the coupons.
-import { Dibs, hasTurn } from './dibs.js';
+import { Dibs, hasTurn } from './dibs-client.js';
 import { countdown, draw, inOrder, paintSymbols } from './dibs-scenes.js';
 import { allowsSeveral, LAST_SECONDS, openingOfChoice, viewOf } from './dibs-view.js';
 import { Visitor } from './dibs-visitor.js';
@@ -93,7 +93,8 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       this[name] = value;
     }
     const language = this.closest('[lang]')?.getAttribute('lang') || navigator.language;
-    this.#words = words[language.startsWith('ko') ? 'ko' : 'en'];
+    // The event page gets only its own language.
+    this.#words = words[language.startsWith('ko') ? 'ko' : 'en'] ?? Object.values(words)[0];
     this.#offer = JSON.parse(this.getAttribute('offer') ?? 'null');
     const url = new URL(this.getAttribute('url') ?? import.meta.url, document.baseURI);
     // The event page has this for browsers without scripts.

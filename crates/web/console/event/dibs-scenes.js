@@ -1,10 +1,13 @@
 // What the button shows in each state. The preview of the console draws the same scenes.
 //
-// Before the press, the offer comes first, and after it the answer. The main button is always last, and has the brand
-// colour only if it leads to a coupon. Every function takes a view: see dibs-view.js. The view of the preview has no
-// `has` and no `next`.
+// Before the press, the offer comes first, and the state is in the fixed bar, where no picture can hide it. After the
+// press, the answer comes first.
+//
+// The main button is always last, and has the brand colour only if it leads to a coupon. Every function takes a view:
+// see dibs-view.js. The view of the preview has no `has` and no `next`.
+import { dailyWords, endWords, hourWords, periodWords, timeWords } from './dibs-schedule.js';
 
-const DAY = 86_400_000;
+const HOUR = 3_600_000;
 // More values than this get a field to search them.
 const FEW_CHOICES = 6;
 
@@ -21,27 +24,6 @@ const text = (name, content, attributes) => tag(name, escape(content), attribute
 const two = (number) => String(Math.floor(number)).padStart(2, '0');
 const own = (names, key) => (Object.hasOwn(names ?? {}, key) ? names[key] : undefined);
 const nameOf = ({ t, offer }, key) => own(offer?.names, key) ?? own(t.names, key) ?? key;
-
-function hour({ t }, time) {
-  const at = new Date(time),
-    hours = at.getHours(),
-    minutes = at.getMinutes();
-  if (!t.halves) return `${two(hours)}:${two(minutes)}`;
-  return `${t.halves[Math.sign(hours - 12) + 1]} ${hours > 12 ? hours - 12 : hours}시${minutes ? ` ${minutes}분` : ''}`;
-}
-
-function day({ t, now }, time) {
-  const at = new Date(time),
-    isOn = (other) => at.toDateString() === new Date(other).toDateString();
-  if (isOn(now) || isOn(now + DAY)) return isOn(now) ? t.today : t.tomorrow;
-  const year = at.getFullYear() === new Date(now).getFullYear() ? undefined : 'numeric';
-  return at.toLocaleDateString(t.locale, { year, month: 'short', day: 'numeric', weekday: 'short' }).replace(' (', '(');
-}
-
-const when = (view, time) => `${day(view, time)} ${hour(view, time)}`;
-// An end at midnight is the whole day before it.
-const last = (view, end) =>
-  /^00:00/.test(new Date(end).toTimeString()) ? day(view, Date.parse(end) - 1) : when(view, end);
 
 // At most two units, so that it fits a week as well as a minute.
 export function countdown(t, ms) {
@@ -65,8 +47,19 @@ function waitWords({ t, waitOf }, win) {
   const step = seconds < 330 ? 10 : 60;
   const rounded = Math.round(seconds / step) * step;
   const parts = [rounded / 3_600, (rounded / 60) % 60, rounded % 60].map(Math.floor);
-  const spans = parts.map((n, unit) => n && join([n, t.spans[unit + 1]], t.halves ? '' : ' '));
+  const spans = parts.map((n, unit) => n && join([n, t.spans[unit + 1]], t.locale === 'ko' ? '' : ' '));
   return fill(t.about, { time: join(spans, ' ') });
+}
+
+// How far a queued win has come, in the steps of its wait.
+function progress({ t, campaign, now, waitOf }, win) {
+  const wait = Math.round(waitOf(win) / 10_000) * 10_000;
+  const known = win.queue_number - campaign?.admitted - 1;
+  const ahead = wait === Infinity ? known : Math.min(known, Math.floor((wait / 60_000) * campaign?.pace_per_minute));
+  const percent = Math.round(100 - (100 * wait) / (now + waitOf(win) - Date.parse(win.claim?.timestamp)));
+  const bar =
+    percent <= 100 && `<progress max="100" value="${Math.max(2, percent)}" aria-label="${t.turnIn}"></progress>`;
+  return [bar, ahead > 0 && note(fill(t.ahead, { n: ahead }))];
 }
 
 const big = (label, value) => tag('p', [text('span', label), value], 'class="big"');
@@ -129,16 +122,8 @@ function limitWords(view, isPersonal) {
         fill(t.per.other, { name: nameOf(view, key) }),
     );
     const amount = fill(countsWins ? t.times : t.units, { n: max });
-    return join(t.halves ? [keys, amount] : [amount, keys], ' ');
+    return join(t.locale === 'ko' ? [keys, amount] : [amount, keys], ' ');
   });
-}
-
-// A daily event ends on the day of its last opening, although that round can stay open into the next day.
-function period(view, { opens_at: start, closes_at: end, daily, last_opens_at: lastStart }) {
-  const lastDay = daily && lastStart && day(view, lastStart);
-  const from = start && (daily ? day : when)(view, start);
-  const to = lastDay && !(end && day(view, end) === lastDay) ? lastDay : end && last(view, end);
-  return from && to ? `${from} ~ ${to}` : (from || to) && fill(to ? view.t.upTo : view.t.from, { time: to || from });
 }
 
 // The rules with the times of the chosen values, which narrow those of the campaign.
@@ -151,16 +136,6 @@ function rulesOfChoice({ offer: { rules }, pick }) {
   return { ...rules, valid_from, valid_until, ...(!rules.daily && { opens_at, closes_at }) };
 }
 
-function dailyWords(view, { daily, rounds }) {
-  const { t } = view;
-  const days = Object.keys(t.weekdays).filter((name) => rounds?.weekdays?.includes(name));
-  const time = daily.map((at) => hour(view, at)).join(', ');
-  return fill(days.length % 7 ? t.weekly : t.daily, {
-    time,
-    days: days.map((name) => t.weekdays[name]).join(t.halves ? '·' : ', '),
-  });
-}
-
 // How to pay and use a coupon is only shown to people who can still get one.
 function terms(view, names = ['period', 'daily', 'entry', 'stock', 'limit', 'pay', 'use']) {
   const { t, offer } = view,
@@ -168,9 +143,9 @@ function terms(view, names = ['period', 'daily', 'entry', 'stock', 'limit', 'pay
   if (!rules) return '';
   const days = !rules.valid_zone ? t.days : rules.valid_days === 1 ? t.sameDay : t.wholeDays;
   const use = [
-    rules.valid_from && fill(t.from, { time: when(view, rules.valid_from) }),
+    rules.valid_from && fill(t.from, { time: timeWords(view, rules.valid_from) }),
     rules.valid_days && fill(days, { n: rules.valid_days }),
-    rules.valid_until && fill(t.upTo, { time: last(view, rules.valid_until) }),
+    rules.valid_until && fill(t.upTo, { time: endWords(view, rules.valid_until) }),
     rules.valid_for_round && t.inRound,
     rules.max_redemptions && fill(t.firstUsed, { n: rules.max_redemptions }),
   ];
@@ -180,15 +155,15 @@ function terms(view, names = ['period', 'daily', 'entry', 'stock', 'limit', 'pay
   const willDraw = rules.draw_seconds && (rules.has_rounds || view.campaign?.draw !== 'drawn');
   const deadline = !rules.has_rounds && view.campaign?.draw_until;
   const rows = {
-    period: period(view, rules),
-    daily: rules.daily && dailyWords(view, rules),
+    period: periodWords(view, rules),
+    daily: dailyWords(view, rules),
     entry: deadline
-      ? fill(t.upTo, { time: last(view, deadline) })
+      ? fill(t.upTo, { time: endWords(view, deadline) })
       : willDraw && fill(t.enterWithin, { time: duration(t, rules.draw_seconds) }),
     stock: willDraw ? fill(t.drawn, { amount }) : amount,
     limit: join([limitWords(view, true)], ', '),
     pay: rules.hold_until
-      ? fill(t.upTo, { time: when(view, rules.hold_until) })
+      ? fill(t.upTo, { time: timeWords(view, rules.hold_until) })
       : rules.hold_seconds && fill(t.payWithin, { time: duration(t, rules.hold_seconds) }),
     use: join(use, ', '),
   };
@@ -221,7 +196,7 @@ function supply(view, name, value, left) {
   if (isClosed(view, name, value)) return t.hasClosed;
   if (!left) return isPaused(view, name, value) ? t.onHold : canWaitFor(view, name, value) ? t.canWait : t.gone;
   const opensAt = own(own(pick.options.opens_at, name), value);
-  if (view.now < Date.parse(opensAt)) return fill(t.valueOpens, { time: when(view, opensAt) });
+  if (view.now < Date.parse(opensAt)) return fill(t.valueOpens, { time: timeWords(view, opensAt) });
   const isOnSale = view.state !== 'scheduled' || (view.next?.phase === 'open' && !view.next.isLaterRound);
   return (
     left < wholeOf(view, name) &&
@@ -314,22 +289,23 @@ function again(view, kind = 'text') {
   return button(label, isRetry && !pick.options ? 'claim' : 'startOver', kind);
 }
 
+const statusRow = (title, detail = '', figure = '') =>
+  tag('div', [tag('div', [text('h2', title, 'tabindex="-1"'), text('small', detail)]), figure], 'class="status"');
+const pickers = (view) => view.pick.options?.order.map((name) => choices(view, name));
+
 // Until the answer, every state has the same parts, so that the choices and the button stay where they are.
 function before(view, words, status, action) {
   const next =
     view.state !== 'scheduled' &&
     view.state !== 'loading' &&
     view.nextRoundAt &&
-    `${view.t.nextRound}: ${when(view, view.nextRoundAt)}`;
-  const title = tag('div', [text('h2', words[0], 'tabindex="-1"'), next && text('small', next)]);
-  const top = tag('div', [title, status], 'class="status"');
+    `${view.t.nextRound}: ${timeWords(view, view.nextRoundAt)}`;
   const canOnlyWait = view.state === 'waitlist' || view.campaign?.draw === 'due';
   const hasEnded = view.next?.mustRenew && view.state !== 'scheduled';
-  const pickers = view.pick.options?.order.map((name) => choices(view, name));
   return {
     words,
-    body: [hero(view), top, pickers, terms(view, canOnlyWait ? ['period', 'daily', 'stock', 'limit'] : undefined)],
-    dock: [quantity(view), note(hasEnded ? view.t.signInAgain : words[1]), action],
+    body: [hero(view), pickers(view), terms(view, canOnlyWait ? ['period', 'daily', 'stock', 'limit'] : undefined)],
+    dock: [statusRow(words[0], next, status), quantity(view), note(hasEnded ? view.t.signInAgain : words[1]), action],
   };
 }
 
@@ -366,14 +342,14 @@ function calendar(view, time, kind) {
 function nextRound(view) {
   const { t, nextRoundAt: at, state } = view;
   if (!at || /user_unknown|not_eligible|held|queued|entered/.test(state)) return '';
-  const words = tag('span', [text('small', t.nextRound), text('b', when(view, at))]);
+  const words = tag('span', [text('small', t.nextRound), text('b', timeWords(view, at))]);
   return tag('p', [words, calendar(view, at, 'quiet')], 'class="line"');
 }
 
 function wishOf(view, { choice, quantity: n }) {
-  const units = n > 1 && fill(view.t.halves ? view.t.units : '× {n}', { n });
+  const units = n > 1 && fill(view.lang === 'ko' ? view.t.units : '× {n}', { n });
   // A size is a number too, so a space would not keep the two apart.
-  return join([picked(view, choice), units], view.t.halves ? ' · ' : ' ');
+  return join([picked(view, choice), units], view.lang === 'ko' ? ' · ' : ' ');
 }
 
 function ticket(view, win, kind, stub) {
@@ -443,8 +419,8 @@ function recalled(view) {
 function usage(view, isEarly) {
   const { t, answer: win } = view;
   if (win.redemptions_stopped) return t.stopped;
-  const from = isEarly && fill(t.usableFrom, { time: when(view, win.valid_from) });
-  const until = win.valid_until && fill(t.until, { time: last(view, win.valid_until) });
+  const from = isEarly && fill(t.usableFrom, { time: timeWords(view, win.valid_from) });
+  const until = win.valid_until && fill(t.until, { time: endWords(view, win.valid_until) });
   // The rank is no order of arrival after a draw, or when coupons have come back.
   const isInOrder = !view.campaign?.draw && !win.draw_entry && win.rank <= view.offer?.rules?.stock;
   return [t.won[0], join([from, until], ' ') || (isInOrder && ((win.rank === 1 && t.first) || fill(t.won[1], win)))];
@@ -510,14 +486,18 @@ function signedOut(view) {
   const { t, answer: refusal, next, links } = view;
   const ofLink = view.isLink || /^link_/.test(refusal.refused_token) ? t[refusal.refused_token ?? 'link_damaged'] : '';
   if (ofLink) return after(view, ofLink, '', link(links.signIn, t.signIn) || toShop(view));
-  const scene = (words, dock) => ({ words, body: [hero(view), answer(words), !next.isGone && terms(view)], dock });
+  const scene = (words, dock) => ({
+    words,
+    body: [hero(view), !next.isGone && terms(view)],
+    dock: [statusRow(words[0]), note(words[1]), dock],
+  });
   if ((view.offer ?? view.campaign)?.links_only && !links.signIn)
     return scene(t.link_missing, signIn(view, t.signIn, ''));
   // It has no link, because each tap would add to the rush.
   if (willRetryLogin(view))
     return { ...after(view, t.login_busy, '', waiting(t.awaitingLogin, 'busy')), saysBusy: true };
   const asks = refusal.refused_token ? t.signInAgain : t.user_unknown[0];
-  const opening = !next.canPress && next.opensAt && fill(t.opensOn, { time: when(view, next.opensAt) });
+  const opening = !next.canPress && next.opensAt && fill(t.opensOn, { time: timeWords(view, next.opensAt) });
   const how = links.signIn ? t.comesBack : links.shop || !view.offer ? t.user_unknown[1] : t.openLink;
   const toSee = [t.signInToSee, !links.signIn && how];
   // "Sold out" would frighten a person who has a win or a place.
@@ -540,17 +520,17 @@ const scenes = {
     if (Date.parse(at) - now <= 600_000) {
       const action = (next?.mustRenew && signIn(view, t.renew, '')) || toChoice(view, '');
       const words = next?.mustRenew ? [t.scheduled[0], t.endsBefore] : t.scheduled;
-      return before(view, words, timer('', at), action || waiting(fill(t.opensAt, { time: hour(view, at) })));
+      return before(view, words, timer('', at), action || waiting(fill(t.opensAt, { time: hourWords(view, at) })));
     }
     // Values with times of their own stay in reach, because another one may be open.
     const { opens_at: openings = {} } = view.pick.options ?? {};
     if (Object.keys(openings).length || (view.pick.options && next?.canPress)) {
-      const line = isShort(view, 1) ? join(openWords(view), '. ') : fill(t.opensOn, { time: when(view, at) });
+      const line = isShort(view, 1) ? join(openWords(view), '. ') : fill(t.opensOn, { time: timeWords(view, at) });
       return before(view, [t.untilOpen, line], timer('', at), toChoice(view, '') || calendar(view, at, ''));
     }
-    const words = [fill(t.opensIn, { time: when(view, at) }), t.scheduled[1]];
-    const status = tag('div', [text('h2', words[0], 'tabindex="-1"'), timer('', at)], 'class="status far"');
-    return { words, body: [hero(view), status, terms(view)], dock: [note(words[1]), calendar(view, at, '')] };
+    const words = [fill(t.opensIn, { time: timeWords(view, at) }), t.scheduled[1]];
+    const dock = [statusRow(words[0], '', timer('', at)), note(words[1]), calendar(view, at, '')];
+    return { words, body: [hero(view), terms(view)], dock };
   },
   open(view) {
     const { t, campaign } = view;
@@ -590,17 +570,20 @@ const scenes = {
     const { t, answer: win, has } = view;
     if (view.campaign?.redeemable < (win.quantity ?? 1)) return spent(view, 'used_up');
     const line = [
-      fill(t.saved[1], { time: when(view, has.savedAt) }),
+      fill(t.saved[1], { time: timeWords(view, has.savedAt) }),
       win.redemptions_stopped && t.wasStopped,
-      view.now < Date.parse(win.valid_from) && fill(t.begins, { time: when(view, win.valid_from) }),
-      win.valid_until && fill(t.ends, { time: last(view, win.valid_until) }),
+      view.now < Date.parse(win.valid_from) && fill(t.begins, { time: timeWords(view, win.valid_from) }),
+      win.valid_until && fill(t.ends, { time: endWords(view, win.valid_until) }),
     ];
     const action = has.isSaved ? signIn(view, view.next.canPress ? t.signInForMore : t.refresh, 'text') : again(view);
     return valid(view, [t.saved[0], join(line, ' ')], action);
   },
   queued(view) {
     const { t, answer: win, offer } = view;
-    const card = ticket(view, win, 'held queued', big(t.turnIn, text('b', waitWords(view, win))));
+    const card = ticket(view, win, 'held queued', [
+      big(t.turnIn, text('b', waitWords(view, win))),
+      progress(view, win),
+    ]);
     // A shop's own page does not know whether a deadline starts at the turn.
     const hint = !offer ? t.staysOpen : offer.rules.hold_seconds ? t.payAtTurn : t.mayLeave;
     return coupon(view, view.waitOf(win) === Infinity ? t.queue_held : t.queued, card, [note(hint), again(view)]);
@@ -608,14 +591,16 @@ const scenes = {
   held(view) {
     const { t, answer: win, links } = view;
     const dock = [again(view), link(links.pay, t.pay, 'main') || toShop(view)];
-    return coupon(view, t.held, ticket(view, win, 'held', timer(t.payIn, win.confirm_by)), dock);
+    const date =
+      Date.parse(win.confirm_by) - view.now > HOUR && fill(t.upTo, { time: timeWords(view, win.confirm_by) });
+    return coupon(view, t.held, ticket(view, win, 'held', [timer(t.payIn, win.confirm_by), note(date)]), dock);
   },
-  redeemed: (view) => spent(view, 'redeemed', fill(view.t.usedAt, { time: when(view, view.answer.redeemed_at) })),
+  redeemed: (view) => spent(view, 'redeemed', fill(view.t.usedAt, { time: timeWords(view, view.answer.redeemed_at) })),
   ended: (view) =>
     spent(
       view,
       'ended',
-      view.answer.valid_until && fill(view.t.endedAt, { time: last(view, view.answer.valid_until) }),
+      view.answer.valid_until && fill(view.t.endedAt, { time: endWords(view, view.answer.valid_until) }),
     ),
   // A coupon that has expired in the queue has no code either.
   expired: (view) =>
@@ -662,10 +647,12 @@ function refusal(view) {
   // The limit of a group, such as a region, is full. No choice helps, only a coupon that comes back.
   if (isGone && !pick.options)
     return after(view, t.group_sold_out, '', [canPress && button(t.again, 'claim', 'text'), toShop(view)]);
+  const words = isGone ? t.choice_sold_out : t[state];
+  if (canPress && pick.options && (isGone || state === 'choice_closed'))
+    return after(view, words, pickers(view), toChoice(view) || button(t.chooseOther, 'startOver'));
   const canChange =
     /partly|invalid|limit|choice_closed/.test(state) && (pick.options || offer?.rules?.max_quantity > 1);
   const action = canPress && (canChange ? button(t.chooseOther, 'startOver') : isOffered && button(t.again, 'claim'));
-  const words = isGone ? t.choice_sold_out : t[state];
   return after(view, words, state === 'limit_reached' && terms(view, ['limit']), [
     toShop(view, action && 'text'),
     action,
@@ -682,7 +669,7 @@ function others(view) {
       return line(join([t.mineQueued, picked(view, win.choice)], ' · '), waitWords(view, win));
     const isHeld = win.state === 'held';
     const show = text('button', t.show, `class="button quiet" data-do="show" value="${win.rank}"`);
-    const value = isHeld ? fill(t.upTo, { time: when(view, win.confirm_by) }) : win.code;
+    const value = isHeld ? fill(t.upTo, { time: timeWords(view, win.confirm_by) }) : win.code;
     const label = join([isHeld ? t.mineHeld : has.savedAt ? t.mineSaved : t.mine, picked(view, win.choice)], ' · ');
     return line(label, value, (isHeld && link(links.pay, t.pay, 'quiet')) || show);
   };
@@ -694,7 +681,7 @@ function others(view) {
 export function draw(given) {
   const { t, campaign } = given;
   const ofEntries = campaign?.draw === 'open' && { again: t.enter, more: t.enter };
-  const view = campaign?.draw ? { ...given, t: { ...t, ...t.ofDraw, ...ofEntries } } : given;
+  const view = { ...given, lang: t.locale, t: campaign?.draw ? { ...t, ...t.ofDraw, ...ofEntries } : t };
   const { words, body, dock, saysBusy } = (scenes[view.state] ?? refusal)(view);
   const back = view.isAside && button(view.t.back, 'back', 'text');
   // Above an offer, one row is seen at once. More of them would push the choices away.

@@ -2,7 +2,7 @@
 //
 // Two things hold at once: what this person `has`, and what can be done `next`. One of them leads the scene. The other
 // one stays in reach as a row or a second button.
-import { stateAt } from './dibs.js';
+import { stateAt } from './dibs-client.js';
 
 /** @typedef {import('dibs-openapi').components['schemas']} Schemas */
 /** @typedef {Schemas['Win']} Win */

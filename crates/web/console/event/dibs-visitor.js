@@ -3,7 +3,7 @@
 // A tab and each entry of its history keep the person whom they were opened for.
 // The browser keeps the choice, a copy of the coupons and the personal
 // link of the latest person in each event. Only a new tab without a token takes its person from there.
-import { readToken } from './dibs.js';
+import { readToken } from './dibs-client.js';
 
 /** @typedef {import('./dibs-view.js').Win} Win */
 /** @typedef {{ choice?: Record<string, string>, quantity?: number }} Wish */

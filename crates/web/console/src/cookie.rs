@@ -4,6 +4,9 @@
 use data_encoding::BASE64URL_NOPAD;
 use hyper::{HeaderMap, header};
 
+/// How long a browser stays signed in.
+pub const SIGN_IN_DAYS: u32 = 30;
+
 const NAME: &str = "dibs_key";
 const DEMO_USER: &str = "dibs_demo_user";
 
@@ -32,21 +35,21 @@ fn find<'h>(name: &str, headers: &'h HeaderMap) -> Option<&'h str> {
 /// The value of `Set-Cookie` that signs a browser in.
 pub fn sign_in(key: &str, headers: &HeaderMap) -> String {
     // A configured key can have characters that no cookie can have.
-    set(&BASE64URL_NOPAD.encode(key.as_bytes()), headers)
+    set(&BASE64URL_NOPAD.encode(key.as_bytes()), SIGN_IN_DAYS, headers)
 }
 
 /// The value of `Set-Cookie` that signs a browser out.
 pub fn sign_out(headers: &HeaderMap) -> String {
-    set("", headers) + "; Max-Age=0"
+    set("", 0, headers)
 }
 
-fn set(key: &str, headers: &HeaderMap) -> String {
+fn set(key: &str, days: u32, headers: &HeaderMap) -> String {
     // A reverse proxy may end TLS, so only the page knows whether its connection is secure.
     let is_secure =
         headers.get(header::ORIGIN).is_some_and(|origin| origin.as_bytes().starts_with(b"https:"));
     let secure = if is_secure { "; Secure" } else { "" };
     // Without `Path`, the browser takes the folder of `…/v1/session` (RFC 6265, 5.1.4). So the cookie has the prefix of any reverse proxy.
-    format!("{NAME}={key}; HttpOnly; SameSite=Strict{secure}")
+    format!("{NAME}={key}; Max-Age={}; HttpOnly; SameSite=Strict{secure}", days * 86_400)
 }
 
 #[cfg(test)]

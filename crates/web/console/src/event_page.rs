@@ -153,8 +153,11 @@ impl<'a> Page<'a> {
         let (for_script, content) =
             (escape(&self.for_script().to_string()), self.offer() + &self.answer(state, answer));
         let [button, button_style, page_style, icon] =
-            [BUTTON, "dibs-button.css", PAGE_STYLE, "dibs-icon.svg"].map(|file| self.shop.name(file));
-        let preload = |file| format!("<link rel=\"modulepreload\" href=\"../{}\">\n", self.shop.name(file));
+            [BUTTON, "dibs-button.css", PAGE_STYLE, "dibs-icon.svg"]
+                .map(|file| self.shop.name(file, self.language));
+        let preload = |file| {
+            format!("<link rel=\"modulepreload\" href=\"../{}\">\n", self.shop.name(file, self.language))
+        };
         let preloads: String = self.shop.scripts().filter(|file| *file != BUTTON).map(preload).collect();
         let old_browser = self.word("old_browser");
         let color = offer.color.as_deref().and_then(|color| color.strip_prefix('#'));
@@ -189,8 +192,12 @@ impl<'a> Page<'a> {
     }
 
     fn brand(&self, link: &str) -> String {
-        let logo =
-            self.offer.logo.as_ref().map(|id| format!("{PICTURE_FILE}{id}")).or_else(|| self.shop.logo());
+        let logo = self
+            .offer
+            .logo
+            .as_ref()
+            .map(|id| format!("{PICTURE_FILE}{id}"))
+            .or_else(|| self.shop.logo(self.language));
         let logo = logo.map(|name| format!(r#"<img src="../{}" alt="">"#, escape(&name))).unwrap_or_default();
         match self.text(&self.offer.shop).map(escape) {
             Some(shop) if !link.is_empty() => format!(r#"<a href="{link}">{logo}{shop}</a>"#),
@@ -366,8 +373,9 @@ mod tests {
         let files = crate::shop::FILES
             .iter()
             .map(|(name, ..)| *name)
-            .chain(["dibs-words.js"])
-            .filter_map(|name| shop.file(name, &request));
+            .filter(|name| !name.ends_with(".js"))
+            .chain(shop.scripts())
+            .filter_map(|name| shop.file(&shop.name(name, Language::Ko), &request));
         let all = files.chain([shop.page(&event(&shop, Users::Header), None, &request)]);
         let bytes: u64 = all.map(|response| hyper::body::Body::size_hint(response.body()).lower()).sum();
         assert!(bytes < 40_000, "{bytes} bytes");

@@ -23,10 +23,12 @@ pub enum Language {
 }
 
 impl Language {
+    pub(crate) const ALL: [Language; 2] = [Language::Ko, Language::En];
+
     /// The language of a locale such as `ko-KR`. `None` if the page lacks it.
     pub fn of_locale(locale: &str) -> Option<Language> {
         let code = locale.trim().split(['-', '_']).next()?;
-        [Language::Ko, Language::En].into_iter().find(|language| language.code().eq_ignore_ascii_case(code))
+        Language::ALL.into_iter().find(|language| language.code().eq_ignore_ascii_case(code))
     }
 
     pub(crate) fn code(self) -> &'static str {

@@ -10,8 +10,10 @@ use crate::{color::Color, language::Language};
 
 /// Maximum number of characters of a text.
 const TEXT_CHARS: usize = 200;
+/// Maximum number of characters of a condition or a step.
+const LINE_CHARS: usize = 1_000;
 /// Maximum number of conditions, and of steps.
-const LINES: usize = 10;
+const LINES: usize = 100;
 /// Maximum number of bytes of a link.
 const LINK_BYTES: usize = 2_000;
 
@@ -63,17 +65,17 @@ pub struct Offer {
     pub(crate) logo: Option<String>,
 }
 
-/// A text for both languages, or one for each. It has 1 to 200 characters, in one line.
+/// A text for both languages, or one for each. It is one line of 1 to 200 characters. A condition or a step can have 1,000.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "PageText")]
 #[serde(untagged, deny_unknown_fields, expecting = "expected a text, or { ko = \"…\", en = \"…\" }")]
 pub(crate) enum Text {
-    Both(#[schemars(length(min = 1, max = TEXT_CHARS))] String),
+    Both(#[schemars(length(min = 1, max = LINE_CHARS))] String),
     #[schemars(title = "TextByLanguage")]
     Each {
-        #[schemars(length(min = 1, max = TEXT_CHARS))]
+        #[schemars(length(min = 1, max = LINE_CHARS))]
         ko: String,
-        #[schemars(length(min = 1, max = TEXT_CHARS))]
+        #[schemars(length(min = 1, max = LINE_CHARS))]
         en: String,
     },
 }
@@ -87,9 +89,9 @@ impl Text {
         }
     }
 
-    fn is_valid(&self) -> bool {
+    fn is_valid(&self, most: usize) -> bool {
         let is_valid =
-            |text: &str| (1..=TEXT_CHARS).contains(&text.chars().count()) && !text.contains(char::is_control);
+            |text: &str| (1..=most).contains(&text.chars().count()) && !text.contains(char::is_control);
         is_valid(self.get(Language::Ko)) && is_valid(self.get(Language::En))
     }
 }
@@ -113,11 +115,9 @@ impl Offer {
             if texts.len() > LINES {
                 return Err((field, format!("{field} can have {LINES} texts")));
             }
-            if !texts.iter().all(Text::is_valid) {
-                return Err((
-                    field,
-                    format!("{field}: a text has 1 to {TEXT_CHARS} characters, in one line"),
-                ));
+            let most = if matches!(field, "conditions" | "steps") { LINE_CHARS } else { TEXT_CHARS };
+            if !texts.iter().all(|text| text.is_valid(most)) {
+                return Err((field, format!("{field}: a text has 1 to {most} characters, in one line")));
             }
         }
         for (field, link) in [
@@ -136,6 +136,11 @@ impl Offer {
             Some((field, _)) => Err((field, format!("{field} must be an id from POST /v1/pictures"))),
             None => Ok(()),
         }
+    }
+
+    /// What a winner gets, as the API shows it.
+    pub fn benefit(&self) -> Option<serde_json::Value> {
+        serde_json::to_value(self.benefit.as_ref()?).ok()
     }
 
     /// What people read for the name of a choice, or for one of its values.

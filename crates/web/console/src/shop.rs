@@ -26,6 +26,10 @@ pub(crate) const FILES: &[(&str, &str, &[u8])] = include!(concat!(env!("OUT_DIR"
 /// The stylesheet that gets the colour of the shop.
 pub(crate) const PAGE_STYLE: &str = "dibs-page.css";
 
+const WORDS_FILE: &str = "dibs-words.js";
+/// The client for shops' own pages. The event page does not load it.
+const STANDALONE_CLIENT: &str = "dibs.js";
+
 /// Largest logo in bytes.
 const LOGO_BYTES: usize = 20_000;
 
@@ -64,8 +68,8 @@ struct File {
     name: &'static str,
     media: &'static str,
     content: Content,
-    /// The same, but it loads other files by their names with a version.
-    versioned: Content,
+    /// The same for the page in each language. It loads other files by their names with that version.
+    versioned: [Content; 2],
     tag: String,
 }
 
@@ -75,8 +79,8 @@ pub struct Shop {
     files: Vec<File>,
     /// The address at which customers reach the server, without a last slash.
     public_url: Option<String>,
-    /// Changes with any file.
-    version: String,
+    /// One for each language, because a page loads only its own words. They change with any file.
+    versions: [String; 2],
 }
 
 impl Default for Shop {
@@ -144,8 +148,8 @@ impl Shop {
     }
 
     /// The name of the logo that the file has.
-    pub(crate) fn logo(&self) -> Option<String> {
-        self.settings.logo.is_some().then(|| self.name("dibs-logo"))
+    pub(crate) fn logo(&self, language: Language) -> Option<String> {
+        self.settings.logo.is_some().then(|| self.name("dibs-logo", language))
     }
 
     fn new(settings: Settings, logo: Option<(&'static str, Vec<u8>)>) -> Shop {
@@ -153,38 +157,52 @@ impl Shop {
         let color = color.map(Color::style).unwrap_or_default();
         let read = |&(name, media, content): &(&'static str, &'static str, &[u8])| {
             let own_style = if name == PAGE_STYLE { &*color } else { "" };
-            (name, media, compact(&format!("{own_style}{}", String::from_utf8_lossy(content))))
+            let source = String::from_utf8_lossy(content)
+                .replace("export * from './dibs-client.js';", include_str!("../event/dibs-client.js"));
+            (name, media, compact(&format!("{own_style}{source}")))
         };
         let mut files = Vec::from_iter(FILES.iter().map(read));
-        files.push(("dibs-words.js", SCRIPT, format!("export default {}", *WORDS).into()));
+        files.push((WORDS_FILE, SCRIPT, format!("export default {}", *WORDS).into()));
         files.extend(logo.map(|(media, content)| ("dibs-logo", media, content.into())));
-        let version = hash(files.iter().map(|(_, _, content)| &**content));
+        let contents = || files.iter().map(|(_, _, content)| &**content);
+        let versions = Language::ALL.map(|language| hash(contents().chain([language.code().as_bytes()])));
         let names = Vec::from_iter(files.iter().map(|(name, ..)| *name));
-        let with_versions = |media: &str, content: &Bytes| match std::str::from_utf8(content) {
-            Ok(text) if media == SCRIPT => names
-                .iter()
-                .fold(text.to_owned(), |text, name| text.replace(name, &with_version(name, &version)))
-                .into(),
-            _ => content.clone(),
-        };
+        let for_page =
+            |name: &str, media: &str, content: &Bytes, language: Language| match std::str::from_utf8(content)
+            {
+                _ if name == WORDS_FILE => {
+                    format!("export default {{{}:{}}}", language.code(), language.words()).into()
+                }
+                Ok(text) if media == SCRIPT => {
+                    let version = &versions[language as usize];
+                    names
+                        .iter()
+                        .fold(text.to_owned(), |text, name| text.replace(name, &with_version(name, version)))
+                        .into()
+                }
+                _ => content.clone(),
+            };
         let file = |(name, media, content): (_, _, Bytes)| File {
             tag: tag([&*content].into_iter()),
             name,
             media,
-            versioned: Content::new(with_versions(media, &content)),
+            versioned: Language::ALL.map(|language| Content::new(for_page(name, media, &content, language))),
             content: Content::new(content),
         };
-        Shop { settings, files: files.into_iter().map(file).collect(), public_url: None, version }
+        Shop { settings, files: files.into_iter().map(file).collect(), public_url: None, versions }
     }
 
     /// The name that the page uses for a file. Browsers and CDNs keep this file, because its content never changes.
-    pub(crate) fn name(&self, file: &str) -> String {
-        with_version(file, &self.version)
+    pub(crate) fn name(&self, file: &str, language: Language) -> String {
+        with_version(file, &self.versions[language as usize])
     }
 
-    /// Names of the scripts.
+    /// Names of the scripts that the page loads.
     pub(crate) fn scripts(&self) -> impl Iterator<Item = &'static str> {
-        self.files.iter().filter(|file| file.media == SCRIPT).map(|file| file.name)
+        self.files
+            .iter()
+            .filter(|file| file.media == SCRIPT && file.name != STANDALONE_CLIENT)
+            .map(|file| file.name)
     }
 
     /// Answers a request for a file of the page, with or without a version in its name. `None` if there is no such file.
@@ -205,12 +223,11 @@ impl Shop {
         let plain =
             version.map_or_else(|| name.to_owned(), |version| name.replace(&format!(".{version}"), ""));
         let file = self.files.iter().find(|file| file.name == plain)?;
-        let cache = match version {
-            Some(version) if version == self.version => IMMUTABLE,
+        let (cache, content) = match self.versions.iter().position(|own| Some(own.as_str()) == version) {
+            Some(language) => (IMMUTABLE, &file.versioned[language]),
             // After an update, a page from before can ask for its files for a minute, and gets the new ones.
-            _ => "public, max-age=60",
+            None => ("public, max-age=60", &file.content),
         };
-        let content = if version.is_some() { &file.versioned } else { &file.content };
         Some(send(request, &file.tag, file.media, headers(cache), content))
     }
 
@@ -287,11 +304,11 @@ mod tests {
             let response = shop.file(name, &HeaderMap::new()).unwrap();
             response.headers()[header::CACHE_CONTROL].to_str().unwrap().contains("immutable")
         };
-        let name = shop.name("dibs-button.js");
+        let name = shop.name("dibs-button.js", Language::Ko);
         assert!(cache(&shop, &name) && !cache(&shop, "dibs-button.js"));
         let other = Shop::new(Settings::default(), Some((IMAGE, b"<svg/>".to_vec())));
         assert!(
-            other.name("dibs-button.js") != name && !cache(&other, &name),
+            other.name("dibs-button.js", Language::Ko) != name && !cache(&other, &name),
             "an old page gets the new file"
         );
         for wrong in ["dibs-button.0123456789abcdeg.js", "dibs-button.0123456789abcdef", "0123456789abcdef"] {

@@ -24,7 +24,10 @@ export const words = {
     roles: {
       operator: { name: '마케팅·고객 지원', may: '이벤트 운영, 고객 조회, 쿠폰 취소, 개인정보 삭제' },
       till: { name: '매장 계산대', may: '쿠폰 확인, 사용 처리, 되돌리기' },
-      viewer: { name: '보기 전용', may: '이벤트, 결과, 고객을 보기만 합니다' },
+      viewer: {
+        name: '보기 전용',
+        may: '이벤트, 결과, 고객을 봅니다. 아직 쓰지 않은 쿠폰 번호도 보고 내려받을 수 있습니다',
+      },
       admin: { name: '관리자', may: '접근 권한을 포함한 모든 기능' },
       backend: { name: '쇼핑몰 서버', may: '프로그램용. 고객 대신 쿠폰 신청, 취소, 사용 처리' },
       service: { name: '쿠폰 신청 서버', may: '프로그램용. 고객 대신 쿠폰 신청, 취소' },
@@ -85,7 +88,10 @@ export const words = {
     roles: {
       operator: { name: 'Marketing and support', may: 'Runs events, finds people, cancels coupons, erases users' },
       till: { name: 'POS', may: 'Checks and redeems coupons, and undoes that' },
-      viewer: { name: 'Read-only', may: 'Sees events, results and customers' },
+      viewer: {
+        name: 'Read-only',
+        may: 'Sees events, results and customers. Can read and download unused coupon codes',
+      },
       admin: { name: 'Administrator', may: 'Does everything, and gives access' },
       backend: { name: 'Shop’s server', may: 'A program that claims, cancels and redeems for customers' },
       service: { name: 'Claiming server', may: 'A program that claims and cancels for customers' },

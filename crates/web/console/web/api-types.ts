@@ -15,6 +15,8 @@ export interface Rounds {
   from?: string;
   days?: number;
   weekdays?: string[];
+  open_seconds?: number;
+  midnight_zone?: string;
 }
 
 type Json<Response> = Response extends { content: { 'application/json': infer Body } } ? Body : never;

@@ -41,7 +41,7 @@ function keysToRestock(campaign) {
 }
 
 // Selects one value of a choice or fact.
-export function ValueMenu(name, campaign, page, key) {
+function ValueMenu(name, campaign, page, key) {
   const options = valuesOf(campaign, key).map((value) => [value, nameOf(page, value)]);
   return Menu(name, keyName(key, page), options);
 }

@@ -4,10 +4,11 @@
 import { params } from './api.js';
 import { adjusted } from './campaign-adjusted.js';
 import { Braked, Emergency, StockButtons } from './campaign-brakes.js';
-import { linkTo, nameOf, stateWords, textOf } from './campaign-texts.js';
+import { linkTo, stateWords, textOf } from './campaign-texts.js';
 import { Checks, Rehearsal } from './campaigns-checks.js';
 import { Codes } from './campaigns-codes.js';
 import { Draw } from './campaigns-draw.js';
+import { History } from './campaigns-history.js';
 import { Intake } from './campaigns-intake.js';
 import { Share } from './campaigns-share.js';
 import { grantWords } from './coupon-grant-words.js';
@@ -15,21 +16,18 @@ import { timeWords } from './dates.js';
 import { count, Figure, html, Icon } from './html.js';
 import { paceText, paceWords } from './pace-words.js';
 import { limitsAfter } from './rules-limits.js';
+import { periodText } from './rules-rounds.js';
 import { choiceTimeWords, sentence } from './rules.js';
 import { StoreSection } from './stores-left.js';
-import { clockTime, day } from './times.js';
 import { canOperate } from './ui.js';
 
 /** @typedef {typeof import('./campaigns-words.js').words.ko} Words */
 /**
  * @typedef {{ campaign: Campaign, page: Schemas['EventPage'], checks: Schemas['CampaignChecks'],
  *   changes: Schemas['CampaignChange'][], share: { link?: string, qr?: Schemas['Symbol'] }, rehearsal?: object,
- *   stores?: Stores }} Data
+ *   stores?: Stores, sample?: { link?: string, qr?: Schemas['Symbol'] } }} Data
  */
 /** @typedef {(t: Words, data: Data) => unknown} Part */
-
-// The server records the steps of a restore under this name, which is no API key.
-const RESTORE_ACTOR = 'take-over';
 
 /** The API says `sold_out` also if only the current round is, and `paused` if only the rest is. @param {Campaign} campaign */
 export const stateOf = ({ state, next_opening: next, only_parts_paused: goesOn }) =>
@@ -44,7 +42,7 @@ export function State(t, campaign) {
 }
 
 /** Between rounds, people ask for the next opening. @param {Words} t @param {Campaign} campaign */
-export function opening(t, { opens_at: first, draft, next_opening: next }) {
+function opening(t, { opens_at: first, draft, next_opening: next }) {
   if (next?.round && next.round > 1) return t.roundOpens({ round: next.round, at: next.at });
   if (next && Date.parse(next.at) > Date.parse(first)) return timeWords(next.at);
   return Date.parse(first) > 0 ? timeWords(first) : draft ? t.whenPublished : t.atOnce;
@@ -105,6 +103,7 @@ function Overview(t, data) {
     <div>
       <p class="under">${page.benefit && html`<b>${textOf(page.benefit)}</b><br>`}${sentence({ ...rules, limits }, page)}</p>
       ${Figures(t, c)}
+      ${c.ends_at && html`<p>${t.period}: ${periodText(c)}</p>`}
       ${Boolean(c.valid_from || c.valid_until || c.valid_days) && html`<p>${t.valid(rules)}</p>`}
       ${ChoiceTimes(data)}
       ${c.note && html`<p class="soft">${c.note}</p>`}
@@ -137,38 +136,6 @@ function Stock(t, data) {
     </div>`;
 }
 
-/** @param {Words} t @param {Schemas['Difference']} difference */
-function differenceWords(t, { field, from, to }) {
-  if (field === 'benefit') return `${t.settings.benefit}: ${[from, to].map((text) => textOf(text ?? '–')).join(' → ')}`;
-  if (field === 'pace_per_minute') return `${paceWords().title}: ${paceText(from)} → ${paceText(to)}`;
-  if (field === 'reopens_at') return typeof to === 'string' && `${t.settings[field]}: ${timeWords(to)}`;
-  return t.settings[field];
-}
-
-/** @type {Part} */
-function History(t, { changes, page }) {
-  /** @param {Schemas['CampaignChange']} entry */
-  const Change = ({ at, change, units, imported, removed, per = {}, changes: fields = [], api_key: key }) => {
-    const amount = units ?? imported ?? removed;
-    const counter = Object.entries(per).map(([name, value]) =>
-      name === 'round' ? t.nthRound(value) : nameOf(page, value),
-    );
-    const settings = ['change', 'page', 'pause'].includes(change) ? fields.map((one) => differenceWords(t, one)) : [];
-    const isPublication = fields.some(({ field, to }) => field === 'draft' && !to);
-    const text = [
-      t.changes[isPublication ? 'publish' : change],
-      ...settings,
-      ...counter,
-      amount !== undefined && count(amount),
-    ]
-      .filter(Boolean)
-      .join(' · ');
-    const actor = key === RESTORE_ACTOR ? t.byRestore : key && t.key(key);
-    return html`<li><time datetime="${at}">${day(at)} ${clockTime(at, 0)}</time><b>${text}</b><span>${actor}</span></li>`;
-  };
-  return html`<ul class="log">${changes.toReversed().map(Change)}</ul>`;
-}
-
 /** @type {Part} */
 export function One(t, data) {
   const { campaign: c } = data;
@@ -178,7 +145,7 @@ export function One(t, data) {
     overview: Overview,
     share: Share,
     ...(canChange && (!c.draft || c.imported_codes) && { stock: Stock }),
-    history: History,
+    history: () => History(data),
     ...(canChange && !c.draft && { emergency: () => Emergency(data, stateOf(c)) }),
   };
   const asked = params().has('published') ? 'share' : params().get('tab');

@@ -1,8 +1,9 @@
 // How customers get to an event on this server: by its link, by personal links, or through the shop's backend.
 /** @import { Schemas } from './api-types.js' */
 /** @import { Data, Part, Words } from './campaigns-event.js' */
-import { copy, download } from './actions.js';
-import { api, params } from './api.js';
+import { copy, download, find } from './actions.js';
+import { api, campaignPath, params } from './api.js';
+import { needsFacts } from './campaign-facts.js';
 import { textOf } from './campaign-texts.js';
 import { Links } from './campaigns-links.js';
 import { timeWords } from './dates.js';
@@ -11,6 +12,7 @@ import { canOperate, me } from './ui.js';
 
 // Pixels of a module in the download. The smallest QR code is then about 8 cm wide at 300 dpi.
 const MODULE_PIXELS = 32;
+const TEST_USER = 'test-customer';
 
 /** @param {Data['page']} page */
 export async function readShare({ url: link }) {
@@ -21,9 +23,13 @@ export async function readShare({ url: link }) {
 }
 
 /** Black on white in the dark too, because scanners need that. @param {Words} t @param {Schemas['Symbol']} qr */
-const Qr = (t, { width, path }) => html`
+const QrCode = (t, { width, path }) =>
+  html`<svg class="qr" viewBox="0 0 ${width} ${width}" role="img" aria-label="${t.qrOfLink}"><path d="${path}"/></svg>`;
+
+/** @param {Words} t @param {Schemas['Symbol']} qr */
+const Qr = (t, qr) => html`
   <div class="print">
-    <svg class="qr" viewBox="0 0 ${width} ${width}" role="img" aria-label="${t.qrOfLink}"><path d="${path}"/></svg>
+    ${QrCode(t, qr)}
     <div>
       <h2>${t.qr}</h2>
       <p class="soft">${t.qrHint}</p>
@@ -82,6 +88,31 @@ const LinksBesideLogin = (t, data) =>
     ? html`<div class="warning" id="two-users" tabindex="-1"><b>${Icon('alert')}${t.twoUsers}</b><p>${t.twoUsersWhy}</p></div>${Links(data)}`
     : html`<p><button class="button quiet" data-do="showTab" value="share&links">${t.alsoLinks}</button></p>`;
 
+/** @param {Words} t @param {Data['share']} sample */
+function SampleLink(t, { link = '', qr }) {
+  const isLocal = ['localhost', '127.0.0.1', '[::1]'].includes(new URL(link).hostname);
+  return html`
+    <input id="sample" readonly value="${link}" aria-label="${t.tryIt}">
+    <div class="print">
+      ${qr && QrCode(t, qr)}
+      <div>
+        <p class="hint">${isLocal ? t.onlyHere : t.scanSample}</p>
+        <a class="button" href="${link}" target="_blank" rel="noreferrer">${t.openSample}</a>
+      </div>
+    </div>`;
+}
+
+/** The shop's table could not hold the row of an invented user. @type {Part} */
+function TryIt(t, { campaign, sample }) {
+  if (!canOperate() || me.table_data_fields || campaign.state === 'closed' || needsFacts(campaign)) return '';
+  return html`
+    <section class="sample">
+      ${sample ? html`<h2>${t.tryIt}</h2>` : html`<p><button class="button" data-do="tryAsCustomer">${t.tryIt}</button></p>`}
+      <p>${t.tryItCosts}</p>
+      ${sample && SampleLink(t, sample)}
+    </section>`;
+}
+
 /** @type {Part} */
 export function Share(t, data) {
   const { campaign, share } = data;
@@ -91,7 +122,7 @@ export function Share(t, data) {
   const Preview = html`<p><a href="${address}" target="_blank" rel="noreferrer">${t.previewPage}</a></p>`;
   if (me.users === 'body' || me.links_only) {
     return html`
-      <div>${Published(t, data)}${canOperate() && Links(data)}</div>
+      <div>${Published(t, data)}${TryIt(t, data)}${canOperate() && Links(data)}</div>
       <div class="soft"><p>${t.onlyLinks}</p>${me.users === 'body' && html`<p>${t.noLogin}</p>`}${Preview}</div>`;
   }
   return html`
@@ -102,7 +133,17 @@ export function Share(t, data) {
     ${share.link && Messenger(t, data)}`;
 }
 
-/** @typedef {(button: HTMLElement, t: Words, page: { data: Data }) => void} Action */
+/** @typedef {(button: HTMLElement, t: Words, page: { data: Data, draw: () => void }) => void | Promise<void>} Action */
+
+/** @type {Action} */
+export async function tryAsCustomer(button, t, page) {
+  const { id } = page.data.campaign;
+  const body = { link_users: [TEST_USER], for_test: true };
+  const [{ url, token }] = (await api(`${campaignPath(id)}/links`, { method: 'POST', body })).links;
+  page.data.sample = await readShare({ url: url ?? new URL(`../e/${id}#token=${token}`, location.href).href });
+  page.draw();
+  find('#sample').focus();
+}
 
 /** @type {Action} */
 export const copyLink = (button, t, { data }) => copy(button, data.share.link);

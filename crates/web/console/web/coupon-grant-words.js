@@ -5,7 +5,7 @@ import { count } from './html.js';
 
 /** @typedef {{ title: string, yes: string, user: string, effects: (campaign: Campaign) => (string | false)[] }} Question */
 /**
- * @typedef {Record<'lead' | 'transfer' | 'next' | 'reason' | 'quantity' | 'addUnit' | 'skipWaitlist' | 'done' | 'expiresEarly', string>
+ * @typedef {Record<'lead' | 'choose' | 'transfer' | 'next' | 'reason' | 'quantity' | 'addUnit' | 'skipWaitlist' | 'done' | 'expiresEarly', string>
  *   & Record<'grant' | 'replace', Question> & Record<'reasons' | 'refusals', Record<string, string>>
  *   & Record<'expiry' | 'replacedExpiry', (end?: string | null) => string>
  *   & Record<'granted' | 'successor', (text: string) => string>} Words
@@ -33,6 +33,7 @@ const words = {
     },
     transfer: '양도하려면 받을 고객의 ID를 입력하세요.',
     next: '다음',
+    choose: '선택해 주세요',
     expiry: (end) => (end ? `새 쿠폰은 ${endWords(end)}까지 쓸 수 있습니다.` : '새 쿠폰은 사용 기한이 없습니다.'),
     replacedExpiry: (end) =>
       end ? `기존 쿠폰의 기한은 ${endWords(end)}까지입니다.` : '기존 쿠폰은 사용 기한이 없습니다.',
@@ -94,6 +95,7 @@ const words = {
     },
     transfer: 'For a transfer, enter the id of the new owner.',
     next: 'Next',
+    choose: 'Choose…',
     expiry: (end) => (end ? `The new coupon is valid until ${endWords(end)}.` : 'The new coupon never expires.'),
     replacedExpiry: (end) =>
       end ? `The old coupon is valid until ${endWords(end)}.` : 'The old coupon never expires.',

@@ -2,9 +2,11 @@
 /** @import { Campaign, Schemas } from './api-types.js' */
 import { ask, say } from './actions.js';
 import { api, campaignPath, optional, randomKey } from './api.js';
-import { NumberField, ValueMenu, valuesOf } from './campaign-actions.js';
+import { NumberField, valuesOf } from './campaign-actions.js';
+import { nameOf } from './campaign-texts.js';
 import { grantWords } from './coupon-grant-words.js';
-import { html, Select } from './html.js';
+import { count, html, Select } from './html.js';
+import { keyName } from './rules.js';
 
 /** @typedef {{ rank: number, code?: string }} Replaced */
 
@@ -26,7 +28,14 @@ const Check = (name, label) => html`<label class="check"><input type="checkbox" 
 function NewUnits(campaign, page) {
   const t = grantWords();
   /** @type {(key: string) => unknown} */
-  const Values = (key) => ValueMenu(`key-${key}`, campaign, page, key);
+  const Values = (key) => {
+    const values = valuesOf(campaign, key).map((/** @type {string} */ value) => [value, nameOf(page, value)]);
+    return html`
+      <div class="field">
+        <span class="label">${keyName(key, page)}</span>
+        ${Select(`key-${key}`, keyName(key, page), [['', t.choose], ...values], '', html`required`)}
+      </div>`;
+  };
   const { max_quantity: most = 1, waitlisted } = campaign;
   return [
     Object.values(keysOf(campaign)).flat().map(Values),
@@ -68,7 +77,7 @@ export async function askToGrant(id, user = '', replaced = undefined) {
   /** @type {Schemas['GrantResult']} */
   let result = {};
   // A leaked code and a transfer are equally usual, so a replacement has no default.
-  const reasons = [...(replaced ? [['', '']] : []), ...Object.entries(t.reasons)];
+  const reasons = [...(replaced ? [['', t.choose]] : []), ...Object.entries(t.reasons)];
   const isPossible = await ask({
     title: question.title,
     yes: t.next,
@@ -92,7 +101,10 @@ export async function askToGrant(id, user = '', replaced = undefined) {
     explain,
   });
   if (!isPossible) return undefined;
+  const values = Object.entries({ ...Object(body.choice), ...Object(body.facts) });
   const effects = [
+    ...values.map(([name, value]) => html`${keyName(name, page)}: <b>${nameOf(page, value)}</b>`),
+    Number(body.quantity) > 1 && `${t.quantity}: ${count(body.quantity)}`,
     `${t.reason}: ${t.reasons[String(body.grant_reason)]}`,
     t.expiry(result.valid_until),
     result.expires_before_opening && t.expiresEarly,

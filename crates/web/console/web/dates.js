@@ -1,34 +1,23 @@
-// Days and hours as people say them, in the time zone of the browser. A time is a text in RFC 3339, or a number of ms.
-const locale = () => (document.documentElement.lang === 'ko' ? 'ko-KR' : 'en-GB');
-const isKorean = () => locale() === 'ko-KR';
+// Days and hours in the language of the console.
+/** @import { Time } from './dibs-schedule.js' */
+import * as shared from './dibs-schedule.js';
 
-// `3월 8일(월)`, with the year if it is another one.
-export function dayWords(time) {
-  const at = new Date(time);
-  const year = at.getFullYear() === new Date().getFullYear() ? undefined : 'numeric';
-  const date = at.toLocaleDateString(locale(), { year, month: isKorean() ? 'long' : 'short', day: 'numeric' });
-  const weekday = at.toLocaleDateString(locale(), { weekday: 'short' });
-  return isKorean() ? `${date}(${weekday})` : `${weekday} ${date}`;
-}
+export const reader = () => ({ lang: document.documentElement.lang });
 
-// `오전 10시`, `낮 12시 41분` or `12:41`.
-export function hourWords(time) {
-  const at = new Date(time);
-  const [hour, minute] = [at.getHours(), at.getMinutes()];
-  if (!isKorean()) return at.toTimeString().slice(0, 5);
-  const half = hour < 12 ? '오전' : hour === 12 ? '낮' : '오후';
-  return `${half} ${hour > 12 ? hour - 12 : hour}시${minute ? ` ${minute}분` : ''}`;
-}
+/** @param {Time} time */
+export const dayWords = (time) => shared.dayWords(reader(), time);
+/** @param {Time} time */
+export const hourWords = (time) => shared.hourWords(reader(), time);
+/** @param {Time} time */
+export const timeWords = (time) => shared.timeWords(reader(), time);
+/** @param {Time} end */
+export const endWords = (end) => shared.endWords(reader(), end);
+/** @param {string} day */
+export const weekdayName = (day) => shared.weekdayName(reader(), day);
 
-export const timeWords = (time) => `${dayWords(time)} ${hourWords(time)}`;
-
-// The last moment before an end. An end at midnight is the whole day before it.
-export const endWords = (end) =>
-  new Date(end).toTimeString().startsWith('00:00') ? dayWords(new Date(end).getTime() - 1) : timeWords(end);
-
-// `한국 표준시`, and not `Asia/Seoul`.
+/** `한국 표준시`, and not `Asia/Seoul`. @param {string} [timeZone] */
 export const zoneWords = (timeZone) =>
-  new Intl.DateTimeFormat(locale(), { timeZone, timeZoneName: 'longGeneric' })
+  new Intl.DateTimeFormat(reader().lang === 'ko' ? 'ko-KR' : 'en-GB', { timeZone, timeZoneName: 'longGeneric' })
     .formatToParts()
     .find(({ type }) => type === 'timeZoneName')?.value;
 export const zone = () => Intl.DateTimeFormat().resolvedOptions().timeZone;

@@ -1,4 +1,5 @@
 // Fills the form: for a new event, from a stored one, or from a copy. What no question shows is carried along.
+import { WEEKDAYS } from './dibs-schedule.js';
 import { randomKey, serverNow } from './api.js';
 import { TIME_FIELDS, timeRows } from './editor-choice-times.js';
 import {
@@ -23,7 +24,6 @@ import {
   moveByDays,
   opensAtOnce,
   periodOfDays,
-  WEEKDAYS,
 } from './rules-rounds.js';
 import { textOf } from './campaign-texts.js';
 import { hasGeneratedDescription, isSame, unitOf } from './rules.js';

@@ -1,5 +1,6 @@
 // Turns the answers of the form into the definition and the page that the API takes. The server checks the rules.
-import { daysBetween, namedCount, firstOpenDay, periodOfDays, timeIn, WEEKDAYS } from './rules-rounds.js';
+import { WEEKDAYS } from './dibs-schedule.js';
+import { daysBetween, namedCount, firstOpenDay, periodOfDays, timeIn } from './rules-rounds.js';
 import { textOf } from './campaign-texts.js';
 import { zone as browserZone } from './dates.js';
 import { choiceTimesOf } from './editor-choice-times.js';

@@ -41,7 +41,7 @@ export function explain(t, work, problem) {
     if (slot && problem.name.startsWith('invalid')) {
       return `${slot.label}: ${isTooShort ? expiresBeforeSlot : invalid.choice_times}`;
     }
-    if (problem.name === 'after_last_round') return afterLastRound(timeWords(problem.more.end));
+    if (problem.name === 'after_last_round') return afterLastRound(timeWords(String(problem.more.end)));
     if (problem.message.includes('Change valid_until too')) return refusals.expires_first;
     if (problem.message.includes('would not have its effect')) return refusals.idle;
     const isLonger =

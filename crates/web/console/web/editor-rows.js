@@ -5,8 +5,8 @@ import { Add, Amount, Check, Compound, Lines, Menu, Pair, Remove, Text, When } f
 import { changesAhead, isFixed } from './editor-locks.js';
 import { choiceKey, limitKeys, timeTargets } from './editor-definition.js';
 import { count, flag, html, Icon } from './html.js';
-import { WEEKDAYS } from './rules-rounds.js';
-import { weekdayName } from './rules.js';
+import { WEEKDAYS } from './dibs-schedule.js';
+import { weekdayName } from './dates.js';
 
 // A longer list of values is edited as a text.
 const MOST_ROWS = 12;

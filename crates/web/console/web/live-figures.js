@@ -3,7 +3,7 @@ import { clockOffset } from './api.js';
 import { timeWords } from './dates.js';
 import { perDot } from './dots.js';
 import { count, Figure, html } from './html.js';
-import { currentRound, isRace } from './live-state.js';
+import { currentRound, isRace, timeToSellOut } from './live-state.js';
 import { isComplete } from './opening.js';
 import { millis, seconds, span, spanText } from './times.js';
 
@@ -49,18 +49,18 @@ export const moments = {
     lead: [crowd.unit > 1 && t.perDot(crowd.unit), t.fullDots],
     chart: t.crowdChart(crowd.total, campaign.won, spanText(crowd.until)),
   }),
-  done(t, { opening, live: { campaign, started_at: start, last_win_at: lastWin } }) {
+  done(t, { opening, live }) {
+    const [{ campaign }, after] = [live, timeToSellOut(live)];
     const { won, stock } = campaign;
-    if (!isRace(campaign) || !start || !lastWin) {
+    if (!isRace(campaign) || Number.isNaN(after)) {
       return { label: t.goneAlone, value: count(won), unit: t.coupons, chart: t.openChart(won, stock) };
     }
-    const after = between(start, lastWin);
     const [value, unit] = span(after);
     return {
       label: t.gone(won),
       value,
       unit,
-      lead: ['', isComplete(opening) && t.unrecorded],
+      lead: ['', isComplete(opening, live.sold_out_at) && t.unrecorded],
       chart: t.goneChart(won, spanText(after)),
     };
   },

@@ -7,6 +7,10 @@ const SOON_MS = 3000;
 /** Whether the time from the opening to the last coupon says how fast people were. @param {Campaign} campaign */
 export const isRace = ({ round, draw }) => !round && !draw;
 
+/** The time from the opening to the last coupon, in ms. @param {Schemas['Live']} live */
+export const timeToSellOut = ({ started_at: start = '', sold_out_at: end = '' }) =>
+  Math.max(0, Date.parse(end) - Date.parse(start));
+
 /** @param {{ live: Schemas['Live'], film?: unknown, crowd?: unknown, view?: string }} data */
 export function sceneOf({ live: { campaign, ledger }, film, crowd, view }) {
   if (campaign.next_opening) return 'countdown';

@@ -8,7 +8,7 @@ import { html, Icon, Select } from './html.js';
 import { figures, moments } from './live-figures.js';
 import { changePace, hasQueue, Queue, QueueFigures, SetPace } from './live-pace.js';
 import { put, putHero, scenes, turnTo } from './live-scenes.js';
-import { isOver, isRace, sceneOf } from './live-state.js';
+import { isOver, isRace, sceneOf, timeToSellOut } from './live-state.js';
 import { readStores, StoreList, StoreSection, storesTitle } from './stores-left.js';
 import { words } from './live-words.js';
 import { crowdOf, filmOf, isComplete } from './opening.js';
@@ -44,16 +44,18 @@ async function refreshIntake(data) {
 async function refresh(data) {
   refreshIntake(data);
   const sent = Date.now();
+  const known = data.live?.sold_out_at;
   data.live = await api(path(data, 'live?lean=true'));
-  const { campaign, now, last_win_at: lastWin } = data.live;
+  const { campaign, now, sold_out_at: soldOutAt } = data.live;
+  if (soldOutAt !== known) data.opening = data.film = data.crowd = undefined;
   setClock(now, sent, Date.now());
   if (campaign.next_opening) {
     data.checks ??= hasPass ? undefined : (await optional(path(data, 'checks')))?.checks;
-  } else if (campaign.all_taken && isRace(campaign) && !isComplete(data.opening)) {
+  } else if (soldOutAt && isRace(campaign) && !isComplete(data.opening, soldOutAt)) {
     data.opening = await api(path(data, 'opening'));
-    const hasWins = Date.parse(data.opening.recorded_until) >= Date.parse(lastWin);
-    data.film = hasWins ? filmOf(data.opening) : undefined;
-    data.crowd = hasWins ? crowdOf(data.opening, campaign.won) : undefined;
+    const hasWins = Date.parse(data.opening.recorded_until) >= Date.parse(soldOutAt);
+    data.film = hasWins ? filmOf(data.opening, timeToSellOut(data.live)) : undefined;
+    data.crowd = hasWins ? crowdOf(data.opening, campaign.won, timeToSellOut(data.live)) : undefined;
   }
   data.stores = await readStores(campaign, { known: data.stores });
   data.scene = sceneOf(data);

@@ -5,25 +5,26 @@ import { perDot } from './dots.js';
 const CUT_STEPS = 100;
 
 // Whether nothing will be added to the record. A server that records no presses has said so.
-export const isComplete = (opening) =>
+export const isComplete = (opening, soldOutAt) =>
   opening !== undefined &&
   (opening.recorded_until === null ||
     Date.parse(opening.recorded_until) >=
-      Date.parse(opening.opens_at) + opening.crowd.counts.length * opening.crowd.step_ms);
+      Math.max(
+        Date.parse(soldOutAt),
+        Date.parse(opening.opens_at) + opening.crowd.counts.length * opening.crowd.step_ms,
+      ));
 
-// The first presses, one by one. Nothing if they were not recorded.
-export function filmOf({ last_coupon: last, presses, each, opens_at: opened, recorded_from: from }) {
+// The first presses, one by one. `end` is the time to the last coupon, in ms. Nothing if they were not recorded.
+export function filmOf({ last_coupon: last, presses, each, opens_at: opened, recorded_from: from }, end) {
   if (!last || presses.length < 2) return undefined;
-  const end = last.after_us / 1000;
   const dots = presses.map(({ after_us: us, number, verdict }) => ({ at: us / 1000, number, won: verdict === 'won' }));
-  const miss = each === 1 ? dots.findIndex(({ at, won }) => !won && at >= end) : -1;
+  const miss = each === 1 ? dots.findIndex(({ at, won }) => !won && at >= last.after_us / 1000) : -1;
   return { presses: dots, end, until: Math.max(end * 1.02, dots.at(-1).at), miss, from: from > opened && from };
 }
 
 // The whole crowd, with a dot for many people. `won` is the number of winners.
 // Nothing if the coupons lasted longer than the crowd was counted.
-export function crowdOf({ last_coupon: last, crowd }, won) {
-  const end = last && last.after_us / 1000;
+export function crowdOf({ last_coupon: last, crowd }, won, end) {
   const total = crowd.counts.reduce((sum, n) => sum + n, 0);
   if (!last || !total || end > crowd.counts.length * crowd.step_ms) return undefined;
   const unit = perDot(total);

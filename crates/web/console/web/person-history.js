@@ -146,14 +146,13 @@ const orderSteps = (s, { id, history }) =>
   });
 
 function stepsOf(s, data) {
-  const { campaign, claims, asked, record, orders, opening, last_win_at: lastWin } = data;
-  const wasLate = ['late', 'sold_out'].includes(data.verdict) && hasOneLine(campaign) && !restoredAt(data);
+  const { claims, asked, record, orders } = data;
   return [
     ...(record?.presses ?? []).flatMap((press) => pressSteps(s, data, press)),
     ...(asked ? [asked] : claims).flatMap((claim) => claimSteps(s, data, claim)),
     ...orders.flatMap((order) => orderSteps(s, order)),
     step(data.facts.soldOutAt, s.soldOut, [data.facts.soldOutAt && s.chosen(data.facts)], 'sold_out'),
-    wasLate && step(opening?.last_coupon?.at ?? lastWin, s.last, [], 'sold_out'),
+    step(data.facts.lastCouponAt, s.last, [], 'sold_out'),
   ]
     .filter((one) => one?.at)
     .sort((a, b) => Date.parse(a.at) - Date.parse(b.at));

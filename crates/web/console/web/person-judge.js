@@ -2,6 +2,7 @@
 import { serverNow } from './api.js';
 import { needsFacts } from './campaign-facts.js';
 import { couponVerdict, stateOf } from './till-offer.js';
+import { latestEnd } from './rules-rounds.js';
 
 // Answers to a press that was in time for a round.
 const IN_TIME = ['sold_out', 'limit_reached', 'waitlisted', 'cancelled'];
@@ -113,7 +114,7 @@ function tellingPress(data) {
 }
 
 function ofSoldOut(data, press, facts) {
-  const { campaign, opening, last_win_at: lastWin } = data;
+  const { campaign } = data;
   if (campaign.draw && !isInDraw(data, press)) return { verdict: 'after_draw', facts };
   if (campaign.withheld && isAfterRestore(data, press.at))
     return { verdict: 'withheld', facts: { ...facts, withheld: campaign.withheld } };
@@ -122,15 +123,16 @@ function ofSoldOut(data, press, facts) {
       hasChoices: Boolean(campaign.choices),
       hasQuantity: campaign.max_quantity > 1,
       chosen: chosenIn(data, press),
-      soldOutAt: press.sold_out_at,
+      soldOutAt: press.choice && press.sold_out_at,
     };
     return { verdict: 'none_left', facts: { ...facts, ...wish } };
   }
   // The last win of a restored log need not be the last one that happened.
   if (restoredAt(data)) return { verdict: 'sold_out', facts };
-  // The log decides the order. Of presses in the same moment, one that arrived a little earlier can come second.
-  const late = Date.parse(press.at) - Date.parse(opening?.last_coupon?.at ?? lastWin);
-  return { verdict: late > 0 ? 'late' : 'sold_out', facts: { ...facts, number: press.number, late } };
+  // Presses that arrive before the log has recorded the last coupon have no distance to it.
+  const lastCouponAt = press.sold_out_at ?? data.sold_out_at;
+  const late = Date.parse(press.at) - Date.parse(lastCouponAt);
+  return { verdict: late > 0 ? 'late' : 'sold_out', facts: { ...facts, number: press.number, late, lastCouponAt } };
 }
 
 // A value can be closed while its event or round is open.
@@ -138,7 +140,7 @@ function mayHaveMissedOwnTimes(data, { verdict, at }) {
   const { choice_times: times, rounds } = data.campaign;
   if (times) return ['not_open', 'closed'].includes(verdict);
   const { number, start } = roundAt(data, at);
-  return verdict === 'not_open' && number > 0 && Date.parse(at) < start + (rounds.open_seconds ?? Infinity) * 1000;
+  return verdict === 'not_open' && number > 0 && Date.parse(at) < latestEnd(rounds, start);
 }
 
 function ofPress(data, press) {
@@ -176,8 +178,8 @@ function ofSilence({ campaign, campaigns, presses_searched: isSearched, record, 
 }
 
 // A request from an intake topic leaves no attempt while it is unread, or if it is invalid.
-function ofTopic({ campaign, last_win_at: lastWin }) {
-  const soldOutAt = campaign.all_taken && !campaign.draw ? lastWin : undefined;
+function ofTopic({ campaign, sold_out_at: at }) {
+  const soldOutAt = campaign.draw ? undefined : at;
   return { verdict: 'by_topic', facts: { ...campaign.intake, topic: campaign.intake_topic, soldOutAt } };
 }
 

@@ -2,8 +2,8 @@
 import { api, serverNow } from './api.js';
 import { textOf } from './campaign-texts.js';
 import { html } from './html.js';
-import { dailyOpenings } from './rules-rounds.js';
-import { hasOneRoundADay, LISTED } from './rules.js';
+import { dailyOpenings, shownSchedule } from './rules-rounds.js';
+import { hasOneRoundADay } from './rules.js';
 
 // The server sends these from the folder above the console.
 const fileOf = (name) => new URL(`../${name}`, import.meta.url).href;
@@ -25,7 +25,6 @@ function offerOf(campaign, offer, language) {
   const text = (value) => textOf(value, language) || undefined;
   const limits = campaign.limits ?? [];
   const namesUser = limits.some(({ per }) => per.includes('user'));
-  const daily = dailyOpenings(campaign);
   return {
     title: text(offer.title) ?? campaign.title ?? '',
     benefit: text(offer.benefit),
@@ -36,9 +35,7 @@ function offerOf(campaign, offer, language) {
     names: Object.fromEntries(Object.entries(offer.names ?? {}).map(([key, name]) => [key, text(name)])),
     rules: {
       ...campaign,
-      opens_at: daily?.times[0] ?? campaign.opens_at,
-      daily: daily && daily.times.length <= LISTED && daily.times,
-      last_opens_at: daily?.last,
+      ...shownSchedule(campaign),
       has_rounds: Boolean(campaign.rounds),
       per_user_limit: campaign.per_user_limit ?? (namesUser ? 0 : (campaign.max_quantity ?? 1)),
       limits: limits

@@ -5,13 +5,13 @@ import { readAdjusted } from './campaign-adjusted.js';
 import { linkTo, stateWords, textOf } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { askToCancel } from './coupon-cancel.js';
-import { dayWords, endWords } from './dates.js';
 import { count, html, Icon } from './html.js';
 import { Matrix, Tables } from './results-matrix.js';
 import { rateOf } from './results-parts.js';
 import { Trend } from './results-trend.js';
 import { Download, ListDownload, readWinners, WinnerList, Winners } from './results-winners.js';
 import { words } from './results-words.js';
+import { periodText } from './rules-rounds.js';
 import { sentence } from './rules.js';
 import { canOperate, mount, notice } from './ui.js';
 
@@ -61,16 +61,6 @@ async function load(asked) {
   return { campaign, page, results, winners, list, trend, matrix: { columns: 0, rows: 0, find: '' } };
 }
 
-function period({ opens_at: opensAt, closes_at: closesAt, rounds }) {
-  const start = Date.parse(rounds?.at?.[0] ?? opensAt);
-  if (!(start > 0)) return '';
-  const lastRound = rounds?.at?.at(-1) ?? (rounds?.count && start + (rounds.count - 1) * rounds.every_seconds * 1000);
-  const endsFirst = closesAt && !(lastRound && new Date(lastRound) < new Date(closesAt));
-  const end = endsFirst ? endWords(closesAt) : lastRound ? dayWords(lastRound) : '';
-  // The sentence of the rules names the opening, so one day or an open end adds nothing.
-  return end && end !== dayWords(start) ? `${dayWords(start)} ~ ${end}` : '';
-}
-
 const Step = (label, value, unit, note) => html`
   <div class="${unit === '%' && 'rate'}">
     <dt>${label}</dt><dd><b>${value}<small>${unit}</small></b><span>${note}</span></dd>
@@ -97,7 +87,7 @@ const Heading = (t, data) => {
         <div class="row">
           <h1 tabindex="-1">${campaign.title}</h1><span class="tag">${stateWords(campaign.state)}</span>
         </div>
-        <p class="soft">${[period(campaign), sentence(campaign, page)].filter(Boolean).join(' · ')}</p>
+        <p class="soft">${[campaign.ends_at && periodText(campaign), sentence(campaign, page)].filter(Boolean).join(' · ')}</p>
       </div>
       <div class="row">
         ${hasWinners(data) && Download(t.download, campaign.id)}

@@ -1,5 +1,7 @@
 // Reads rounds. Daily ones have a time zone of their own, and a plain list of times is read in that of the browser.
 /** @import { Rounds } from './api-types.js' */
+import { reader } from './dates.js';
+import { periodWords, WEEKDAYS } from './dibs-schedule.js';
 import { inputTime } from './times.js';
 
 export const DAY_MS = 86_400_000;
@@ -13,7 +15,8 @@ export const addDays = (date, days) => new Date(Date.parse(date) + days * DAY_MS
 /** @type {(first: string, last: string) => number} */
 export const daysBetween = (first, last) => Math.round((Date.parse(last) - Date.parse(first)) / DAY_MS);
 
-export const WEEKDAYS = ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun'];
+// The most openings of one day that a schedule lists, as on the server.
+const DAILY_TIMES = 4;
 
 /** Which of the 7 days from a date have rounds, as distances from it. @param {string} date @param {1 | -1} direction */
 function openDays(date, weekdays = WEEKDAYS, direction = 1) {
@@ -94,6 +97,47 @@ export function dailyOpenings({ rounds, opens_at: opening = '', closes_at: closi
 /** The hour of the first round on the day after a pattern, as a time of the browser.
  * @param {{ end: string, times: string[], zone?: string }} pattern */
 export const dayAfter = ({ end, times, zone }) => localTime(timeIn(`${addDays(end, 1)}T${times[0]}`, zone));
+
+/** @typedef {{ rounds?: Rounds, opens_at?: string, closes_at?: string, ends_at?: string }} Timed */
+
+/** When a round ends, unless the next one begins earlier. Both times are in ms. @param {Rounds} rounds @param {number} start */
+export function latestEnd({ open_seconds: open = Infinity, midnight_zone: zone }, start) {
+  const nextDay = zone && new Date(clockIn(start, zone) + DAY_MS).toISOString().slice(0, 10);
+  return Math.min(start + open * 1000, nextDay ? timeIn(`${nextDay}T00:00`, zone) : Infinity);
+}
+
+/** The end of a definition that the server has not seen, in ms. @param {Timed} campaign */
+function plannedEnd(campaign) {
+  const { rounds = {}, opens_at: opening = '', closes_at: closing = '' } = campaign;
+  const { every_seconds: every = NaN, count = NaN, open_seconds: open, midnight_zone: zone } = rounds;
+  const listed = namedTimes(rounds)?.at(-1);
+  const last =
+    dailyOpenings(campaign)?.last ?? (listed ? Date.parse(listed) : Date.parse(opening) + (count - 1) * every * 1000);
+  const pattern = rounds.daily && !open && !zone && !closing && dailyPattern(rounds);
+  const ends = [
+    Date.parse(pattern ? dayAfter(pattern) : closing),
+    last + every * 1000,
+    last && latestEnd(rounds, last),
+  ].filter(Number.isFinite);
+  return ends.length ? Math.min(...ends) : undefined;
+}
+
+/** The schedule of a campaign or a definition, as the event page gets it. @param {Timed} campaign */
+export function shownSchedule(campaign) {
+  const { rounds, opens_at: opening, closes_at: closing, ends_at: end } = campaign;
+  const times = dailyOpenings(campaign)?.times;
+  // Rounds without a count go on for centuries.
+  const isEndless = rounds?.every_seconds && !rounds.count && !closing;
+  return {
+    opens_at: times?.[0] ?? (opensAtOnce(campaign) ? undefined : opening),
+    closes_at: isEndless ? undefined : (end ?? plannedEnd(campaign)),
+    daily: times && times.length <= DAILY_TIMES ? times : undefined,
+    rounds,
+  };
+}
+
+/** From when until when claims can win. @param {Timed} campaign */
+export const periodText = (campaign) => periodWords(reader(), shownSchedule(campaign));
 
 /** The number of rounds that a definition names, if it names one. @param {Rounds} rounds */
 export function namedCount({ at, count, daily, from = '', days = 0, weekdays }) {

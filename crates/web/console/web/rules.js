@@ -1,6 +1,7 @@
 // The rules of an event as one sentence. `campaign` is an answer of the API, or a definition.
 import { nameOf, textOf } from './campaign-texts.js';
-import { dayWords, endWords, hourWords, timeWords, zoneWords } from './dates.js';
+import { dayWords, endWords, reader, timeWords, zoneWords } from './dates.js';
+import { dailyWords, weekdayWords } from './dibs-schedule.js';
 import { count } from './html.js';
 import { paceText, paceWords } from './pace-words.js';
 import { isPeriod, limitsAfter, numbersOf, ownerOf } from './rules-limits.js';
@@ -13,14 +14,15 @@ import {
   namedTimes,
   opensAtOnce,
   periodOfDays,
-  WEEKDAYS,
+  periodText,
+  shownSchedule,
 } from './rules-rounds.js';
 import { words } from './rules-words.js';
 
 const root = document.documentElement;
 const phrases = () => words[root.lang];
 const DESCRIPTION_CHARS = 200;
-export const LISTED = 4;
+const LISTED = 4;
 
 export const isSame = (a, b) => JSON.stringify(a) === JSON.stringify(b);
 export const sum = (numbers) => numbers.reduce((total, n) => total + n, 0);
@@ -36,25 +38,16 @@ const isShare = (per, campaign) =>
 export const hasOneRoundADay = ({ rounds }) =>
   rounds?.every_seconds === 86_400 || dailyPattern(rounds)?.times.length === 1;
 
-export const weekdayName = (day) => phrases().weekdays[WEEKDAYS.indexOf(day)];
-
-function weekdayWords({ weekdays = WEEKDAYS }, t) {
-  const days = WEEKDAYS.filter((day) => weekdays.includes(day));
-  if (isSame(days, WEEKDAYS)) return undefined;
-  return isSame(days, WEEKDAYS.slice(0, 5)) ? t.workdays : t.onDays(days.map(weekdayName));
-}
-
 function openingParts(campaign, t) {
   const { rounds, opens_at: opening } = campaign;
   const [pattern, times = []] = [dailyPattern(rounds), namedTimes(rounds)];
   const isAtOnce = !times.length && opensAtOnce(campaign);
   let [text, after] = isAtOnce ? [t.atOnce, t.afterRounds] : [timeWords(times[0] ?? opening), t.afterTime];
   if (pattern && pattern.times.length > LISTED)
-    [text, after] = [t.timesADay(pattern.times.length, weekdayWords(rounds, t)), t.afterRounds];
-  else if (pattern)
-    text = t.daily(times.slice(0, pattern.times.length).map(hourWords).join('·'), weekdayWords(rounds, t));
+    [text, after] = [t.timesADay(pattern.times.length, weekdayWords(reader(), campaign)), t.afterRounds];
+  else if (pattern) text = dailyWords(reader(), { daily: times.slice(0, pattern.times.length), rounds });
   else if (times.length > 1) [text, after] = [t.listed(text, times.length), t.afterRounds];
-  else if (dailyOpenings(campaign) && !t.isFormer) text = t.daily(hourWords(opening));
+  else if (dailyOpenings(campaign) && !t.isFormer) text = dailyWords(reader(), { daily: [opening] });
   else if (rounds?.every_seconds)
     [text, after] = [t.every(isAtOnce ? t.fromNow : text, spanWords(rounds.every_seconds)), t.afterRounds];
   const seconds = drawSeconds(campaign);
@@ -177,17 +170,15 @@ export const sentenceParts = (campaign, page) =>
 
 export const sentence = (campaign, page) => plain(sentenceParts(campaign, page));
 
-// `ends_at` is missing until the server has seen the schedule.
-function endingWords({ closes_at: closing, ends_at: end = closing }, pattern, t) {
-  if (!closing || (pattern && localTime(end) === dayAfter(pattern))) return '';
-  const isExtended = pattern && localTime(end) > dayAfter(pattern);
-  return isExtended ? t.lastStaysOpen(dayWords(`${pattern.end}T12:00`), timeWords(end)) : t.closes(timeWords(end));
+// A later closing time adds no round.
+function extensionWords(campaign, pattern, t) {
+  const { closes_at: end } = shownSchedule(campaign);
+  return end && localTime(end) > dayAfter(pattern) && t.lastStaysOpen(dayWords(`${pattern.end}T12:00`), timeWords(end));
 }
 
-// One phrase for each value with its own times, earliest first.
-export function choiceTimeWords({ choice_times: setting = {} }, page) {
+// One phrase for each value with its own times, in the order of the choices.
+export function choiceTimeWords({ choice_times: setting = {}, choices = {} }, page) {
   const t = phrases();
-  const first = ([, times]) => Math.min(...Object.values(times).map(Date.parse));
   const phrase = ([value, { opens_at: opening, closes_at: closing, valid_from: from, valid_until: until }]) => {
     const parts = [
       opening && t.opens(timeWords(opening)),
@@ -196,10 +187,10 @@ export function choiceTimeWords({ choice_times: setting = {} }, page) {
     ];
     return `${nameOf(page, value)}: ${parts.filter(Boolean).join(', ')}`;
   };
-  return Object.values(setting)
-    .flatMap(Object.entries)
-    .sort((a, b) => first(a) - first(b))
-    .map(phrase);
+  return Object.entries(setting).flatMap(([key, times]) => {
+    const values = choices[key]?.map(String) ?? Object.keys(times);
+    return values.filter((value) => Object.hasOwn(times, value)).map((value) => phrase([value, times[value]]));
+  });
 }
 
 // What the sentence leaves out, as short phrases.
@@ -208,11 +199,12 @@ export function details(campaign, page) {
   const { rounds, choices = {}, valid_until: until, valid_days: days } = campaign;
   const pattern = dailyPattern(rounds);
   return [
-    pattern && t.days(dayWords(`${pattern.start}T12:00`), dayWords(`${pattern.end}T12:00`)),
+    shownSchedule(campaign).closes_at && periodText(campaign),
     pattern?.zone && zoneWords(pattern.zone) !== zoneWords() && t.inZone(zoneWords(pattern.zone)),
     rounds?.count && t.rounds(rounds.count),
     rounds?.open_seconds && t.openFor(spanWords(rounds.open_seconds)),
-    endingWords(campaign, pattern, t),
+    rounds?.midnight_zone && t.untilMidnight,
+    pattern && extensionWords(campaign, pattern, t),
     ...Object.entries(choices).map(([key, values]) => t.choice(key, keyName(key, page), values.length)),
     t.total(campaign.stock),
     campaign.max_quantity > 1 && t.atOneTime(campaign.max_quantity),

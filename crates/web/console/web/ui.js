@@ -14,6 +14,7 @@ const darkScheme = matchMedia('(prefers-color-scheme: dark)');
 export const isWall = query.has('wall');
 // The answer of `/v1/session`.
 export let me;
+let signInDays;
 export const can = (...roles) => roles.includes(me?.role);
 export const canOperate = () => can('operator', 'admin');
 export const canRedeem = () => can('till', 'backend', 'admin');
@@ -58,7 +59,7 @@ function MenuItem(name) {
 
 export const Tools = () => html`
   <div class="tools">
-    ${me?.api_key && html`<button class="plain" data-do="signOut">${common().signOut}</button>`}
+    ${me?.api_key && html`<span class="who"><span class="hidden">${common().signedInAs} </span>${me.api_key}</span><button class="plain" data-do="signOut">${common().signOut}</button>`}
     <button class="plain" data-look="lang" lang="${otherLanguage()}">${common().other}</button>
     <button class="plain" data-look="theme" aria-label="${common().theme}">${Icon('theme')}</button>
   </div>`;
@@ -85,6 +86,7 @@ const SignIn = (t, { isWrong, reason }) =>
       <p id="key-hint" class="hint">${isWrong ? html`${Icon('alert')}${t.wrongKey}` : t.keyHint}</p>
     </div>
     <div class="row"><button class="button">${t.signIn}</button></div>
+    <p class="hint">${t.staysSignedIn(signInDays)}</p>
     <p class="hint"><a href="reference">${t.reference}</a></p>
   </form>`);
 
@@ -178,6 +180,7 @@ class Page {
     try {
       if (!me && this.#screen.needsSession) {
         const session = await api('session');
+        signInDays = session.sign_in_days;
         if (!session.signed_in) return this.#askForKey(session.keys_exist);
         me = session;
       }

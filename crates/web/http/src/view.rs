@@ -129,7 +129,7 @@ fn described(
         next_opening: campaign
             .awaited_opening(now)
             .map(|Opening { round, at }| NextOpening { at: Time(at), round: (round > 0).then_some(round) }),
-        reopens_at: campaign.reopens_at().filter(|at| now < *at && !campaign.is_paused()).map(Time),
+        reopens_at: campaign.reopens_after(now).filter(|_| !campaign.is_paused()).map(Time),
         all_taken: campaign.is_all_taken(now).then_some(true),
         only_parts_paused: (campaign.display_phase_at(now) == Phase::Paused && !campaign.is_paused())
             .then_some(true),

@@ -3,7 +3,8 @@
 //! The handlers are in `staff` and `shop`, and those of customers in `dibs-http`. `write` carries out what staff change. Each module
 //! uses only those after it in this order: `openapi`, `router`, `table`, `route`, `staff`, `shop`, `write`, `usage`, `host`.
 
-mod download;
+mod chunked_body;
+mod downloads;
 mod earlier_rows;
 mod host;
 mod openapi;

@@ -9,7 +9,7 @@ use axum::{
     http::{HeaderMap, HeaderValue, Uri},
     middleware::{self, Next},
     response::{IntoResponse, Redirect, Response},
-    routing::get,
+    routing::{any, get},
 };
 use http_body_util::BodyExt;
 use hyper::header;
@@ -48,6 +48,15 @@ async fn console(uri: Uri, headers: HeaderMap) -> Response {
     }
 }
 
+/// Leads a browser to the console. Programs get the 404 that they may rely on.
+async fn root(headers: HeaderMap) -> Response {
+    let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
+    if accepted.is_some_and(|types| types.contains("text/html")) {
+        return Redirect::to("console/").into_response();
+    }
+    Problem::no_such_route().detail("the console is at /console/, and the API at /v1/").into_response()
+}
+
 /// The routes that a port serves.
 pub fn router(app: &Arc<RouteState>, port: Port) -> Router {
     let mut router = Router::new();
@@ -66,6 +75,9 @@ pub fn router(app: &Arc<RouteState>, port: Port) -> Router {
     };
     for path in console_paths {
         router = router.route(path, get(console));
+    }
+    if matches!(port, Port::Main) {
+        router = router.route("/", any(root));
     }
     router
         .fallback(event_page::file)

@@ -10,7 +10,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use crate::{download::STALL, wire::problem::Problem};
+use crate::{chunked_body::STALL, wire::problem::Problem};
 
 /// The budget of all files that are being received or used.
 pub(crate) struct Uploads {

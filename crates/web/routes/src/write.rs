@@ -32,6 +32,7 @@ pub(crate) use self::{
 use crate::{
     RouteState,
     caller::access::Caller,
+    downloads::is_download,
     wire::{
         extract::{Body, Peer, parse},
         names::{Checked, DRY_RUN},
@@ -155,6 +156,7 @@ impl Write {
         let Work { campaign, subject, action, .. } = &first.work;
         let is_related = |other: &Work| {
             other.campaign == *campaign
+                && !is_download(other)
                 && (campaign.is_some()
                     || other.subject == *subject && (subject.is_some() || other.action == *action))
         };

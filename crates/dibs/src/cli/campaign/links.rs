@@ -46,7 +46,16 @@ pub(super) fn run(command: &LinkCommand, api: &ApiClient) -> anyhow::Result<()> 
     match command {
         LinkCommand::Link { id, users, id_kind, allow_similar } => {
             let id_kind = id_kind.as_deref().and_then(IdKind::parse);
-            make(api, id, &MakeLinks { link_users: users.clone(), id_kind, allow_similar: *allow_similar })
+            make(
+                api,
+                id,
+                &MakeLinks {
+                    link_users: users.clone(),
+                    id_kind,
+                    allow_similar: *allow_similar,
+                    for_test: false,
+                },
+            )
         }
         LinkCommand::WithdrawLinks { id, users, all, confirm } => {
             if *all {

@@ -135,6 +135,11 @@ impl Settings {
         self.current().attachments.link_kinds.get(campaign).cloned()
     }
 
+    /// Whether any campaign has a kind.
+    pub fn has_link_kinds(&self) -> bool {
+        !self.current().attachments.link_kinds.is_empty()
+    }
+
     /// Stores the kind, unless the campaign has one. Returns whether it has this one now.
     pub fn fix_link_kind(&self, campaign: &str, kind: &str) -> Result<bool, String> {
         if self.link_kind(campaign).is_none() {

@@ -431,14 +431,15 @@ impl Campaign {
 
     /// When a counter became full: the time of its last win before `pressed_at`. A `limit` of `None` means the stock.
     pub fn filled_at(&self, limit: Option<u8>, choice: &Keys, pressed_at: Timestamp) -> Option<Timestamp> {
-        let allotment = &self.spec().allotment;
-        let limit = limit.and_then(|index| allotment.limits().get(usize::from(index)));
-        let axes = limit.into_iter().flat_map(Limit::axes).map(|axis| &allotment.axes()[axis]);
+        let (allotment, latest) = (&self.spec().allotment, Timestamp(pressed_at.0 + MAX_CLOCK_SKEW_MS));
+        let Some(limit) = limit.and_then(|index| allotment.limits().get(usize::from(index))) else {
+            return self.last_taken_at(latest).map(|at| at.min(pressed_at));
+        };
+        let axes = limit.axes().map(|axis| &allotment.axes()[axis]);
         let values =
             Vec::from_iter(axes.filter_map(|axis| Some((axis, axis.index_of(choice.get(axis.name())?)?))));
-        let slot = |round| limit.map_or(0, |limit| limit.slot(round));
-        let (own_slot, latest) =
-            (slot(self.spec().round_at(pressed_at)), Timestamp(pressed_at.0 + MAX_CLOCK_SKEW_MS));
+        let slot = |round| limit.slot(round);
+        let own_slot = slot(self.spec().round_at(pressed_at));
         let wins = (1..=self.win_count()).rev().filter_map(|ordinal| self.winners.nth(ordinal));
         let mut shares = wins
             .filter_map(|win| Some((self.won_at(&win), self.share(&win)?)))

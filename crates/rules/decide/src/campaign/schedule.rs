@@ -99,7 +99,7 @@ impl Campaign {
         let spec = self.spec();
         let planned = || spec.opening_from(spec.allotment.span(), now).filter(|opening| now < opening.at);
         match self.display_phase_at(now) {
-            Phase::Scheduled if let Some(at) = self.reopens_at().filter(|at| now < *at) => {
+            Phase::Scheduled if let Some(at) = self.reopens_after(now) => {
                 self.awaited_opening(at).or(Some(Opening { round: spec.round_at(at), at }))
             }
             Phase::Scheduled => self.next_units(now, 0, 0).or_else(planned),
@@ -111,6 +111,11 @@ impl Campaign {
     /// The scheduled end of a pause, until the log has recorded that opening.
     pub fn reopens_at(&self) -> Option<Timestamp> {
         self.schedule.reopens_at
+    }
+
+    /// The scheduled end of a pause, if it is still to come.
+    pub fn reopens_after(&self, now: Timestamp) -> Option<Timestamp> {
+        self.reopens_at().filter(|at| now < *at)
     }
 
     /// When a change last reopened the campaign after its end. Requests from before that time must not win.
@@ -135,6 +140,30 @@ impl Campaign {
             Phase::Closed => self.free() == 0,
             _ => false,
         }
+    }
+
+    /// When the last free unit went. `None` unless [`Campaign::is_all_taken`].
+    pub fn sold_out_at(&self, now: Timestamp) -> Option<Timestamp> {
+        self.is_all_taken(now).then(|| self.last_taken_at(Timestamp::NEVER))?
+    }
+
+    /// The last time up to `until` at which free units became fewer. A unit that passes on to the waitlist is never free.
+    pub(super) fn last_taken_at(&self, until: Timestamp) -> Option<Timestamp> {
+        let is_bulk =
+            |kind| matches!(kind, ChangeKind::Draw | ChangeKind::Restock { .. } | ChangeKind::Reduce { .. });
+        // A grant that adds a unit is listed as a restock.
+        let is_grant = |offset| self.granted_wins().any(|win| win.offset == offset);
+        let change = self
+            .changes()
+            .rfind(|change| is_bulk(change.kind) && change.at <= until && !is_grant(change.offset));
+        let changed_at = change.map(|change| change.at);
+        let mut wins = (1..=self.win_count())
+            .rev()
+            .filter_map(|ordinal| self.winners.nth(ordinal))
+            .take_while(|win| Some(self.won_at(win)) > changed_at);
+        let win =
+            wins.find(|win| !win.is_promoted && !self.brings_own_unit(win.rank) && win.timestamp <= until);
+        win.map(|win| win.timestamp).or(changed_at)
     }
 
     /// Whether the whole stock is won, and later rounds get no unit without a cancellation or a restock.

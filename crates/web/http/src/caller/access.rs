@@ -124,7 +124,7 @@ impl Caller {
     }
 
     /// Whether the caller is the shop itself, and does not pass the response on to one customer.
-    pub(crate) fn is_shop(&self) -> bool {
+    pub fn is_shop(&self) -> bool {
         self.reads_users() && self.user.is_none()
     }
 

@@ -46,7 +46,9 @@ impl App {
 
     /// What names the customers of a campaign's links. `None` before the first one.
     pub fn link_kind(&self, campaign: &str) -> Option<IdKind> {
-        IdKind::parse(&self.flow.settings().link_kind(&self.link_scope(campaign))?)
+        // Claims ask too, and most servers have no links.
+        let settings = Some(self.flow.settings()).filter(|settings| settings.has_link_kinds())?;
+        IdKind::parse(&settings.link_kind(&self.link_scope(campaign))?)
     }
 
     /// The note that a user has got a link.

@@ -81,15 +81,10 @@ impl App {
         self.is_backend_only
     }
 
-    /// Validates a user id that a body, a path or a query names. Returns the id of this user in a campaign.
-    pub fn named_user<'u>(&self, campaign: &str, given: &'u str) -> Result<Cow<'u, str>, Problem> {
-        self.flow.user_id(campaign, given).map_err(Problem::invalid)
-    }
-
     /// Rejects the id of a header or a JWT if the campaign would take it for another one. The login may have two accounts `kim` and
     /// `kim `, and one must not get the coupon of the other.
     pub(crate) fn proven_user<'u>(&self, campaign: &str, given: &'u str) -> Result<&'u str, Problem> {
-        match self.named_user(campaign, given)? {
+        match self.flow.user_id(campaign, given).map_err(Problem::invalid)? {
             Cow::Borrowed(user) => Ok(user),
             Cow::Owned(_) => Err(Problem::invalid(
                 "the user id has spaces around it, or decomposed letters. The login must send it trimmed and in Unicode's NFC",

@@ -308,7 +308,7 @@ fn rules(campaign: &Campaign) -> Value {
         .find_map(|first| daily_openings(spec, first, last, weekdays.is_array()));
     json!({
         "opens_at": time(spec.opens_at), "closes_at": end(spec.ends_at()), "stock": campaign.stock(),
-        "daily": daily, "last_opens_at": end(spec.round_start(last)),
+        "daily": daily,
         "has_rounds": spec.allotment.rounds().is_some(), "limits": Value::from_iter(limits), "per_user_limit": spec.per_user_limit,
         "max_quantity": spec.allotment.max_quantity(), "draw_seconds": spec.draw_seconds, "hold_seconds": spec.hold_seconds,
         "valid_until": time(spec.validity.until), "valid_days": spec.validity.days, "valid_for_round": spec.valid_for_round,

@@ -131,10 +131,11 @@ pub async fn within<T>(read: impl Future<Output = Result<T, impl Display>>) -> R
 /// `GET /v1/campaigns/{id}/opening`
 pub async fn opening(State(app): State<Arc<App>>, Path(id): Path<String>) -> Result<Json<Opening>, Problem> {
     let partition = app.flow.partition(&id);
-    let (opens_at, created, stock, is_sold_out) = {
+    let (opens_at, created, stock, sold_out_at_us) = {
         let state = partition.state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
-        (campaign.spec().opens_at, campaign.created(), campaign.spec().stock, campaign.free() == 0)
+        let sold_out_at_us = campaign.sold_out_at(dibs_flow::now()).map(|at| at.0 * 1_000);
+        (campaign.spec().opens_at, campaign.created(), campaign.spec().stock, sold_out_at_us)
     };
     // Without an opening time, a campaign opens when it is created.
     let opens_at = partition.time_of(created).map_or(opens_at, |created| opens_at.max(created));
@@ -150,10 +151,10 @@ pub async fn opening(State(app): State<Arc<App>>, Path(id): Path<String>) -> Res
     let Some(presses) = app.presses.as_ref().filter(|_| opens_at <= dibs_flow::now()) else {
         return Ok(Json(shown));
     };
-    let opening = within(presses.reader.opening(&id, opens_at.0 * 1_000, stock)).await?;
+    let opening = within(presses.reader.opening(&id, opens_at.0 * 1_000, sold_out_at_us, stock)).await?;
     shown.recorded_from = opening.recorded_from_us.map(Time::from_us);
     shown.recorded_until = Some(Time::from_us(opening.recorded_until_us));
-    shown.last_coupon = opening.last_coupon(is_sold_out).map(|last| LastCoupon {
+    shown.last_coupon = sold_out_at_us.and(opening.last_win).map(|last| LastCoupon {
         at: Time::from_us(opening.opened_at_us + last.after_us),
         after_us: last.after_us,
         number: last.number,

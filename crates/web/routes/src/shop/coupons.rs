@@ -20,6 +20,7 @@ use super::{guesses::Client, stores};
 use crate::{
     RouteState,
     caller::access::Caller,
+    downloads,
     view::{self, WinView},
     wire::{
         extract::{Path, Peer, Query},
@@ -87,9 +88,11 @@ pub(crate) fn look_up(
     // Scanners add a line end.
     let code = code.trim();
     let is_meant = |campaign: &Campaign, rank: Rank| {
-        let owner = within.user.as_deref().map(Spelling::new);
-        let is_of_user =
-            |win: &Win<'_>| owner.as_ref().is_none_or(|user| user.in_campaign(campaign) == win.user);
+        let is_owner = |given: &str, win: &Win<'_>| {
+            Spelling::new(given).in_campaign(campaign) == win.user
+                || app.link_holder(campaign.id().as_str(), given).is_some_and(|holder| holder == win.user)
+        };
+        let is_of_user = |win: &Win<'_>| within.user.as_deref().is_none_or(|given| is_owner(given, win));
         campaign.win_by_rank(rank).is_some_and(|win| win.issued && is_of_user(&win))
     };
     let mut found = Vec::new();
@@ -168,15 +171,20 @@ pub(crate) async fn of_user(
 ) -> Result<Json<Coupons>, Problem> {
     let user = caller.user(user);
     UserId::check(&user).map_err(Problem::invalid)?;
-    let user = caller.spelling(&user);
+    let holder = (caller.is_shop() && app.flow.settings().has_link_kinds())
+        .then(|| app.link_users(&user, false).pop())
+        .flatten();
+    let (user, holder) = (caller.spelling(&user), holder.as_deref().map(Spelling::exact));
+    let is_holder = |id: &CampaignId| app.link_holder(id.as_str(), user.canonical()).is_some();
     let mut wins = Vec::new();
     for partition in app.flow.partitions() {
-        for (campaign, user) in partition
-            .state()
-            .campaigns()
-            .iter()
-            .filter(|c| caller.may_enter(c.id().as_str()))
-            .filter_map(|c| user.load(c))
+        for (campaign, user) in
+            partition.state().campaigns().iter().filter(|c| caller.may_enter(c.id().as_str())).flat_map(|c| {
+                let other = holder
+                    .as_ref()
+                    .filter(|holder| holder.canonical() != user.canonical() && is_holder(c.id()));
+                user.load(c).into_iter().chain(other.and_then(|holder| holder.load(c)))
+            })
         {
             let from = wins.len();
             let own = campaign.wins_of(user).map(|win| {
@@ -216,6 +224,7 @@ pub(crate) type PageOfCampaign = Page<Rank, 100>;
 
 /// `GET /v1/campaigns/{id}/coupons`: a page of all coupons, in the order of their ranks.
 pub(crate) async fn of_campaign(
+    caller: Caller,
     State(app): State<Arc<RouteState>>,
     Path(id): Path<String>,
     Query(page): Query<PageOfCampaign>,
@@ -255,5 +264,6 @@ pub(crate) async fn of_campaign(
             coupon.use_unknown = (reading.usage == Usage::Unknown).then_some(true);
         }
     }
+    downloads::record_list(&app, &caller, downloads::WINNERS, &id, coupons.len()).await;
     Ok(Json(CouponPage { coupons, next: (last < ranks).then_some(last) }))
 }

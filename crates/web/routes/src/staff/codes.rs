@@ -22,6 +22,8 @@ use tokio::sync::oneshot;
 use self::reuse::OtherLists;
 use crate::{
     RouteState,
+    caller::access::Caller,
+    downloads,
     wire::{
         extract::{Body, Path, Query},
         problem::{Problem, ProblemType},
@@ -206,6 +208,7 @@ pub(crate) type PageOfCodes = Page<u32, 100, 10_000>;
 
 /// `GET /v1/campaigns/{id}/codes`: how many codes are used, and a page of the others.
 pub(crate) async fn list(
+    caller: Caller,
     State(app): State<Arc<RouteState>>,
     Path(id): Path<String>,
     Query(page): Query<PageOfCodes>,
@@ -221,6 +224,7 @@ pub(crate) async fn list(
         (numbers.given(), numbers.removed(), unused.collect::<Vec<u32>>())
     });
     let (numbers, next) = page.take(numbers, |last| *last).map_err(Problem::invalid)?;
+    downloads::record_list(&app, &caller, downloads::CODES, id.as_str(), numbers.len()).await;
     let total = length.saturating_sub(removed);
     let code = |number: &u32| app.flow.codes().code_of(&id, &CodeSource::Imported, 0, *number);
     Ok(Json(CodePage {

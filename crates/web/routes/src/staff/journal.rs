@@ -6,18 +6,18 @@ use std::{cmp::Reverse, sync::Arc};
 use axum::{Json, extract::State};
 use dibs_api::{
     Page, Time,
-    claims::values_of,
+    claims::{CancelReason, values_of},
     journal::{
-        Action, Actions, CampaignChange, CampaignChanges, Journal, JournalEntry, OfCampaign, Signature,
-        WriteOutcome,
+        Action, Actions, CampaignChange, CampaignChanges, ChangedCoupon, Journal, JournalEntry, OfCampaign,
+        Signature, WriteOutcome,
     },
 };
-use dibs_decide::ChangeKind;
+use dibs_decide::{Campaign, ChangeKind, Win};
 use dibs_flow::{Journaled, Outcome, now};
-use dibs_model::{Offset, Timestamp, Verdict, limits::CHANGES};
+use dibs_model::{Offset, Timestamp, Verdict, alias, limits::CHANGES};
 
 use crate::{
-    RouteState,
+    RouteState, view,
     wire::{
         extract::{Path, Query},
         problem::Problem,
@@ -107,19 +107,11 @@ pub(crate) async fn changes(
     if let Some(deletion) = entries.iter().position(|(_, entry)| entry.work.action == "delete_draft") {
         entries.truncate(deletion);
     }
-    let partition = app.flow.partition(&id);
-    let (logged, last_coupon) = {
-        let state = partition.state();
-        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
-        let last_win = campaign.win_by_rank(campaign.ranks()).filter(|_| campaign.free() == 0);
-        (
-            Vec::from_iter(campaign.changes().cloned()),
-            last_win.map(|win| if win.is_promoted { win.decided } else { win.offset }),
-        )
-    };
+    let state = app.flow.partition(&id).state();
+    let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
     let entries = || entries.iter().rev().map(|(_, entry)| entry);
     let fields = |entry: &Journaled| shown_work(entry.work.clone()).changes;
-    let of_log = logged.iter().map(|change| {
+    let of_log = campaign.changes().map(|change| {
         let entry =
             entries().find(|entry| entry.offsets.as_ref().is_some_and(|own| own.contains(&change.offset)));
         // A recall closes the campaign too.
@@ -133,18 +125,36 @@ pub(crate) async fn changes(
         CampaignChange { changes, ..shown_change(change) }
     });
     let of_journal = entries().filter(|entry| is_only_here(entry) && entry.work.action != "rehearse");
-    let of_journal = of_journal.map(|entry| CampaignChange {
-        rank: entry.work.subject.as_ref().and_then(|rank| rank.parse().ok()),
-        units: entry.work.count.filter(|_| entry.work.action == "make_links"),
-        changes: fields(entry),
-        ..CampaignChange::new(&entry.work.action, signature_of(entry))
-    });
+    let of_journal = of_journal.map(|entry| shown_entry(&app, campaign, entry));
     // No command sells a campaign out, so the state does not list it.
-    let sold_out = last_coupon.and_then(|offset| partition.time_of(offset));
-    let sold_out = sold_out.map(|at| CampaignChange::new(Verdict::SoldOut.name(), signature(at, "")));
+    let sold_out =
+        campaign.sold_out_at(now()).map(|at| CampaignChange::new(Verdict::SoldOut.name(), signature(at, "")));
     let mut changes: Vec<_> = of_log.chain(sold_out).chain(of_journal).collect();
     changes.sort_by_key(|change| change.signature.at);
     Ok(Json(CampaignChanges { changes }))
+}
+
+/// The journal names no customer, so the users come from the campaign.
+fn shown_entry(app: &RouteState, campaign: &Campaign, entry: &Journaled) -> CampaignChange {
+    let action = &*entry.work.action;
+    let rank = entry.work.subject.as_ref().and_then(|rank| rank.parse().ok());
+    let win = rank.and_then(|rank| campaign.win_by_rank(rank));
+    let granted = match (action, rank, &entry.offsets) {
+        ("grant", Some(old), _) => campaign.replaced_by(old).and_then(|new| campaign.win_by_rank(new)),
+        ("grant", None, Some(offsets)) => campaign.granted_wins().find(|win| offsets.contains(&win.offset)),
+        _ => None,
+    };
+    let cancellation =
+        win.filter(|_| action == "cancel").and_then(|win| view::cancellation(&app.flow, campaign, &win));
+    let coupon = |win: Win<'_>| ChangedCoupon { rank: win.rank, user: alias::without_entry(win.user).into() };
+    CampaignChange {
+        rank,
+        coupons: win.into_iter().chain(granted).map(coupon).collect(),
+        cancel_reason: cancellation.and_then(|cancellation| CancelReason::parse(&cancellation.reason)),
+        units: entry.work.count.filter(|_| matches!(action, "make_links" | "withdraw_links")),
+        changes: shown_work(entry.work.clone()).changes,
+        ..CampaignChange::new(action, signature_of(entry))
+    }
 }
 
 fn shown_change(change: &dibs_decide::CampaignChange) -> CampaignChange {

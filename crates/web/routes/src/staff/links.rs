@@ -89,9 +89,12 @@ fn making(write: &Write, people: usize) -> Work {
 
 /// `POST /v1/campaigns/{id}/links`
 pub(crate) async fn make(write: Arc<Write>) -> Result<Plan, Problem> {
-    let MakeLinks { link_users, id_kind, .. } = write.body()?;
+    let MakeLinks { link_users, id_kind, for_test, .. } = write.body()?;
     let users = user_ids(&write, &link_users)?;
     check_usable(&write).await?;
+    if for_test {
+        return Ok(plan_links(write, users, None));
+    }
     let customers = (1..).zip(&users).map(|(line, id)| Customer { line, id, ..Customer::default() });
     let recipients =
         Arc::new(Recipients::check(&write.app, &write.variable, customers, id_kind, &Overrides::default())?);
@@ -108,8 +111,14 @@ pub(crate) async fn make(write: Arc<Write>) -> Result<Plan, Problem> {
         }
     });
     let users = holders.collect::<Result<Vec<_>, _>>()?;
-    Ok(Plan::checked(making(&write, users.len()), Done::new(Links { links: Vec::new() }), async move {
-        remember(&write, &recipients).await?;
+    Ok(plan_links(write, users, Some(recipients)))
+}
+
+fn plan_links(write: Arc<Write>, users: Vec<String>, recipients: Option<Arc<Recipients>>) -> Plan {
+    Plan::checked(making(&write, users.len()), Done::new(Links { links: Vec::new() }), async move {
+        if let Some(recipients) = &recipients {
+            remember(&write, recipients).await?;
+        }
         let page = write.app.offer(&write.variable).url;
         let link = |user: String| {
             let token = write.app.link_token(&write.variable, &user);
@@ -117,7 +126,7 @@ pub(crate) async fn make(write: Arc<Write>) -> Result<Plan, Problem> {
         };
         Ok(Done::new(Links { links: users.into_iter().map(link).collect() }).personal())
     })
-    .safe_to_repeat())
+    .safe_to_repeat()
 }
 
 /// `POST /v1/campaigns/{id}/links/sheet`

@@ -42,13 +42,19 @@ pub(crate) async fn show(
     let campaign = view::campaign(&app, &id, Detail { is_lean: lean, ..Detail::PUBLIC })?;
     let (now, partition) = (now(), app.flow.partition(&id));
     let (issued, issued_at) = (partition.issuance.issued(&id), partition.issuance.latest_issued_at(&id));
-    let (started_at, last_win_at, waiting, last_record) = {
+    let (started_at, last_win_at, sold_out_at, waiting, last_record) = {
         let state = partition.state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
         let is_behind = state.next_offset() > partition.issuance.next_offset();
         let waiting = if is_behind { campaign.summary().coupons.saturating_sub(issued) } else { 0 };
         let last_record = campaign.win_by_rank(campaign.ranks()).map_or(0, |win| win.decided);
-        (campaign.started_at().filter(|at| *at <= now), last_win_at(campaign), waiting, last_record)
+        (
+            campaign.started_at().filter(|at| *at <= now),
+            last_win_at(campaign),
+            campaign.sold_out_at(now),
+            waiting,
+            last_record,
+        )
     };
     let counts = started_at.zip(app.presses.as_ref()).and_then(|(at, presses)| presses.counts(&id, at));
     let mut ledger = LiveLedger { waiting, latest_issued_at: issued_at.map(Time), ..LiveLedger::default() };
@@ -62,6 +68,7 @@ pub(crate) async fn show(
         campaign,
         started_at: started_at.map(Time),
         last_win_at,
+        sold_out_at: sold_out_at.map(Time),
         watching: app.streams.watchers(&id),
         presses: counts.map(|counts| LivePresses {
             people: counts.people,

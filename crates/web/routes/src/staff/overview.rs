@@ -3,9 +3,12 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{Json, extract::State};
-use dibs_api::campaigns::{CampaignSearch, Overview};
+use dibs_api::{
+    Time,
+    campaigns::{CampaignSearch, CampaignSummary, Overview},
+};
 use dibs_decide::Listing;
-use dibs_flow::{Partition, now};
+use dibs_flow::{Partition, now, rows::Checkout};
 use dibs_model::Timestamp;
 
 use super::intake;
@@ -100,5 +103,19 @@ pub(crate) async fn show(
         campaign.intake = failing.as_mut().and_then(|failing| failing.remove(id));
         campaigns.push(campaign);
     }
-    Ok(Json(Overview { matching: found.len(), older, states: counts, campaigns }))
+    let summaries =
+        campaigns.iter().filter_map(|shown| Some((shown.id.clone(), summary(&app, &shown.id)?))).collect();
+    Ok(Json(Overview { matching: found.len(), older, states: counts, campaigns, summaries }))
+}
+
+fn summary(app: &RouteState, id: &str) -> Option<CampaignSummary> {
+    let benefit = app.offer(id).benefit();
+    let state = app.flow.partition(id).state();
+    let campaign = state.campaign(id)?;
+    Some(CampaignSummary {
+        benefit,
+        started_at: campaign.started_at().map(Time),
+        won: campaign.issued_units(),
+        used: (app.host.checkout_of(campaign.spec()) == Checkout::Dibs).then(|| campaign.redeemed()),
+    })
 }

@@ -18,7 +18,9 @@ use crate::{
 };
 
 /// Largest picture. A record of a Kafka cluster has at most 1 MB, and everybody loads the picture at the opening.
-pub(crate) const PICTURE_BYTES: usize = 512 * 1024;
+pub(crate) const PICTURE_BYTES: usize = 960 * 1024;
+/// Largest body with the texts of a page.
+pub(crate) const PAGE_BYTES: usize = 128 * 1024;
 /// Maximum number of pictures. The log keeps each of them for ever.
 const PICTURES: usize = 10_000;
 /// Bytes of the hash that names a picture.

@@ -80,8 +80,9 @@ async fn find_person(app: Arc<RouteState>, search: PersonSearch) -> Result<Perso
         similar: None,
     };
     let Some(id) = chosen else { return Ok(person) };
-    if let Some(campaign) = app.flow.partition(&id).state().campaign(&id) {
-        person.user = Spelling::new(&person.user).in_campaign(campaign).to_owned();
+    // The alias of an erased user is no valid id, and stays as it is.
+    if let Ok(user) = app.named_user(&id, &person.user) {
+        person.user = user.into_owned();
     }
     let (claims, events) = claims_of(&app, &id, &person.user).await?;
     for event in &events {
@@ -251,6 +252,7 @@ async fn claims_of(
             campaign: public,
             started_at: campaign.started_at().map(Time),
             last_win_at: last_win_at(campaign),
+            sold_out_at: campaign.sold_out_at(dibs_flow::now()).map(Time),
             waitlist_position: campaign.position_of(user),
             draw_entry: campaign.draw_entry(user),
             link: link_of(app, id, user),

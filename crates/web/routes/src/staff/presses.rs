@@ -52,10 +52,9 @@ pub(crate) async fn of_user(
     };
     let sold_out_at = |press: &dibs_presses::PressRecord<'_>| {
         let state = app.flow.partition(&id).state();
-        let campaign =
-            state.campaign(&id).filter(|_| press.verdict == "sold_out" && !press.choice.is_empty())?;
+        let campaign = state.campaign(&id).filter(|_| press.verdict == "sold_out")?;
         // Neither a limit nor the stock has refused an attempt for a part that staff have ended.
-        let is_filled = press.full_limit.is_some() || campaign.free() == 0;
+        let is_filled = press.full_limit.is_some() || press.choice.is_empty() || campaign.free() == 0;
         is_filled
             .then(|| campaign.filled_at(press.full_limit, &press.choice, Timestamp(press.at_us / 1_000)))?
             .map(Time)

@@ -27,7 +27,7 @@ const STEP_MS: i64 = 15 * 60_000;
 /// Maximum number of pairs of a round and a value. Nobody can read a larger table.
 const CELLS: usize = 20_000;
 
-fn add_to(tally: &mut Tally, state: WinnerState, units: u64, at: Timestamp) {
+fn add_to(tally: &mut Tally, state: WinnerState, units: u64, at: Option<Timestamp>) {
     *match state {
         WinnerState::Used => &mut tally.used,
         WinnerState::Unknown => tally.unknown.get_or_insert(0),
@@ -39,7 +39,7 @@ fn add_to(tally: &mut Tally, state: WinnerState, units: u64, at: Timestamp) {
         WinnerState::Lapsed => &mut tally.lapsed,
     } += units;
     tally.won = tally.used + tally.unknown.unwrap_or(0) + tally.unused + tally.expired + tally.cancelled;
-    tally.last_win_at = tally.last_win_at.max(Some(Time(at)));
+    tally.last_win_at = tally.last_win_at.max(at.map(Time));
 }
 
 #[derive(Default)]
@@ -69,7 +69,7 @@ impl Report {
         let is_granted = campaign.granted(win.rank).is_some();
         let is_replaced = campaign.replaced_by(win.rank).is_some();
         let add = |tally: &mut Tally| {
-            add_to(tally, state, units, at);
+            add_to(tally, state, units, Some(at).filter(|_| !campaign.brings_own_unit(win.rank)));
             for (part, applies) in [(&mut tally.granted, is_granted), (&mut tally.replaced, is_replaced)] {
                 if applies {
                     *part.get_or_insert(0) += units;

@@ -57,6 +57,7 @@ fn shown(app: &RouteState, caller: Option<&Caller>) -> Session {
     Session {
         signed_in: caller.is_some(),
         keys_exist: app.has_keys(),
+        sign_in_days: cookie::SIGN_IN_DAYS,
         role: caller.and_then(Caller::role).map(shown_role),
         api_key: caller.map(|caller| caller.key.to_string()).filter(|name| !name.is_empty()),
         reads_users: caller.map(Caller::reads_users),

@@ -20,7 +20,9 @@ use dibs_model::{Rank, Timestamp, alias};
 pub(crate) use self::export::{ExportOptions, WORKBOOK, export};
 use super::live::read_wins;
 use crate::{
-    RouteState, view,
+    RouteState,
+    caller::known_users::KnownUsers,
+    view,
     wire::{
         extract::{Path, Query},
         problem::Problem,
@@ -41,6 +43,12 @@ pub(super) fn state_of(campaign: &Campaign, win: &Win<'_>, reading: Reading, now
         }
         Status::Won | Status::Expired => WinnerState::Expired,
     }
+}
+
+/// Replaces a search for a person by their id in the campaign. A part of an id, or a code, stays.
+fn with_user_id(app: &RouteState, id: &str, filter: WinnerFilter) -> WinnerFilter {
+    let user = app.link_kind(id).and_then(|kind| KnownUsers::new(app, id, kind).find(&filter.find));
+    WinnerFilter { find: user.unwrap_or(filter.find), ..filter }
 }
 
 /// Returns the test for the wins of a campaign. It leaves out the state, which can need the shop's table.
@@ -88,6 +96,7 @@ pub(crate) async fn list(
     Query(filter): Query<WinnerFilter>,
     Query(page): Query<PageOfWinners>,
 ) -> Result<Json<WinnerPage>, Problem> {
+    let filter = with_user_id(&app, &id, filter);
     let (limit, after) = (page.limit().map_err(Problem::invalid)?, page.after.unwrap_or(0));
     // Only a filter by state needs the rows of all coupons.
     let uses = if filter.state.is_some() { Some(app.uses_of(&id).await) } else { None };

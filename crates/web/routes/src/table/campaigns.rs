@@ -207,13 +207,14 @@ fn attachments() -> Vec<Route> {
             .answers::<Offer>()
             .revised(),
         write(Key(OPERATE), PUT, "/v1/campaigns/{id}/page", pages::replace)
+            .up_to(pages::PAGE_BYTES)
             .named("campaigns", "replacePage", "Replace the texts and pictures of the event page")
             .body::<Offer>()
             .answers::<Offer>()
             .revised(),
         write(Key(OPERATE), POST, "/v1/pictures", pages::add_picture)
             .named("campaigns", "addPicture", "Store a picture for event pages")
-            .file(pages::PICTURE_BYTES, "PNG, JPEG or WebP, at most 512 KiB.")
+            .file(pages::PICTURE_BYTES, "PNG, JPEG or WebP, at most 960 KiB.")
             .answers::<Picture>()
             .status(200, "The dry run.")
             .status(201, "The picture is stored. Everybody can read it at `/dibs-picture-ID`."),

@@ -215,7 +215,7 @@ impl IntoResponse for Done {
     fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.status).expect("it was a status");
         if let Some(turn) = self.turn {
-            let body = crate::download::send(turn, move |out| out.write_all(self.body.as_bytes()));
+            let body = crate::chunked_body::send(turn, move |out| out.write_all(self.body.as_bytes()));
             return (status, [(header::CONTENT_TYPE, "application/json")], body).into_response();
         }
         (self.revision.map(etag), json_response(status, self.body.into())).into_response()

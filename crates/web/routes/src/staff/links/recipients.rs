@@ -9,7 +9,10 @@ use dibs_sheets::{Customer, Damage};
 
 use crate::{
     RouteState,
-    caller::person::{evident_kind, is_filler, person_of},
+    caller::{
+        known_users::KnownUsers,
+        person::{evident_kind, is_filler, person_of},
+    },
     staff::campaigns::no_effect,
     wire::problem::Problem,
 };
@@ -72,6 +75,7 @@ impl Recipients {
         let mut recipients =
             Recipients { kind, scope, outcomes: Vec::new(), accepted: Vec::new(), holders: Vec::new() };
         let mut seen = HashSet::new();
+        let known = KnownUsers::new(app, campaign, kind);
         for customer in customers {
             // A format such as 000-0000-0000 does not change which phone number a cell has.
             let is_reformatted = customer.damage == Some(Damage::Reformatted) && kind != IdKind::Phone;
@@ -81,7 +85,8 @@ impl Recipients {
             ];
             let mut reasons = reasons.into_iter().flatten();
             let in_force = reasons.clone().find(|reason| !overrides.contains(*reason, customer.line));
-            let outcome = match in_force.map_or_else(|| user_of(app, campaign, kind, &customer), Err) {
+            let outcome = match in_force.map_or_else(|| user_of(app, campaign, kind, &known, &customer), Err)
+            {
                 Err(reason) => Outcome::LeftOut(reason),
                 Ok(user) if seen.contains(&user) => Outcome::Duplicate(user),
                 Ok(user) if app.has_link_ended(campaign, &user) => {
@@ -118,16 +123,22 @@ pub(super) fn doubted(customer: &Customer<'_>, reason: Doubt) -> DoubtedRow {
     DoubtedRow { line: customer.line, cell: customer.id.into(), reason }
 }
 
-fn user_of(app: &RouteState, campaign: &str, kind: IdKind, customer: &Customer<'_>) -> Result<String, Doubt> {
+fn user_of(
+    app: &RouteState,
+    campaign: &str,
+    kind: IdKind,
+    known: &KnownUsers<'_>,
+    customer: &Customer<'_>,
+) -> Result<String, Doubt> {
     if customer.id.is_empty() {
         return Err(Doubt::Empty);
     }
     if customer.damage == Some(Damage::Lost) {
         return Err(Doubt::ChangedByExcel);
     }
-    let id = app.link_holder(campaign, customer.id).or_else(|| person_of(kind, customer.id));
+    let id = known.find(customer.id).or_else(|| person_of(kind, customer.id));
     let id = id.filter(|id| !is_filler(id)).ok_or(Doubt::Invalid)?;
-    app.named_user(campaign, &id).map(String::from).or(Err(Doubt::Invalid))
+    app.flow.user_id(campaign, &id).map(String::from).or(Err(Doubt::Invalid))
 }
 
 /// The kind of the campaign's earlier links, else that of the caller, else the one that every id evidently has.

@@ -13,6 +13,7 @@ pub(super) fn person(user: &str, found: PersonInCampaign) -> Person {
         campaign: found.campaign,
         started_at: found.started_at,
         last_win_at: found.last_win_at,
+        sold_out_at: found.sold_out_at,
         waitlist_position: found.waitlist_position,
         draw_entry: None,
         link: None,

@@ -27,7 +27,9 @@ use tokio::runtime::Handle;
 
 use super::{map_wins, matcher, winner};
 use crate::{
-    RouteState, download,
+    RouteState,
+    caller::access::Caller,
+    chunked_body, downloads,
     usage::{self, BATCH},
     wire::{
         extract::{Path, Query},
@@ -47,6 +49,7 @@ pub(crate) struct ExportOptions {
 
 /// `GET /v1/campaigns/{id}/winners.xlsx`
 pub(crate) async fn export(
+    caller: Caller,
     State(app): State<Arc<RouteState>>,
     Path(id): Path<String>,
     Query(filter): Query<WinnerFilter>,
@@ -62,11 +65,13 @@ pub(crate) async fn export(
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
         (columns_of(campaign), campaign.ranks())
     };
+    downloads::record_file(&app, &caller, downloads::WINNERS, &id).await;
+    let filter = super::with_user_id(&app, &id, filter);
     let file = format!("attachment; filename=\"{id}-winners.xlsx\"");
     let turn = app.exports.clone().acquire_owned().await;
     let export = Export { offer: app.offer(&id), app, id, filter, last, columns, format };
     let runtime = Handle::current();
-    let body = download::send(turn, move |out| export.write(out, &runtime));
+    let body = chunked_body::send(turn, move |out| export.write(out, &runtime));
     Ok(([(header::CONTENT_TYPE, WORKBOOK), (header::CONTENT_DISPOSITION, &file)], body).into_response())
 }
 
