@@ -72,7 +72,7 @@ await test('a draw tells everybody the result, and a loser gets a coupon that co
   await see(last.page, /^2번$/);
   await inspect(last.page, 'not-drawn-ko');
   const english = await visit(last.user, 'fair', 'en');
-  await see(english, 'You keep your place for coupons that come back');
+  await see(english, 'You’re on the reserve list');
   await inspect(english, 'not-drawn-en');
   await english.finish();
 

@@ -178,7 +178,7 @@ await test('a customer whose store is paused or has ended can choose another one
   await inspect(page, 'choice-paused');
   await pressFor('연남점', 'close');
   await page.getByRole('heading', { name: '고른 쿠폰이 모두 나갔어요' }).waitFor();
-  await press(page, '다시 고르기');
+  await inspect(page, 'choice-gone');
   await pressFor('망원점');
   await state(page, 'won');
   await page.finish();
@@ -533,6 +533,7 @@ await test('the page scrolls from the whole picture to the terms, and a forced d
   await page.locator('.picture').evaluate((picture) => picture.decode());
   const offer = await boxes('.picture', 'h1', 'fieldset', 'text=유의사항', 'ul');
   equal([offer[0].height, follow(offer)], [PHONE.width, true]);
+  await page.locator('.dock h2', { hasText: '지금 열렸어요' }).waitFor();
   await press(page, '매장 선택하기');
   equal(follow(await boxes('fieldset', '.dock')), true, 'the choices are on the screen');
   await page.keyboard.press('Space');
@@ -557,16 +558,17 @@ await test('an open page shows the benefit that staff have corrected', async () 
   await page.finish();
 });
 
-await test('a daily event names its hours and its last day, and no other schedule does', async () => {
+await test('a daily event names its days and hours, and the time until which claims win', async () => {
   const opening = (day) => `2099-03-${day}T10:00:00+09:00`;
   const page = await visit('reader', 'none');
   for (const [id, rounds, ...expected] of [
-    ['week', { at: [10, 11, 12].map(opening) }, ' ~ 2099년 3월 12일(목)', '매일 오전 10시'],
+    ['week', { at: [10, 11, 12].map(opening) }, '부터', '매일 오전 10시'],
+    ['weekdays', { daily: ['10:00'], zone: 'Asia/Seoul', midnight_zone: 'Asia/Seoul', from: '2099-03-10', days: 6, weekdays: ['fri', 'thu', 'tue'] }, ' ~ 2099년 3월 13일(금)', '매주 화·목·금 오전 10시'],
     [
       'twice',
       { daily: ['10:00', '14:00'], zone: 'Asia/Seoul', from: '2099-03-10', days: 2 },
-      ' ~ 2099년 3월 11일(수)',
-      '매일 오전 10시, 오후 2시',
+      ' ~ 2099년 3월 12일(목) 오전 10시',
+      '매일 오전 10시·오후 2시',
     ],
     ['endless', { every_seconds: 86_400 }, '부터', '매일 오전 10시'],
     ['gap', { at: [10, 11, 13].map(opening) }, ' 오전 10시부터', '모두 9장'],

@@ -51,7 +51,7 @@ await test('queue: a token that expires in the queue is renewed at the turn, alt
 
 await test('queue: the displayed wait is right within 10 % or 15 s, and the page asks only at its turn', async () => {
   const page = await queued({ id: 'wait' }, { ahead: 40, lang: 'en' });
-  await see(page, 'The line has paused');
+  await see(page, 'The line is paused');
   await inspect(page, 'queue-held-en');
   await setPace('wait', 6);
   const shown = [];
@@ -83,6 +83,8 @@ await test('queue: a phone that sleeps through its turn keeps its coupon', async
   await setPace('sleep', 1);
   await page.reload();
   await page.getByText(/^약 \d분/).waitFor();
+  await page.getByText(/^내 앞에 약 [1-5]명/).waitFor();
+  await page.getByRole('progressbar').waitFor();
   await inspect(page, 'queued');
   const setHidden = (value) => {
     Object.defineProperty(document, 'hidden', { value, configurable: true });

@@ -26,7 +26,6 @@ await test('choice times: each value says when it opens or that it has closed, a
   await moveTo(may(11));
   await page.evaluate(() => document.querySelector('dibs-button').client.claim());
   await see(page, 'That option has closed');
-  await press(page, 'Choose again');
   equal(await radio(page, '5km Closed').isDisabled(), true);
   await radio(page, 'Full').check();
   await countsTo(page, may(13));

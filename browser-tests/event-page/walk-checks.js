@@ -39,7 +39,7 @@ export function findHidden() {
     const { left, right, top, bottom } = part.getBoundingClientRect();
     return [top + 1, bottom - 1].every((y) => part.contains(root.elementFromPoint((left + right) / 2, y)));
   };
-  return Object.entries({ '200%': '.dock .button', '100%': '.dock .button, .answer h2, .qr' }).flatMap(
+  return Object.entries({ '200%': '.dock .button', '100%': '.dock .button, h2, #time, .qr' }).flatMap(
     ([size, selector]) => {
       page.style.fontSize = size;
       const hidden = [...root.querySelectorAll(selector)].filter((part) => !isSeen(part));

@@ -80,6 +80,7 @@ mod secrets;
 mod server;
 mod settings;
 mod shop_checkout;
+mod staff_views;
 mod take_over;
 mod target;
 mod terminal;

@@ -36,12 +36,13 @@ pub(crate) fn check_pages(api: &Api<'_>) {
         ("color", json!("red;}")),
         ("logo", json!("0123")),
         ("benefit", json!("가".repeat(201))),
-        ("conditions", json!(vec!["a"; 11])),
+        ("conditions", json!(vec!["a"; 101])),
+        ("conditions", json!(["가".repeat(1_001)])),
     ] {
         let refusal = put_page(api, "offer", &json!({ field: value })).expect_problem(422, "invalid_request");
         assert_eq!(refusal["field"], field);
     }
-    put_page(api, "offer", &json!({"benefit": "a".repeat(70_000)})).expect_problem(413, "too_large");
+    put_page(api, "offer", &json!({"benefit": "a".repeat(140_000)})).expect_problem(413, "too_large");
     assert_eq!(api.get_as_admin("/v1/campaigns/offer/page").expect_status(200), page);
     send(api, "POST", "/v1/pictures", b"<svg onload='alert(1)'/>").expect_problem(422, "invalid_request");
     send(api, "POST", "/v1/pictures", &[PNG, &[0; 960 * 1024]].concat()).expect_problem(413, "too_large");
