@@ -79,7 +79,7 @@ groups:
         expr: dibs_standby_age_seconds > 60
         for: 1m
         annotations:
-          summary: "The standby of {{ $labels.instance }} has stopped following. Start `dibs backup --follow` again, or delete .last-followed in the data folder."
+          summary: "The standby of {{ $labels.instance }} has stopped following. Start `dibs backup --follow` again, or delete .last-followed in the data directory."
       - alert: DibsWaitsAfterRestore
         expr: max by (job) (dibs_restore_waiting_campaigns) > 0
         annotations:
@@ -116,7 +116,7 @@ groups:
       - alert: DibsLogDamaged
         expr: dibs_log_damaged == 1
         annotations:
-          summary: "The log of {{ $labels.instance }} is damaged. Restore its data folder from a backup."
+          summary: "The log of {{ $labels.instance }} is damaged. Restore its data directory from a backup."
       - alert: DibsLogBroken
         expr: dibs_log_broken == 1
         annotations:
@@ -138,7 +138,7 @@ groups:
       - alert: DibsProtectionLost
         expr: dibs_protections_lost > 0
         annotations:
-          summary: "{{ $labels.instance }} lacks a protection of an earlier start. The file protections.lost in its data folder names it."
+          summary: "{{ $labels.instance }} lacks a protection of an earlier start. The file protections.lost in its data directory names it."
       - alert: DibsLoginsRefused
         expr: dibs_jwt_logins_refused == 1
         for: 1m

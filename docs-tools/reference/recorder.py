@@ -112,7 +112,7 @@ def poll(send: Callable[[], Example], is_ready: Callable[[Example], object]) -> 
 
 @contextmanager
 def serve(binary: Path, folder: Path, examples: list[Example], *flags: str) -> Iterator[Server]:
-    """Runs a server in `folder`. Its data folder has a relative path, because answers can name it."""
+    """Runs a server in `folder`. Its data directory has a relative path, because answers can name it."""
     command = [str(binary), "serve", "--test-clock", "--admin-key", ADMIN_KEY, *flags]
     command += ["--listen", "127.0.0.1:0", "--kafka-listen", "127.0.0.1:0"]
     log = folder / "server.log"

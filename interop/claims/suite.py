@@ -1,6 +1,6 @@
 """Sends claims to `dibs serve` with an ordinary Kafka client (librdkafka) and over HTTP.
 
-Without an argument, the log is in the server's data folder. With `host:port`, it is in this Kafka cluster.
+Without an argument, the log is in the server's data directory. With `host:port`, it is in this Kafka cluster.
 """
 import json
 import os

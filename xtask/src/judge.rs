@@ -22,7 +22,7 @@ const SAMPLE: usize = 500;
 /// Connections that repeat claims. In a cluster, an answer takes some milliseconds, but thousands can wait for it together.
 const CONNECTIONS: usize = 32;
 
-/// Collects all acknowledged wins on one data folder, and checks that the server keeps them.
+/// Collects all acknowledged wins on one data directory, and checks that the server keeps them.
 #[derive(Default)]
 pub(crate) struct Judge {
     wins: Vec<Win>,

@@ -119,7 +119,7 @@ fn replace_suspended(
 ) -> anyhow::Result<Server> {
     old.signal(Signal::STOP)?;
     let copied = Command::new("cp").arg("-r").args([data, copy]).status()?;
-    ensure!(copied.success(), "the data folder cannot be copied");
+    ensure!(copied.success(), "the data directory cannot be copied");
     let new = Server::start_with(binary, copy, log, flags)?;
     create_everywhere(&new, "new")?;
     // From here on the new server is the issuer of every partition.

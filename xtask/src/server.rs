@@ -55,7 +55,7 @@ pub(crate) fn build(package: &str, name: &str, flags: &[&str]) -> anyhow::Result
 }
 
 impl Server {
-    /// Starts `dibs serve` on a data folder and waits until it is ready. Appends its output to `log`.
+    /// Starts `dibs serve` on a data directory and waits until it is ready. Appends its output to `log`.
     pub(crate) fn start(binary: &Path, data: &Path, log: &Path) -> anyhow::Result<Server> {
         Server::start_with(binary, data, log, &[])
     }

@@ -68,7 +68,7 @@ pub(crate) fn check_start(folder: &Path, confirmed: Option<ConfirmedTime>) -> an
     }
     if !is_recent {
         bail!(
-            "the clock says {today}, and this data folder was last used on {then}, {days} days earlier. A clock that is ahead would \
+            "the clock says {today}, and this data directory was last used on {then}, {days} days earlier. A clock that is ahead would \
              end coupons and erase users for good, so nothing was changed. Correct the clock. If it is right, start the server once \
              with --confirm-time {today}",
             today = day_of(now),
@@ -103,7 +103,7 @@ pub fn check_clock(folder: &Path) -> anyhow::Result<()> {
     check_start(folder, None).map(drop)
 }
 
-/// Notes the time in the data folder.
+/// Notes the time in the data directory.
 pub(crate) fn note_time(store: &Store) -> anyhow::Result<()> {
     let time = Timestamp::from_millisecond(dibs_clock::latest_ms())?;
     store

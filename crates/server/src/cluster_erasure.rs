@@ -23,7 +23,7 @@ pub(crate) enum ErasedLog {
 }
 
 impl ErasedLog {
-    /// `None` if the log is in the data folder.
+    /// `None` if the log is in the data directory.
     pub(crate) fn of(config: &ServerConfig) -> Option<ErasedLog> {
         Some(match config.cluster.as_ref()? {
             ClusterConfig::Kafka(log) => {

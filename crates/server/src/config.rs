@@ -170,11 +170,11 @@ pub(crate) struct ServerConfig {
     pub(crate) missing_wins: Option<u64>,
     /// Whether the server may take the ledger over from a server that has not failed.
     pub(crate) displaces: bool,
-    /// The log that the nodes share. `None` if the log is in the data folder.
+    /// The log that the nodes share. `None` if the log is in the data directory.
     pub(crate) cluster: Option<ClusterConfig>,
     /// Shares the limit of claims in flight with the other nodes.
     pub(crate) gate: Option<SharedGate>,
-    /// `None` if the secret is in the data folder.
+    /// `None` if the secret is in the data directory.
     pub(crate) secret: Option<Secret>,
     /// Retention of recorded claim attempts. `None` if they are not recorded.
     pub(crate) presses: Option<TopicLimits>,
@@ -357,7 +357,7 @@ fn read_shop(file: &Path) -> anyhow::Result<Shop> {
     shop.map_err(|error| invalid_file(file, &error))
 }
 
-/// Returns the secret, from a setting or from a file. `None` if it is in the data folder.
+/// Returns the secret, from a setting or from a file. `None` if it is in the data directory.
 pub fn secret(secret: Option<&str>, file: Option<&Path>) -> anyhow::Result<Option<Secret>> {
     let (name, hex) = match (secret, file) {
         (Some(_), Some(_)) => bail!("--secret and --secret-file exclude each other"),

@@ -1,4 +1,4 @@
-//! The data folder: its lock, log, secret and file permissions.
+//! The data directory: its lock, log, secret and file permissions.
 
 use std::{
     collections::BTreeMap,
@@ -26,17 +26,17 @@ use dibs_sql::{DatabaseUrl, Password};
 
 use crate::{clock::check_clock, error::InvalidConfig, ledger::outbox_of};
 
-/// Files that need private permissions of their own, because operators copy them out of the data folder.
+/// Files that need private permissions of their own, because operators copy them out of the data directory.
 const PRIVATE_FILES: [&str; 2] = [SECRET_FILE, SCRAM_FILE];
 
-/// Opens a data folder and locks it for this process. Creates the folder if it does not exist.
+/// Opens a data directory and locks it for this process. Creates the folder if it does not exist.
 ///
 /// `topic_defaults` are Kafka topic settings. They apply to topics that do not set them.
 pub fn open(folder: &Path, topic_defaults: BTreeMap<String, String>) -> anyhow::Result<Arc<Store>> {
     open_with(folder, StoreConfig { defaults: topic_defaults, ..StoreConfig::default() })
 }
 
-/// Opens the data folder of a node in a cluster. If its replica of the log is damaged, deletes it: the node makes a new one.
+/// Opens the data directory of a node in a cluster. If its replica of the log is damaged, deletes it: the node makes a new one.
 pub(crate) fn open_copy(folder: &Path) -> anyhow::Result<Arc<Store>> {
     let config = || StoreConfig { sync_writes: false, ..StoreConfig::default() };
     match open_with(folder, config()) {
@@ -88,7 +88,7 @@ pub fn needs_tail(folder: &Path) -> bool {
     dibs_backup::may_lack_end(folder) && folder.join(TAIL_KEY_FILE).exists()
 }
 
-/// Opens a data folder without recording a restore. A backup folder then accepts no further incremental backups.
+/// Opens a data directory without recording a restore. A backup folder then accepts no further incremental backups.
 pub(crate) fn open_as_it_is(folder: &Path) -> anyhow::Result<Arc<Store>> {
     open_unconverted(folder, StoreConfig::default())
 }
@@ -114,7 +114,7 @@ fn open_unconverted(folder: &Path, config: StoreConfig) -> anyhow::Result<Arc<St
     Ok(store)
 }
 
-/// Creates a data folder, unless it exists.
+/// Creates a data directory, unless it exists.
 pub(crate) fn create_folder(folder: &Path) -> anyhow::Result<DiskStorage> {
     if folder.starts_with("~") {
         bail!(
@@ -124,10 +124,10 @@ pub(crate) fn create_folder(folder: &Path) -> anyhow::Result<DiskStorage> {
         );
     }
     dibs_backup::prepare_folder(folder)?;
-    DiskStorage::new(folder).with_context(|| format!("cannot use the data folder {}", folder.display()))
+    DiskStorage::new(folder).with_context(|| format!("cannot use the data directory {}", folder.display()))
 }
 
-/// Opens a data folder, also if `dibs erase` has not finished in it.
+/// Opens a data directory, also if `dibs erase` has not finished in it.
 fn open_while_converted(folder: &Path, config: StoreConfig) -> anyhow::Result<Arc<Store>> {
     let storage = create_folder(folder)?;
     let store = Store::open(Arc::new(storage), config)
@@ -150,13 +150,13 @@ fn note_restore(folder: &Path, store: &Arc<Store>, clock: &Clock) -> anyhow::Res
         let since = Some(Timestamp(mark.time)).filter(|time| *time <= clock.now());
         dibs_takeover::record_restore(store, since, clock.now())?;
         tracing::warn!(
-            "this data folder is a backup, and may lack the last wins of the original. See `dibs take-over show`"
+            "this data directory is a backup, and may lack the last wins of the original. See `dibs take-over show`"
         );
     }
     Ok(dibs_backup::forget_restore(folder)?)
 }
 
-/// Marks the data folder of a stopped server as restored, so possibly incomplete. Does nothing if it is already marked.
+/// Marks the data directory of a stopped server as restored, so possibly incomplete. Does nothing if it is already marked.
 pub fn declare_restored(folder: &Path) -> anyhow::Result<()> {
     check_clock(folder)?;
     if folder.join(COPIED_TOPICS_FILE).exists() {
@@ -177,21 +177,21 @@ pub fn declare_restored(folder: &Path) -> anyhow::Result<()> {
 fn report_verification(damage: Option<&Damage>) {
     match damage {
         Some(damage) => {
-            tracing::error!("the log is damaged: {damage}. Restore the data folder from a backup")
+            tracing::error!("the log is damaged: {damage}. Restore the data directory from a backup")
         }
         None => tracing::debug!("the whole log was read and is intact"),
     }
 }
 
-/// Whether a process uses a data folder.
+/// Whether a process uses a data directory.
 pub fn is_in_use(folder: &Path) -> bool {
     let lock = std::fs::File::open(folder.join(LOCK_FILE));
     lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(std::fs::TryLockError::WouldBlock)))
 }
 
-/// Opens the data folder of an existing `dibs serve` installation. Fails if there is none, and creates nothing.
+/// Opens the data directory of an existing `dibs serve` installation. Fails if there is none, and creates nothing.
 ///
-/// Turns a backup into a live data folder. Commands that only read use [`open_to_read`].
+/// Turns a backup into a live data directory. Commands that only read use [`open_to_read`].
 pub fn open_existing(folder: &Path) -> anyhow::Result<Arc<Store>> {
     dibs_backup::prepare_folder(folder)?;
     if !folder.join(TOPICS_FILE).is_file() {
@@ -224,10 +224,10 @@ fn with_claims(folder: &Path, store: Arc<Store>) -> anyhow::Result<Arc<Store>> {
 }
 
 fn missing(folder: &Path, name: &str) -> anyhow::Error {
-    anyhow!("{} is not a Dibs data folder: {name} is missing", folder.display())
+    anyhow!("{} is not a Dibs data directory: {name} is missing", folder.display())
 }
 
-/// Returns the eraser for a data folder and its ledger.
+/// Returns the eraser for a data directory and its ledger.
 pub fn eraser(folder: &Path, url: DatabaseUrl, password: Option<Password>) -> Eraser {
     Eraser {
         folder: folder.to_owned(),
@@ -268,9 +268,9 @@ pub fn check_kind(store: &Store, folder: &Path, wants_test_clock: bool) -> anyho
     checked().context(InvalidConfig)
 }
 
-/// Returns the installation's secret: `configured`, or the secret in the data folder.
+/// Returns the installation's secret: `configured`, or the secret in the data directory.
 ///
-/// Creates a random secret in a new data folder.
+/// Creates a random secret in a new data directory.
 pub fn load_secret(store: &Store, configured: Option<Secret>) -> anyhow::Result<Secret> {
     if let Some(secret) = configured {
         return Ok(secret);
@@ -278,11 +278,11 @@ pub fn load_secret(store: &Store, configured: Option<Secret>) -> anyhow::Result<
     if let Some(bytes) = store.get(SECRET_FILE).context("cannot read the secret")? {
         let text = String::from_utf8_lossy(&bytes);
         return Secret::from_hex(&text)
-            .with_context(|| format!("{SECRET_FILE} in the data folder is damaged"));
+            .with_context(|| format!("{SECRET_FILE} in the data directory is damaged"));
     }
     if store.topics().iter().any(|(name, _)| name == CLAIMS_TOPIC) {
         bail!(
-            "the data folder contains claims, but {SECRET_FILE} is missing. Restore the file or set --secret; a new \
+            "the data directory contains claims, but {SECRET_FILE} is missing. Restore the file or set --secret; a new \
              secret would change every coupon code"
         );
     }
@@ -309,7 +309,7 @@ pub fn own_topics(is_serving: bool) -> Vec<OwnedTopic> {
     ]
 }
 
-/// Logs a warning for the data folder and each private file that other users of the machine can access.
+/// Logs a warning for the data directory and each private file that other users of the machine can access.
 ///
 /// `files` are further files with secrets or personal data. Dibs creates private files, but never changes the mode of
 /// existing ones. That is the operator's decision.

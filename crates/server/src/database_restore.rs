@@ -1,4 +1,4 @@
-//! Declares that the database of a shared log was restored. The log gets the same records as a restored data folder.
+//! Declares that the database of a shared log was restored. The log gets the same records as a restored data directory.
 
 use std::collections::BTreeMap;
 

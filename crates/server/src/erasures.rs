@@ -47,7 +47,7 @@ pub(crate) struct Erasures {
     retention: Option<Retention>,
     progress: Progress,
     rests_until: Timestamp,
-    /// `None` if the log is in the data folder.
+    /// `None` if the log is in the data directory.
     cluster: Option<ErasedLog>,
     /// The erasure that this node runs in its cluster. It lasts through the pause.
     running: Option<oneshot::Receiver<(Task, anyhow::Result<Erased>)>>,
@@ -129,7 +129,7 @@ impl Erasures {
         }
     }
 
-    /// Listens for `dibs erase`. The server must have locked its data folder.
+    /// Listens for `dibs erase`. The server must have locked its data directory.
     pub(crate) fn listen(&mut self) {
         match socket::listen(&self.eraser.folder) {
             Ok(listener) => self.listener = Some(listener),

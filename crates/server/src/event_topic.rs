@@ -1,4 +1,4 @@
-//! Appends the events of `dibs serve` to their topic in the data folder, without outbox, relay and Kafka client.
+//! Appends the events of `dibs serve` to their topic in the data directory, without outbox, relay and Kafka client.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What a data folder remembers of its ledger and its coupon table. Copies of the folder remember it too.
+//! What a data directory remembers of its ledger and its coupon table. Copies of the folder remember it too.
 //!
 //! A part of this memory is also in the log. So a node on an empty folder has it, and so does a log that has moved.
 

@@ -1,4 +1,4 @@
-//! Opens the link that customers get, as the checks before an opening do.
+//! Opens the link that customers get, as the pre-launch checks do.
 
 use std::time::Duration;
 

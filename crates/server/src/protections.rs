@@ -23,7 +23,7 @@ const TLS_MODES: [&str; 3] = ["require", "verify-ca", "verify-full"];
 pub(crate) struct Setup<'a> {
     pub(crate) settings: &'a ServerSettings,
     pub(crate) kafka: KafkaAccess,
-    /// Whether an id is the same user at all JWT issuers. Data folders of earlier releases have another default.
+    /// Whether an id is the same user at all JWT issuers. Data directories of earlier releases have another default.
     pub(crate) shares_users: bool,
 }
 
@@ -283,7 +283,7 @@ pub(crate) fn describe_lacking(setup: &Setup<'_>, theirs: &str) -> Vec<String> {
 /// Logs the lost protections, and records them with the present ones. A full disk must not stop the server, so errors are only logged.
 pub(crate) fn note(store: &Store, folder: &Path, setup: &Setup<'_>) {
     if let Err(error) = try_note(store, folder, setup) {
-        tracing::warn!(%error, "cannot note the protections in the data folder");
+        tracing::warn!(%error, "cannot note the protections in the data directory");
     }
 }
 
@@ -361,7 +361,7 @@ mod tests {
         ("kafka_authorizer", "kafka_listen = 'authorizer'", "kafka_listen = 'loopback'", ""),
     ];
 
-    /// The files of a data folder.
+    /// The files of a data directory.
     #[derive(Default)]
     struct Folder {
         latest: String,

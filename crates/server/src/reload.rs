@@ -72,7 +72,7 @@ impl ConfigReloader {
         Ok([PROTECTIONS_FILE, LOST_PROTECTIONS_FILE].iter().try_for_each(|name| flow.store().remove(name))?)
     }
 
-    /// Compares the settings in effect with the protections that the data folder remembers.
+    /// Compares the settings in effect with the protections that the data directory remembers.
     pub(crate) fn note_protections(&self, flow: &Flow) {
         protections::note(flow.store(), self.in_effect.data.as_ref().expect("has a default"), &self.setup());
         memory::share(flow);

@@ -61,7 +61,7 @@ impl Control {
 }
 
 impl Server {
-    /// Opens the data folder, starts the services, and opens the sockets. The API shows `metrics`.
+    /// Opens the data directory, starts the services, and opens the sockets. The API shows `metrics`.
     pub fn start(config: Config, metrics: Metrics) -> anyhow::Result<Server> {
         let Config { source, settings, validated: config } = config;
         let (mut addresses, folder) = (config.listen.clone(), config.data.clone());

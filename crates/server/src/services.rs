@@ -243,7 +243,7 @@ impl Services {
     }
 }
 
-/// Opens the data folder, unless the clock or the settings do not fit it. Tells the pipeline when the folder was last used.
+/// Opens the data directory, unless the clock or the settings do not fit it. Tells the pipeline when the folder was last used.
 async fn open_folder(config: &mut ServerConfig) -> anyhow::Result<(Arc<Store>, Option<SharedLedger>)> {
     let (folder, wants_test_clock) = (&config.data, config.flow.has_test_clock);
     memory::check(config).context(InvalidConfig)?;
@@ -295,7 +295,7 @@ async fn check_ledger_has_no_nodes(config: &ServerConfig) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Starts the pipeline on the log in the data folder.
+/// Starts the pipeline on the log in the data directory.
 fn start_flow(
     store: &Arc<Store>,
     secret: &Secret,
@@ -335,12 +335,12 @@ async fn start_issuing(
         TakeOver { flow: flow.clone(), ledger: ledger.clone(), missing_wins: config.missing_wins, is_shared };
     let task = if is_single { take_over.start(has_lost_end, stopped).await? } else { None };
     memory::note(flow.store(), config)?;
-    flow.note_tail().context("cannot note the ledger in the data folder")?;
+    flow.note_tail().context("cannot note the ledger in the data directory")?;
     flow.issue_into(ledger)?;
     Ok(task)
 }
 
-/// Creates the users of `--add-scram`. They are in the data folder when this returns.
+/// Creates the users of `--add-scram`. They are in the data directory when this returns.
 pub fn add_scram_users(broker: &Broker, users: &[Redacted]) -> anyhow::Result<()> {
     let mut users = users.iter().flat_map(|users| users.reveal().lines());
     users.try_for_each(|user| broker.add_scram(user).map_err(|e| anyhow!("--add-scram {e}")))
@@ -348,7 +348,7 @@ pub fn add_scram_users(broker: &Broker, users: &[Redacted]) -> anyhow::Result<()
 
 /// Starts the built-in broker, unless the log is in Kafka. Also returns how the services of this process reach their topics.
 ///
-/// With a log in a database, the broker only lets them read the copies in the data folder.
+/// With a log in a database, the broker only lets them read the copies in the data directory.
 async fn start_broker(
     store: Arc<Store>,
     cluster: Option<&SharedLog>,

@@ -1,4 +1,4 @@
-//! How `dibs erase` reaches the server that uses a data folder.
+//! How `dibs erase` reaches the server that uses a data directory.
 //!
 //! The name of the socket is made from the folder, so the command cannot reach another server by mistake. Any user of the machine can
 //! take such a name. Both ends therefore check that the other one belongs to the same user.

@@ -36,7 +36,7 @@ impl fmt::Display for LedgerAway {
     }
 }
 
-/// A data folder that may lack the end of its log, and the ledger that it shares with the original.
+/// A data directory that may lack the end of its log, and the ledger that it shares with the original.
 pub struct Standby<'a> {
     /// The folder.
     pub folder: &'a Path,

@@ -32,7 +32,7 @@ pub(crate) struct SharedLedger {
     pub(crate) may_discard: bool,
 }
 
-/// Recovers the data folder if it may lack the end of its log. Returns `None` if the ledger is not shared.
+/// Recovers the data directory if it may lack the end of its log. Returns `None` if the ledger is not shared.
 pub(crate) async fn prepare_folder(config: &ServerConfig) -> anyhow::Result<Option<SharedLedger>> {
     let is_restored = dibs_backup::may_lack_end(&config.data) && config.cluster.is_none();
     let Some(heartbeat) = heartbeat_of(config)? else {
@@ -111,7 +111,7 @@ fn is_passing(error: &anyhow::Error) -> bool {
     })
 }
 
-/// Writes the receipts of the wins that the ledger may lack to the data folder. Returns `reason` as an error that names this file.
+/// Writes the receipts of the wins that the ledger may lack to the data directory. Returns `reason` as an error that names this file.
 pub(crate) async fn save_receipts(flow: &Flow, reason: &(dyn Display + Sync)) -> anyhow::Error {
     flow.replayed().await;
     let receipts = sign_unissued_wins(flow);
@@ -120,7 +120,7 @@ pub(crate) async fn save_receipts(flow: &Flow, reason: &(dyn Display + Sync)) ->
     }
     match flow.store().put(RECEIPTS_FILE, (receipts.join("\n") + "\n").as_bytes()) {
         Ok(()) => anyhow!(
-            "{reason}. The ledger may lack wins of this server. Give the other server the file {RECEIPTS_FILE} of this data folder, \
+            "{reason}. The ledger may lack wins of this server. Give the other server the file {RECEIPTS_FILE} of this data directory, \
              with `dibs take-over receipts`"
         ),
         Err(error) => anyhow!("{reason}. The receipts of this server's wins cannot be written: {error}"),

@@ -11,7 +11,7 @@ use crate::{config::ServerConfig, ledger::open_ledger};
 /// have left in the shop's table.
 const MARK: &str = "test_server";
 
-/// The database of a test server, if it outlives the data folder.
+/// The database of a test server, if it outlives the data directory.
 pub(crate) struct TestDatabase {
     url: DatabaseUrl,
     password: Option<Password>,

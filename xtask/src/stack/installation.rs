@@ -89,7 +89,7 @@ impl Installation {
         self.nodes[number].as_ref().expect("every fault starts its nodes again")
     }
 
-    /// The data folder of a node.
+    /// The data directory of a node.
     pub(crate) fn data(&self, number: usize) -> PathBuf {
         self.folder.join(format!("node-{number}"))
     }

@@ -29,11 +29,11 @@ use super::{
 /// `dibs audit`
 #[derive(clap::Args)]
 pub(crate) struct AuditCommand {
-    /// Data folder to audit. Stop the server that uses it first. Without --data, a running server audits itself
+    /// Data directory to audit. Stop the server that uses it first. Without --data, a running server audits itself
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
 
-    /// With --data: URL of the ledger, as for `dibs serve` [default: ledger.db in the data folder]
+    /// With --data: URL of the ledger, as for `dibs serve` [default: ledger.db in the data directory]
     #[arg(long, value_name = "URL", requires = "data")]
     ledger: Option<LedgerUrl>,
 
@@ -122,7 +122,7 @@ pub(crate) fn summary(report: &operations::Audit) -> String {
     }
 }
 
-/// Audits a data folder that no server uses. A backup is not modified.
+/// Audits a data directory that no server uses. A backup is not modified.
 fn audit_folder(command: &AuditCommand, folder: &Path) -> anyhow::Result<Audit> {
     raise_open_file_limit();
     let (store, view) = data::open_to_read(folder).map_err(|error| match error.downcast_ref() {

@@ -1,4 +1,4 @@
-//! `dibs backup`: backs up a data folder while the server runs. [`read`] restores and verifies backups.
+//! `dibs backup`: backs up a data directory while the server runs. [`read`] restores and verifies backups.
 
 mod read;
 
@@ -37,11 +37,11 @@ const BUFFER_BYTES: usize = 1 << 20;
 /// `dibs backup`
 #[derive(clap::Args)]
 pub(crate) struct BackupCommand {
-    /// Data folder of a server, running or stopped
+    /// Data directory of a server, running or stopped
     #[arg(long, env = "DIBS_DATA", value_name = "DIR", default_value = "dibs-data")]
     data: PathBuf,
 
-    /// SQLite ledger, if it is not in the data folder. Other databases have backups of their own
+    /// SQLite ledger, if it is not in the data directory. Other databases have backups of their own
     #[arg(long, value_name = "FILE")]
     ledger: Option<PathBuf>,
 
@@ -98,7 +98,11 @@ pub(crate) fn back_up(command: &BackupCommand) -> anyhow::Result<()> {
 fn check_data_folder(folder: &Path) -> anyhow::Result<()> {
     dibs_backup::prepare_folder(folder)?;
     let name = TOPICS_FILE;
-    ensure!(folder.join(name).is_file(), "{} is not a Dibs data folder: {name} is missing", folder.display());
+    ensure!(
+        folder.join(name).is_file(),
+        "{} is not a Dibs data directory: {name} is missing",
+        folder.display()
+    );
     Ok(())
 }
 
@@ -197,7 +201,7 @@ impl Backup<'_> {
         }
         if !source.has_ledger() {
             eprintln!(
-                "There is no ledger.db in the data folder. If the coupons are in another database, back it up too, and before the log"
+                "There is no ledger.db in the data directory. If the coupons are in another database, back it up too, and before the log"
             );
         }
         source

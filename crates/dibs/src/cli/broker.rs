@@ -56,7 +56,7 @@ async fn serve(command: &BrokerCommand, config: BrokerConfig) -> anyhow::Result<
     let store = data::open(&command.data, config.topic_defaults())?;
     let mut own_topics = data::own_topics(false);
     if own_topics.iter().any(|own| store.topic(&own.topic).is_some()) {
-        tracing::warn!("this data folder belongs to `dibs serve`: the topics of Dibs are read-only here");
+        tracing::warn!("this data directory belongs to `dibs serve`: the topics of Dibs are read-only here");
     } else {
         own_topics.clear();
     }

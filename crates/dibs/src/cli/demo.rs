@@ -109,14 +109,14 @@ impl ServerProcess {
 
 impl Drop for ServerProcess {
     fn drop(&mut self) {
-        // Waits, because the data folder can only be deleted when the process no longer writes to it. After `stop`,
+        // Waits, because the data directory can only be deleted when the process no longer writes to it. After `stop`,
         // both calls do nothing.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
 }
 
-/// A new data folder that only this user can read. Dropping it deletes it, unless it is kept.
+/// A new data directory that only this user can read. Dropping it deletes it, unless it is kept.
 struct DemoFolder {
     path: PathBuf,
     is_kept: bool,
@@ -139,7 +139,7 @@ impl Drop for DemoFolder {
 }
 
 pub(crate) fn run(command: &DemoCommand) -> anyhow::Result<Outcome> {
-    let mut folder = DemoFolder::create().context("cannot create a data folder")?;
+    let mut folder = DemoFolder::create().context("cannot create a data directory")?;
     let tables =
         command.log.as_deref().map(DemoTables::new).transpose().context("--log").context(InvalidConfig)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
@@ -147,7 +147,7 @@ pub(crate) fn run(command: &DemoCommand) -> anyhow::Result<Outcome> {
         let mut stop_signals = StopSignals::new()?;
         let (server, outcome) = tokio::select! {
             result = run_demo(command, &folder.path, tables.as_ref()) => result?,
-            // Returning drops the server process and the data folder.
+            // Returning drops the server process and the data directory.
             () = stop_signals.recv() => bail!("interrupted; the server was stopped and its data deleted"),
         };
         if command.rush.keep || command.has_audience() {

@@ -29,7 +29,7 @@ pub(crate) struct EraseCommand {
     #[command(flatten)]
     request: RequestArgs,
 
-    /// Data folder. A server that uses it pauses for the erasure. A node erases in its whole cluster
+    /// Data directory. A server that uses it pauses for the erasure. A node erases in its whole cluster
     #[arg(long, env = "DIBS_DATA", value_name = "DIR", default_value = "dibs-data")]
     pub(super) data: PathBuf,
 
@@ -37,7 +37,7 @@ pub(crate) struct EraseCommand {
     #[arg(long)]
     cluster_copy: bool,
 
-    /// URL of the ledger, as for `dibs serve`. A running server uses its own [default: ledger.db in the data folder]
+    /// URL of the ledger, as for `dibs serve`. A running server uses its own [default: ledger.db in the data directory]
     #[arg(long, env = "DIBS_LEDGER", value_name = "URL", hide_env_values = true)]
     ledger: Option<String>,
 
@@ -149,7 +149,7 @@ impl EraseCommand {
         let folder = self.data.display();
         let log = self.data.join(TOPICS_FILE).metadata();
         let owner = log
-            .with_context(|| format!("{folder} is not a data folder that you can read: set --data"))?
+            .with_context(|| format!("{folder} is not a data directory that you can read: set --data"))?
             .uid();
         if owner != rustix::process::geteuid().as_raw() {
             bail!(
@@ -182,7 +182,7 @@ impl EraseCommand {
             && let Some(used) = memory::other_ledger(&self.data, &url)
         {
             bail!(
-                "{url} belongs to another data folder. The coupons of {} are in {used}",
+                "{url} belongs to another data directory. The coupons of {} are in {used}",
                 self.data.display()
             );
         }

@@ -1,4 +1,4 @@
-//! `dibs migrate`: moves the log between a data folder and the shared log of a cluster.
+//! `dibs migrate`: moves the log between a data directory and the shared log of a cluster.
 
 use std::{
     collections::BTreeMap,
@@ -28,12 +28,12 @@ Your own tables may lack writes too, such as orders and used coupons";
 /// `dibs migrate`
 #[derive(clap::Args)]
 pub(crate) struct MigrateCommand {
-    /// Source data folder or cluster log. The server can be running. A cluster log is postgres://..., mysql://... or
+    /// Source data directory or cluster log. The server can be running. A cluster log is postgres://..., mysql://... or
     /// kafka://...
     #[arg(long, value_name = "DIR|URL")]
     from: LogSetting,
 
-    /// Destination cluster log or data folder
+    /// Destination cluster log or data directory
     #[arg(long, value_name = "URL|DIR")]
     to: LogSetting,
 
@@ -61,7 +61,7 @@ pub(crate) struct MigrateCommand {
     login: LedgerLogin,
 }
 
-/// A copy of the data folder of a running server. It is like the disk after a power cut, so opening it repairs the last
+/// A copy of the data directory of a running server. It is like the disk after a power cut, so opening it repairs the last
 /// batches. Dropping it deletes the files.
 struct FolderCopy(PathBuf);
 
@@ -98,7 +98,7 @@ fn is_in_use(error: &anyhow::Error) -> bool {
     matches!(error.downcast_ref(), Some(OpenError::Locked { .. }))
 }
 
-/// Runs the copying until Ctrl-C, which then lets the temporary copy of a data folder be deleted.
+/// Runs the copying until Ctrl-C, which then lets the temporary copy of a data directory be deleted.
 struct Copying {
     runtime: tokio::runtime::Runtime,
     stop_signals: StopSignals,
@@ -210,7 +210,7 @@ impl MigrateCommand {
     ) -> anyhow::Result<()> {
         let (store, snapshot) = match data::open_existing(data) {
             Err(error) if is_in_use(&error) => {
-                let snapshot = FolderCopy::create(data).context("cannot copy the data folder")?;
+                let snapshot = FolderCopy::create(data).context("cannot copy the data directory")?;
                 (data::open_existing(&snapshot.0)?, Some(snapshot))
             }
             opened => (opened?, None),

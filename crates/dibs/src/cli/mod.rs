@@ -135,7 +135,7 @@ enum Command {
     Replay(replay::ReplayCommand),
     /// Back up the log, the SQLite ledger and the keys. The server can keep running
     Backup(backup::BackupCommand),
-    /// Restore a data folder from backups
+    /// Restore a data directory from backups
     Restore(backup::RestoreCommand),
     /// Recover lost wins after a failover or a restore
     #[command(subcommand_required = true, arg_required_else_help = true)]
@@ -147,7 +147,7 @@ enum Command {
     },
     /// Erase user ids from the log and the ledger
     Erase(erase::EraseCommand),
-    /// Move the log between a data folder and a cluster. A cluster's log is in a database or in Kafka
+    /// Move the log between a data directory and a cluster. A cluster's log is in a database or in Kafka
     Migrate(migrate::MigrateCommand),
     /// Print the SQL that creates or upgrades the tables. An administrator runs it if Dibs has no DDL rights
     Schema(schema::SchemaCommand),

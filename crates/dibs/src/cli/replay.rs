@@ -16,7 +16,7 @@ use super::{
 /// `dibs replay`
 #[derive(clap::Args)]
 pub(crate) struct ReplayCommand {
-    /// Data folder with the log. Stop the server that uses it first
+    /// Data directory with the log. Stop the server that uses it first
     #[arg(long, env = "DIBS_DATA", value_name = "DIR", default_value = "dibs-data")]
     data: PathBuf,
 

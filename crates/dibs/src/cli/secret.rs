@@ -6,10 +6,10 @@ use dibs_keys::Secret;
 use dibs_log::Store;
 use dibs_server::{config::secret, data};
 
-/// Where the secret is if it is not in the data folder.
+/// Where the secret is if it is not in the data directory.
 #[derive(clap::Args)]
 pub(super) struct InstallationSecret {
-    /// Secret of the server, if it is not in the data folder. Other users of this machine can see flags, so use the
+    /// Secret of the server, if it is not in the data directory. Other users of this machine can see flags, so use the
     /// variable or a file
     #[arg(long, env = "DIBS_SECRET", value_name = "HEX", hide_env_values = true)]
     secret: Option<String>,
@@ -20,7 +20,7 @@ pub(super) struct InstallationSecret {
 }
 
 impl InstallationSecret {
-    /// Returns the secret of the installation in a data folder.
+    /// Returns the secret of the installation in a data directory.
     pub(super) fn load(&self, store: &Store) -> anyhow::Result<Secret> {
         data::load_secret(store, self.given()?)
     }

@@ -35,10 +35,10 @@ pub(crate) enum TakeOverCommand {
         #[arg(long)]
         restock: bool,
     },
-    /// Mark a data folder or the database of --log as restored. Stop the server or the nodes first. Backups from `dibs backup`
+    /// Mark a data directory or the database of --log as restored. Stop the server or the nodes first. Backups from `dibs backup`
     /// are already marked
     Declare {
-        /// The data folder
+        /// The data directory
         #[arg(long, env = "DIBS_DATA", value_name = "DIR", default_value = "dibs-data")]
         data: PathBuf,
         #[command(flatten)]
@@ -86,7 +86,7 @@ fn describe(restore: &TakeOver) -> String {
     } else {
         "The ledger has not been compared yet, and may have more wins. If this lasts, the server's messages say why\n"
     };
-    text += "If a single server was replaced but kept running, it may have given out later wins too. Their receipts are in the file copy.receipts of its data folder\n";
+    text += "If a single server was replaced but kept running, it may have given out later wins too. Their receipts are in the file copy.receipts of its data directory\n";
     text += "Unassigned imported codes are blocked, because a lost win may have one\n";
     text += "A campaign that had ended is not listed here. Before staff grant its coupons, resume it with --missing-wins N\n";
     let campaigns = &restore.campaigns;

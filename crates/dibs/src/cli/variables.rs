@@ -18,8 +18,8 @@ use super::{
     unknown_variables,
 };
 
-const OTHER_FOLDER: &str = "Dibs would use a data folder in the current directory";
-const OTHER_LEDGER: &str = "Dibs would use ledger.db in the data folder instead of your database";
+const OTHER_FOLDER: &str = "Dibs would use a data directory in the current directory";
+const OTHER_LEDGER: &str = "Dibs would use ledger.db in the data directory instead of your database";
 const NO_TLS: &str = "Dibs would connect to Kafka without TLS and without a login";
 const NO_LOGIN: &str = "everybody could claim for any user";
 

@@ -1,4 +1,4 @@
-//! Tests of the checks before an opening. What the server does not know is never good.
+//! Tests of the pre-launch checks. What the server does not know is never good.
 
 use std::{
     fs::File,
@@ -37,7 +37,7 @@ fn wait_for_good_events(server: &Server) -> Value {
     wait_until("the events are good", || Some(check(server, "events")).filter(|check| check["ok"] == true))
 }
 
-/// Runs a server with one campaign, and changes its ledger afterwards. Returns its data folder.
+/// Runs a server with one campaign, and changes its ledger afterwards. Returns its data directory.
 fn folder_with(sql: &str) -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     let mut server = Server::start_in(folder.path(), &[]);

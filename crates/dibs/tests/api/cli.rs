@@ -44,7 +44,7 @@ fn wait_for_coupons(api: &Api<'_>, campaign: &str, coupons: usize) {
     });
 }
 
-/// Fills a data folder with campaign `c` and five of its ten coupons, one redeemed and one cancelled. Returns the wins.
+/// Fills a data directory with campaign `c` and five of its ten coupons, one redeemed and one cancelled. Returns the wins.
 pub(crate) fn fill_data_folder(folder: &Path) -> Vec<Value> {
     let mut server = Server::start_in(folder, &["--events", "off"]);
     let api = Api::new(&server.address);
@@ -139,7 +139,7 @@ fn invalid_settings_are_named_and_exit_with_2() {
         let mut all = vec!["serve", "--data", data.to_str().unwrap(), "--config", path.to_str().unwrap()];
         all.extend(args);
         let output = dibs_command(&all).envs(env.iter().copied()).output().unwrap();
-        assert!(!data.exists(), "an invalid configuration must not create a data folder");
+        assert!(!data.exists(), "an invalid configuration must not create a data directory");
         expect_exit(&output, 2)
     };
     for (args, env, file, expected) in [
@@ -469,7 +469,7 @@ fn audit_and_replay_refuse_folders_without_a_log() {
         expect_exit(&run_dibs(&["replay", "--data", data, "--into", into.to_str().unwrap()]), 3);
         expect_exit(&run_dibs(&["audit", "--data", data]), 3);
     }
-    assert!(!data.exists(), "the commands must not create a data folder");
+    assert!(!data.exists(), "the commands must not create a data directory");
     assert!(!into.exists());
     let used = folder.path().join("used");
     fill_data_folder(&used);

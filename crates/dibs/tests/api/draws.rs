@@ -43,7 +43,7 @@ fn append(folder: &Path, time: i64, records: &[(&str, Value)]) {
     store.close().unwrap();
 }
 
-/// Writes a data folder with campaigns in which these users have pressed. Each has 2 coupons and a draw, unless its settings differ.
+/// Writes a data directory with campaigns in which these users have pressed. Each has 2 coupons and a draw, unless its settings differ.
 pub(crate) fn write_log(folder: &Path, campaigns: &[(&str, Value)], users: &[impl AsRef<str>]) {
     let mut records = Vec::new();
     for (id, settings) in campaigns {

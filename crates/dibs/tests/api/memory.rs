@@ -1,4 +1,4 @@
-//! A data folder and its copies remember their ledger and their coupon table.
+//! A data directory and its copies remember their ledger and their coupon table.
 
 use std::{fs, net::TcpListener};
 

@@ -59,8 +59,8 @@ fn sighup_never_stops_a_server() {
         let pid = Pid::from_child(&process);
         let mut lines = std::io::BufReader::new(process.stdout.take().unwrap());
         let mut first = String::new();
-        // The server installs its SIGHUP handler before it locks the data folder.
-        wait_until("the server has locked its data folder", || {
+        // The server installs its SIGHUP handler before it locks the data directory.
+        wait_until("the server has locked its data directory", || {
             folder.path().join(".lock").exists().then_some(())
         });
         kill_process(pid, Signal::HUP).unwrap();
@@ -168,7 +168,7 @@ fn start_demo(folder: &Path, args: &[&str]) -> std::process::Child {
     command.env("TMPDIR", folder).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap()
 }
 
-/// Returns the number of data folders of [`start_demo`], and whether its server accepts connections.
+/// Returns the number of data directories of [`start_demo`], and whether its server accepts connections.
 fn demo_state(folder: &Path) -> (usize, bool) {
     let log = fs::read_to_string(folder.join("log")).unwrap();
     let address = log.split("running on http://").nth(1).and_then(|rest| rest.split(' ').next()).unwrap();

@@ -76,12 +76,12 @@ pub(crate) struct Server {
     folder: PathBuf,
     /// The server's stderr.
     log: tempfile::NamedTempFile,
-    /// Deletes a temporary data folder when the server is dropped.
+    /// Deletes a temporary data directory when the server is dropped.
     _temporary: Option<tempfile::TempDir>,
 }
 
 impl Server {
-    /// Starts a server with a temporary data folder.
+    /// Starts a server with a temporary data directory.
     pub(crate) fn start(args: &[&str]) -> Server {
         let temporary = tempfile::tempdir().unwrap();
         let mut server = Server::start_in(temporary.path(), args);

@@ -501,7 +501,7 @@ fn configured_issuer_and_audience_are_required() {
     }
 }
 
-/// RFC 7519, 4.1.3 refuses a token for another audience. Data folders from before this rule go on with a warning.
+/// RFC 7519, 4.1.3 refuses a token for another audience. Data directories from before this rule go on with a warning.
 #[test]
 fn an_audience_must_be_configured_in_new_data_folders() {
     let mut claims = valid_claims("u");
@@ -524,7 +524,7 @@ fn an_audience_must_be_configured_in_new_data_folders() {
     assert_eq!(server.log().matches("Set --jwt-audience \"shop\"").count(), 1, "{}", server.log());
 }
 
-/// Creates a data folder whose topic `dibs.settings` has this value of the setting `secret`.
+/// Creates a data directory whose topic `dibs.settings` has this value of the setting `secret`.
 fn write_first_settings(folder: &Path, secret: &Value) {
     let store = Store::open(Arc::new(DiskStorage::new(folder).unwrap()), StoreConfig::default()).unwrap();
     store.create_topic(SETTINGS_TOPIC, 1).unwrap();

@@ -16,7 +16,7 @@ use crate::{
 const GONE: &str = "김철수@example.com";
 pub(crate) const SECRET: &str = "abababababababababababababababababababababababababababababababab";
 
-/// Tables of its own in a database, and the data folders of the nodes.
+/// Tables of its own in a database, and the data directories of the nodes.
 pub(crate) struct Installation {
     pub(crate) log: String,
     folder: tempfile::TempDir,

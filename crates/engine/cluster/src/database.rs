@@ -11,7 +11,7 @@
 //!
 //! `follower`, `member` and `repair` know only the interface in `storage`, so the simulator runs them too. `tables` implements it in SQL.
 //! `block` is the format, and `reader` gives batches their offsets. `rewriter` replaces the log after an erasure, `migrate` moves it
-//! from or to a data folder, and `restore` continues it without lost commits.
+//! from or to a data directory, and `restore` continues it without lost commits.
 
 mod block;
 mod copy;

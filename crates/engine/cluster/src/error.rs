@@ -22,18 +22,18 @@ pub enum ClusterError {
     Settings(String),
     /// The topics are not those of the last start.
     #[error(
-        "the data folder has a replica of another log ({0}). Start with another --data, or delete the folder if nothing else is \
+        "the data directory has a replica of another log ({0}). Start with another --data, or delete the folder if nothing else is \
          in it: the replica is made again from the cluster"
     )]
     OtherLog(String),
-    /// The data folder belongs to a node without a cluster.
+    /// The data directory belongs to a node without a cluster.
     #[error(
-        "the data folder has a log of its own. Start with another --data; `dibs migrate` copies the log to the cluster"
+        "the data directory has a log of its own. Start with another --data; `dibs migrate` copies the log to the cluster"
     )]
     OwnLog,
-    /// The cluster has other records than the data folder.
+    /// The cluster has other records than the data directory.
     #[error(
-        "{partition} in the cluster differs from the data folder at offset {offset}. Delete Dibs' topics in the cluster if they \
+        "{partition} in the cluster differs from the data directory at offset {offset}. Delete Dibs' topics in the cluster if they \
          are not needed, and start again"
     )]
     Different {
@@ -48,7 +48,7 @@ pub enum ClusterError {
     /// The history that a barrier names is incomplete or damaged.
     #[error(
         "partition {partition} of the log cannot be read at offset {offset}: dibs.history or dibs.claims has lost records. Keep the \
-         data folders of the nodes: `dibs migrate` copies their log to new topics"
+         data directories of the nodes: `dibs migrate` copies their log to new topics"
     )]
     History {
         /// Number of the partition.
@@ -78,7 +78,7 @@ pub enum ClusterError {
     Tables(SqlError),
     /// The database has no tables of a log.
     #[error(
-        "{0} has no log of Dibs. Check the URL; `dibs migrate` copies a log from a data folder to a database"
+        "{0} has no log of Dibs. Check the URL; `dibs migrate` copies a log from a data directory to a database"
     )]
     NoLog(String),
     /// The tables were written by a later release.
@@ -107,17 +107,17 @@ pub enum ClusterError {
          instead, stop that server, and run `dibs migrate --from DIR --to URL`"
     )]
     Migrating,
-    /// The data folder has records that the database lacks.
+    /// The data directory has records that the database lacks.
     #[error(
         "the database has lost commits: it lacks records that this node has read, so their wins could be given out again. Stop all \
-         nodes, run `dibs migrate --from DIR --to URL --secret-file FILE` for each data folder, and declare the restore. If you have \
+         nodes, run `dibs migrate --from DIR --to URL --secret-file FILE` for each data directory, and declare the restore. If you have \
          already declared a restore, start with an empty --data (docs/database-log.md)"
     )]
     LostCommits,
     /// A node has sealed the log, and may still complete it.
     #[error(
         "the database has lost commits, and the log is sealed until a node has written them back. If this lasts, copy them from that \
-         node's data folder with `dibs migrate`, or give them up with `dibs take-over declare` (docs/database-log.md)"
+         node's data directory with `dibs migrate`, or give them up with `dibs take-over declare` (docs/database-log.md)"
     )]
     Incomplete,
     /// The log is sealed until an operator declares a restore.
@@ -131,9 +131,9 @@ pub enum ClusterError {
         "a restore was declared, and the log continues without some records of this node. Start it with an empty --data"
     )]
     GivenUp,
-    /// A migration finds records in the database that its data folder lacks.
+    /// A migration finds records in the database that its data directory lacks.
     #[error(
-        "the log in the database has records that the data folder lacks, so nothing was copied. To restore lost commits, go on with \
+        "the log in the database has records that the data directory lacks, so nothing was copied. To restore lost commits, go on with \
          the folders of the other nodes. To move a server, use a database or a schema without a log"
     )]
     NoPrefix,

@@ -1,4 +1,4 @@
-//! Remembers which log the data folder copies. A replica must never continue from another log.
+//! Remembers which log the data directory copies. A replica must never continue from another log.
 
 use dibs_flow::CLAIMS_TOPIC;
 use dibs_log::{Store, folder::COPIED_TOPICS_FILE};

@@ -1,7 +1,7 @@
 //! Apache Kafka as the shared log. Kafka replicates it and elects leaders.
 //!
 //! ```text
-//! intake ─ sender ─> KAFKA ─ copier ─> data folder ─> decider, issuer, audit
+//! intake ─ sender ─> KAFKA ─ copier ─> data directory ─> decider, issuer, audit
 //!                      ├── ends: is the replica up to date?
 //!                      └── member: which partitions does this node issue?
 //! ```

@@ -1,6 +1,6 @@
 //! The log that several nodes of `dibs serve` share: in Apache Kafka, or in the shop's database.
 //!
-//! Each node copies Dibs' topics into its data folder: the same batches at the same offsets. So the pipeline reads a log in
+//! Each node copies Dibs' topics into its data directory: the same batches at the same offsets. So the pipeline reads a log in
 //! files, as without a cluster, and a restarted node goes on where its replica ends. What the pipeline appends goes to the shared
 //! log, and comes back with the replica.
 //!

@@ -19,7 +19,7 @@ struct ScratchArchive {
     end: Mutex<u64>,
 }
 
-/// Returns an empty archive on the disk of the data folder.
+/// Returns an empty archive on the disk of the data directory.
 pub(crate) fn new_archive(store: &Arc<Store>) -> Arc<dyn Archive> {
     Arc::new(ScratchArchive { store: store.clone(), file: OnceLock::new(), end: Mutex::new(0) })
 }
@@ -41,7 +41,7 @@ impl ScratchArchive {
 
 impl Archive for ScratchArchive {
     fn append(&self, bytes: &[u8]) -> Option<u64> {
-        self.write(bytes).inspect_err(|error| tracing::warn!(%error, "cannot write to the data folder, so old campaigns stay in memory")).ok()
+        self.write(bytes).inspect_err(|error| tracing::warn!(%error, "cannot write to the data directory, so old campaigns stay in memory")).ok()
     }
 
     fn read(&self, position: u64, bytes: &mut [u8]) {

@@ -1,4 +1,4 @@
-//! The whole pipeline over one data folder and one ledger.
+//! The whole pipeline over one data directory and one ledger.
 
 mod codes;
 
@@ -51,7 +51,7 @@ const BACKLOG_RECORDS: usize = 5_000;
 /// How long a stop waits in spite of a backlog. Customers are rejected meanwhile.
 const BACKLOG_GRACE: Duration = Duration::from_millis(250);
 
-const RESTORE_ADVICE: &str = "Restore the data folder from a backup; see docs/failure-model.md";
+const RESTORE_ADVICE: &str = "Restore the data directory from a backup; see docs/failure-model.md";
 
 /// The running pipeline.
 pub struct Flow {
@@ -222,7 +222,7 @@ impl Flow {
         sharing.find_obstacle(ledger, None).await
     }
 
-    /// Lets the data folder remember whether its ledger keeps the end of the log.
+    /// Lets the data directory remember whether its ledger keeps the end of the log.
     pub fn note_tail(&self) -> std::io::Result<()> {
         self.sharing
             .as_ref()
@@ -421,7 +421,7 @@ impl Flow {
     /// Why claims cannot be answered, apart from a replay. Customers can read it, so [`Flow::health`] has the details.
     pub fn claim_failure(&self) -> Option<String> {
         if let Some(damage) = self.damage() {
-            return Some(format!("restore the data folder from a backup: {damage}"));
+            return Some(format!("restore the data directory from a backup: {damage}"));
         }
         let cause = if self.is_broken() {
             "the log cannot be written any more: restart the server, which verifies it"
@@ -449,7 +449,7 @@ impl Flow {
         self.partitions.iter().any(|partition| partition.outages.is_pending())
     }
 
-    /// Damage that was found in the log. The data folder must be restored from a backup.
+    /// Damage that was found in the log. The data directory must be restored from a backup.
     pub fn damage(&self) -> Option<String> {
         self.store.damage().map(ToString::to_string)
     }
@@ -486,7 +486,7 @@ impl Flow {
             && self.was_replaced()
             && let Err(error) = self.store.remove(REPLACED_FILE)
         {
-            tracing::error!(%error, "cannot remove {REPLACED_FILE} from the data folder");
+            tracing::error!(%error, "cannot remove {REPLACED_FILE} from the data directory");
         }
         Ok(has_lost_end)
     }
@@ -576,7 +576,7 @@ impl Flow {
         &self.clock
     }
 
-    /// The data folder.
+    /// The data directory.
     pub fn store(&self) -> &Arc<Store> {
         &self.store
     }

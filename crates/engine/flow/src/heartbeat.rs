@@ -24,7 +24,7 @@ const POLL: Duration = Duration::from_millis(200);
 
 /// The beats of this server.
 pub struct Heartbeat {
-    /// Names the machine, its boot and the data folder. It has no space.
+    /// Names the machine, its boot and the data directory. It has no space.
     holder: String,
     /// Whether this server may use the ledger.
     is_free: watch::Sender<bool>,

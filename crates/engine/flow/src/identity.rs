@@ -125,7 +125,7 @@ impl Mismatch {
         }
     }
 
-    /// Marks the data folder as replaced after a failover, because the ledger may be unavailable at the next start.
+    /// Marks the data directory as replaced after a failover, because the ledger may be unavailable at the next start.
     pub(crate) fn remember(self, store: &Store) -> Mismatch {
         if matches!(self, Mismatch::TakenOver(_))
             && let Err(error) = store.put(REPLACED_FILE, b"")

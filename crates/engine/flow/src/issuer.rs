@@ -113,7 +113,7 @@ pub enum IssueError {
     #[error("{0}")]
     DeadLetter(String),
     /// The note about events on their way cannot be read or removed.
-    #[error("a file events-N.transit in the data folder cannot be used: {0}")]
+    #[error("a file events-N.transit in the data directory cannot be used: {0}")]
     Note(#[source] std::io::Error),
 }
 
@@ -161,7 +161,7 @@ pub struct IssuerStorage {
     pub(crate) task: Task,
 }
 
-/// What an issuer writes into the data folder. A replay writes nothing there.
+/// What an issuer writes into the data directory. A replay writes nothing there.
 struct Keeping {
     store: Arc<Store>,
     import: Arc<CodeImport>,

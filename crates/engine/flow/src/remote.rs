@@ -1,6 +1,6 @@
-//! Where records are appended: to the log in the data folder, or to the shared log of a cluster.
+//! Where records are appended: to the log in the data directory, or to the shared log of a cluster.
 //!
-//! With a cluster, the data folder has a replica of the log: the same batches at the same offsets. Every step reads the replica,
+//! With a cluster, the data directory has a replica of the log: the same batches at the same offsets. Every step reads the replica,
 //! so that only appends differ.
 
 use std::{sync::Arc, time::Duration};

@@ -61,7 +61,7 @@ impl Tail {
         Tail { cipher: Cipher::new(&key, "cipher"), key, erasures }
     }
 
-    /// The tail of a data folder. `None` if its ledger keeps none.
+    /// The tail of a data directory. `None` if its ledger keeps none.
     pub fn load(store: &Store, erasures: u64) -> io::Result<Option<Tail>> {
         let Some(text) = store.get(TAIL_KEY_FILE)? else { return Ok(None) };
         let key = Secret::from_hex(&String::from_utf8_lossy(&text));
@@ -70,7 +70,7 @@ impl Tail {
         Ok(Some(Tail::with_key(key, erasures)))
     }
 
-    /// Lets the data folder remember that its ledger keeps this tail.
+    /// Lets the data directory remember that its ledger keeps this tail.
     pub fn save(&self, store: &Store) -> io::Result<()> {
         let text = self.key.to_hex().into_bytes();
         if store.get(TAIL_KEY_FILE)?.as_ref() == Some(&text) {

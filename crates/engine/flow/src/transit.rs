@@ -1,7 +1,7 @@
 //! Events that bypass the outbox (docs/decisions/0019).
 //!
 //! The issuer commits a batch without its events, and then publishes them. In between, they exist only as a function of the log. So a
-//! note in the data folder names their records. After a crash, the next issuer computes them again.
+//! note in the data directory names their records. After a crash, the next issuer computes them again.
 
 use std::{io, ops::Range, sync::Arc};
 

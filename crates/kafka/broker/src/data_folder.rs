@@ -1,10 +1,10 @@
-//! Small files in the data folder, such as users and quotas.
+//! Small files in the data directory, such as users and quotas.
 
 use std::{io, sync::Arc};
 
 use dibs_log::Store;
 
-/// The data folder, for everything that is not kept in a log.
+/// The data directory, for everything that is not kept in a log.
 #[derive(Clone, Debug)]
 pub(crate) struct DataFolder(Arc<Store>);
 

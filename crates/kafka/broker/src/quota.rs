@@ -131,7 +131,7 @@ pub(crate) struct Quotas {
 }
 
 impl Quotas {
-    /// Loads the quotas from the data folder.
+    /// Loads the quotas from the data directory.
     pub(crate) fn open(data: &DataFolder, window_s: u64) -> io::Result<Quotas> {
         let mut rates = Rates::new();
         for (quota, rate, entity) in data.read_lines::<_, Vec<_>>(QUOTAS_FILE, parse_line)? {

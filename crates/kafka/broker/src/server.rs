@@ -39,7 +39,7 @@ pub enum StartError {
         /// The cause.
         source: io::Error,
     },
-    /// The data folder cannot be read or written, or one of the broker's files is invalid.
+    /// The data directory cannot be read or written, or one of the broker's files is invalid.
     #[error("cannot open the broker's data: {0}")]
     Data(#[from] io::Error),
 }

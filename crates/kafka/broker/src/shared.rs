@@ -55,7 +55,7 @@ impl Shared {
         self.connection_limits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads the data folder and replays the internal topics. Call it within a tokio runtime.
+    /// Reads the data directory and replays the internal topics. Call it within a tokio runtime.
     pub(crate) fn open(
         config: &BrokerConfig,
         topics: Arc<Topics>,

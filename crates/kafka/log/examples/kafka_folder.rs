@@ -1,4 +1,4 @@
-//! Writes a data folder that uses all features of the format. Apache Kafka's dump tool can then check it.
+//! Writes a data directory that uses all features of the format. Apache Kafka's dump tool can then check it.
 //!
 //! Run it with `cargo run -p dibs-log --example kafka_folder -- FOLDER`.
 

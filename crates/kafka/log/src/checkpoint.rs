@@ -16,7 +16,7 @@ use crate::{
     storage::{Storage, read_file, replace_file},
 };
 
-/// One checkpoint file of a data folder.
+/// One checkpoint file of a data directory.
 pub(crate) struct Checkpoint {
     storage: Arc<dyn Storage>,
     name: &'static str,

@@ -1,4 +1,4 @@
-//! What all partitions of a data folder share.
+//! What all partitions of a data directory share.
 
 use std::{
     collections::BTreeMap,

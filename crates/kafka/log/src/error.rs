@@ -6,13 +6,13 @@ use dibs_model::Offset;
 
 use crate::{batch::BatchError, config::ConfigError, files::SegmentFiles};
 
-/// Why a data folder cannot be opened.
+/// Why a data directory cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// Another process has the folder open.
     #[error("{folder} is in use by another process")]
     Locked {
-        /// The data folder.
+        /// The data directory.
         folder: String,
     },
     /// The store's configuration is invalid.
@@ -27,21 +27,21 @@ pub enum OpenError {
     /// The storage failed.
     #[error("{folder}/{path}: {source}")]
     Io {
-        /// The data folder.
+        /// The data directory.
         folder: String,
-        /// File or folder in the data folder.
+        /// File or folder in the data directory.
         path: String,
         /// The cause.
         source: io::Error,
     },
 }
 
-/// Damage in a data folder: durable bytes are missing or have changed. Dibs does not repair it, because that
+/// Damage in a data directory: durable bytes are missing or have changed. Dibs does not repair it, because that
 /// could lose acknowledged records.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{file} is damaged at byte {position}, where offset {offset} belongs: {what}")]
 pub struct Damage {
-    /// The file, relative to the data folder.
+    /// The file, relative to the data directory.
     pub file: String,
     /// Position in the file, in bytes.
     pub position: u64,

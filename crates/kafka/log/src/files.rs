@@ -125,7 +125,7 @@ impl SegmentFiles {
         slots.files = Default::default();
     }
 
-    /// Path of a file in the data folder.
+    /// Path of a file in the data directory.
     pub(crate) fn path(&self, kind: FileKind) -> String {
         path(&self.dir, self.base, EXTENSIONS[kind as usize])
     }
@@ -147,7 +147,7 @@ impl SegmentFiles {
     }
 }
 
-/// Path of a segment's file in the data folder.
+/// Path of a segment's file in the data directory.
 pub(crate) fn path(dir: &str, base: Offset, extension: &str) -> String {
     format!("{dir}/{}", file_name(base, extension))
 }

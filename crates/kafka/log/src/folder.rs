@@ -1,4 +1,4 @@
-//! The names of the files in a data folder, and how a file is replaced. The names are a format.
+//! The names of the files in a data directory, and how a file is replaced. The names are a format.
 
 use std::{
     fs::{self, File},
@@ -10,7 +10,7 @@ use std::{
 
 // The log, beside the folders of its partitions
 
-/// The catalog of topics. Every data folder has it.
+/// The catalog of topics. Every data directory has it.
 pub const TOPICS_FILE: &str = "topics";
 /// Locked while a process uses the folder.
 pub const LOCK_FILE: &str = ".lock";

@@ -1,6 +1,6 @@
 //! A durable log in Apache Kafka's file formats: topics with partitions.
 //!
-//! A [`Store`] is an open data folder. A [`PartitionLog`] is one partition in it. Appended records wait in
+//! A [`Store`] is an open data directory. A [`PartitionLog`] is one partition in it. Appended records wait in
 //! memory until the caller commits them as one group, with one write and one sync. Readers see committed
 //! records only.
 //!
@@ -95,7 +95,7 @@ pub use validate::MAX_REPORTED_RECORDS;
 /// Largest number of bytes per write, unless a single batch is larger. Each write is synced before the next
 /// one, so a power cut can damage only this many bytes.
 ///
-/// Recovery relies on this limit. Do not open a data folder with a program that has a smaller one.
+/// Recovery relies on this limit. Do not open a data directory with a program that has a smaller one.
 pub const GROUP_BYTES: usize = 8 << 20;
 
 /// Names of the files that describe a store. They are beside the folders of its partitions.

@@ -206,7 +206,7 @@ impl Segment {
         self.size.store(size, Release);
     }
 
-    /// The log file's path in the data folder.
+    /// The log file's path in the data directory.
     pub(crate) fn log_path(&self) -> String {
         self.files.path(FileKind::Log)
     }

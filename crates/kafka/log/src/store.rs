@@ -1,4 +1,4 @@
-//! The store: all topics and partitions of one data folder.
+//! The store: all topics and partitions of one data directory.
 
 use std::{
     collections::BTreeMap,
@@ -24,7 +24,7 @@ use crate::{
     verify::Verifier,
 };
 
-/// An open data folder with topics and partitions. Only one process can open it at a time.
+/// An open data directory with topics and partitions. Only one process can open it at a time.
 ///
 /// Call [`Store::close`] before you drop it. Otherwise the next start takes longer. Committed records are safe
 /// in both cases.
@@ -51,7 +51,7 @@ struct CatalogState {
 }
 
 impl Store {
-    /// Locks a data folder and opens all its partitions. Repairs what a crash has left.
+    /// Locks a data directory and opens all its partitions. Repairs what a crash has left.
     ///
     /// Partition folders that are not in the catalog, such as copies from Apache Kafka, become topics.
     pub fn open(storage: Arc<dyn Storage>, config: StoreConfig) -> Result<Store, OpenError> {
@@ -107,7 +107,7 @@ impl Store {
         Ok(())
     }
 
-    /// Damage that the verifier has found: see [`Store::start_verifier`]. Restore the data folder from a backup.
+    /// Damage that the verifier has found: see [`Store::start_verifier`]. Restore the data directory from a backup.
     pub fn damage(&self) -> Option<&Damage> {
         self.folder.damage.get()
     }
@@ -248,7 +248,7 @@ impl Store {
         self.finish_deleting(&mut state, name)
     }
 
-    /// The data folder's name, for messages.
+    /// The data directory's name, for messages.
     pub fn describe(&self) -> String {
         self.folder.storage.describe()
     }
@@ -350,7 +350,7 @@ impl Store {
         Ok(committer)
     }
 
-    /// Writes a small file into the data folder, atomically and durably.
+    /// Writes a small file into the data directory, atomically and durably.
     ///
     /// A name has 1 to 200 ASCII letters, digits, `_`, `-` and `.`. It must not start with `.`, nor end with
     /// `.tmp` or `checkpoint`. `topics` and `clean-shutdown` are reserved.
@@ -363,13 +363,13 @@ impl Store {
         replace_file(&*self.folder.storage, name, bytes)
     }
 
-    /// Reads a small file from the data folder. Returns `None` if it does not exist.
+    /// Reads a small file from the data directory. Returns `None` if it does not exist.
     pub fn get(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
         check_file_name(name)?;
         read_file(&*self.folder.storage, name)
     }
 
-    /// Removes a small file from the data folder, durably. Does nothing if it does not exist.
+    /// Removes a small file from the data directory, durably. Does nothing if it does not exist.
     pub fn remove(&self, name: &str) -> io::Result<()> {
         check_file_name(name)?;
         match self.folder.storage.remove(name) {
@@ -379,7 +379,7 @@ impl Store {
         }
     }
 
-    /// Creates a file without a name on the disk of the data folder. The system frees it when it is dropped or the process ends.
+    /// Creates a file without a name on the disk of the data directory. The system frees it when it is dropped or the process ends.
     pub fn scratch_file(&self) -> io::Result<Box<dyn crate::storage::File>> {
         const NAME: &str = ".scratch";
         let _one_at_a_time = self.catalog.lock().unwrap_or_else(PoisonError::into_inner);
@@ -388,14 +388,14 @@ impl Store {
         Ok(file)
     }
 
-    /// Names of the small files in the data folder.
+    /// Names of the small files in the data directory.
     pub fn files(&self) -> io::Result<Vec<String>> {
         let entries = self.folder.storage.list("")?;
         let files = entries.into_iter().filter(|e| !e.is_dir && check_file_name(&e.name).is_ok());
         Ok(files.map(|e| e.name).collect())
     }
 
-    /// Closes all partitions and unlocks the data folder. Pending records are discarded, so commit them before.
+    /// Closes all partitions and unlocks the data directory. Pending records are discarded, so commit them before.
     ///
     /// Continues with the other partitions after an error, and returns the first error. A second call does nothing.
     pub fn close(&self) -> Result<(), CommitError> {

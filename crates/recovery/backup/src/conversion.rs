@@ -35,11 +35,11 @@ const ATTACHMENT: &str = "attachment";
 /// Gets topic, partition and batch, in the order of the log. Returns the bytes that replace the batch.
 type Convert<'a> = dyn FnMut(&str, u32, &Batch<'_>) -> io::Result<Option<Vec<u8>>> + 'a;
 
-/// The conversion of a data folder.
+/// The conversion of a data directory.
 pub struct Conversion(PathBuf);
 
 impl Conversion {
-    /// Refers to a data folder. Changes nothing.
+    /// Refers to a data directory. Changes nothing.
     pub fn of(folder: &Path) -> Conversion {
         Conversion(folder.into())
     }

@@ -41,7 +41,7 @@ const TRIES: u32 = 100;
 /// The files that tell which partitions and segments must exist: the catalog, the log starts, and the ends of compaction.
 const LAYOUT: [&str; 3] = [TOPICS_FILE, LOG_STARTS, GAPS];
 
-/// A data folder at one moment.
+/// A data directory at one moment.
 pub(crate) struct Cut {
     /// Every file but the logs and the ledger.
     pub(crate) files: Vec<Opened>,

@@ -1,4 +1,4 @@
-//! The files of a data folder: what they are by their names, and how they are read and replaced.
+//! The files of a data directory: what they are by their names, and how they are read and replaced.
 
 use std::{
     fs::{self, File},
@@ -30,7 +30,7 @@ pub(crate) enum Kind {
     Skipped,
 }
 
-/// Tells how to copy a file of the data folder itself.
+/// Tells how to copy a file of the data directory itself.
 pub(crate) fn kind_in_folder(name: &str) -> Kind {
     // `clean-shutdown` describes the files after a stop, and the backup has others.
     let is_skipped = name == CLEAN_SHUTDOWN_FILE
@@ -71,7 +71,7 @@ pub(crate) fn remove(file: &Path) -> io::Result<()> {
     }
 }
 
-/// Whether the name can be that of a file in a data folder. A backup may come from anywhere, and must not write elsewhere.
+/// Whether the name can be that of a file in a data directory. A backup may come from anywhere, and must not write elsewhere.
 pub(crate) fn is_safe(name: &str) -> bool {
     let is_part = |part: &str| !part.is_empty() && part != "." && part != ".." && !part.contains('\\');
     let parts = name.split('/').count();

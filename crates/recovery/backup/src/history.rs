@@ -29,7 +29,7 @@ const EARLIER_CONVERSIONS: usize = 32;
 /// The log files of partitions, by the names of their folders.
 pub(crate) type Logs = BTreeMap<String, Vec<Segment>>;
 
-/// Identity and end position of the log in a data folder or a backup.
+/// Identity and end position of the log in a data directory or a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
     /// Fingerprint of the secret. Empty in a folder of `dibs broker`.

@@ -1,6 +1,6 @@
-//! Backups of a data folder, made while a server writes to it.
+//! Backups of a data directory, made while a server writes to it.
 //!
-//! A *round* is one full or incremental backup pass. A [`Source`] turns what is new in a data folder into a round of [`Step`]s.
+//! A *round* is one full or incremental backup pass. A [`Source`] turns what is new in a data directory into a round of [`Step`]s.
 //! A [`Target`] applies rounds to another folder.
 //! [`Writer`] and [`Reader`] carry them in between, through a file, a pipe or a network.
 //!
@@ -13,9 +13,9 @@
 //! | `target`, `staging` | decides whether a round fits a folder; applies all of it or nothing |
 //! | `view` | opens a backup without changing it |
 //! | `conversion` | replaces the log files for an erasure |
-//! | `files`, `segment`, `ledger` | the files of a data folder |
+//! | `files`, `segment`, `ledger` | the files of a data directory |
 //!
-//! This crate knows the files of a data folder, but not what the claims mean.
+//! This crate knows the files of a data directory, but not what the claims mean.
 
 mod conversion;
 mod cut;
@@ -103,7 +103,7 @@ pub fn forget_restore(folder: &Path) -> io::Result<()> {
     files::remove(&folder.join(RESTORED))
 }
 
-/// The mark of the latest successful copy of a data folder. `None` if there is no readable note of one.
+/// The mark of the latest successful copy of a data directory. `None` if there is no readable note of one.
 pub fn last_good_copy(folder: &Path) -> Option<Mark> {
     read_mark(&folder.join(LAST_COPY))
 }
@@ -130,7 +130,7 @@ pub fn note_good_copy(folder: &Path, mark: &Mark, follows: bool) -> io::Result<(
     Ok(())
 }
 
-/// One step of a backup. File names are relative to the data folder and use `/`. No step has an effect before its mark.
+/// One step of a backup. File names are relative to the data directory and use `/`. No step has an effect before its mark.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step<'a> {
     /// Begins a round.
@@ -228,7 +228,7 @@ pub enum BackupError {
     /// The bytes are not those that were written.
     #[error("the backup is damaged: {0}")]
     Damaged(String),
-    /// The data folder cannot be copied as it is.
+    /// The data directory cannot be copied as it is.
     #[error("{file} is damaged: {what}. {NEXT_STEP_AFTER_DAMAGE}")]
     DamagedLog {
         /// Path of the file.

@@ -1,4 +1,4 @@
-//! Sends what a backup lacks of a data folder, and checks every batch of it.
+//! Sends what a backup lacks of a data directory, and checks every batch of it.
 
 use std::{
     collections::BTreeMap,
@@ -28,7 +28,7 @@ const LEDGER_SHARE: u32 = 20;
 /// Log file of a partition without records.
 const FIRST_LOG: &str = "00000000000000000000.log";
 
-/// A data folder that is copied.
+/// A data directory that is copied.
 pub struct Source {
     folder: PathBuf,
     ledger: PathBuf,
@@ -43,7 +43,7 @@ pub struct Source {
 type Send<'a> = dyn FnMut(Step<'_>) -> Result<(), BackupError> + 'a;
 
 impl Source {
-    /// Copies a data folder, without what is `known`. `ledger` is the path of a SQLite ledger. Without the file, no ledger is
+    /// Copies a data directory, without what is `known`. `ledger` is the path of a SQLite ledger. Without the file, no ledger is
     /// copied.
     pub fn new(folder: impl Into<PathBuf>, ledger: Option<PathBuf>, known: Known) -> Source {
         let folder = folder.into();

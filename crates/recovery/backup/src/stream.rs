@@ -145,7 +145,7 @@ impl<R: BufRead> Reader<R> {
         | Line::Remove { file } = line
             && !files::is_safe(file)
         {
-            return Err(damaged("it has a file that cannot be in a data folder"));
+            return Err(damaged("it has a file that cannot be in a data directory"));
         }
         Ok(Some(match line {
             Line::Begin(round) => {

@@ -24,7 +24,7 @@ use crate::{
     staging::{self, Staging},
 };
 
-/// A folder that becomes a copy of a data folder. No other process can write to it meanwhile.
+/// A folder that becomes a copy of a data directory. No other process can write to it meanwhile.
 ///
 /// The folder changes only at a mark, and only if the round continues its log. So it never becomes older.
 pub struct Target {
@@ -270,7 +270,7 @@ fn missing_copy(why: &str) -> BackupError {
     ))
 }
 
-/// Locks a data folder as a server does. Creates it if it is missing.
+/// Locks a data directory as a server does. Creates it if it is missing.
 pub(crate) fn lock_folder(folder: &Path) -> Result<Lock, BackupError> {
     let storage = DiskStorage::new(folder)
         .map_err(BackupError::io(format!("cannot use the folder {}", folder.display())))?;

@@ -1,4 +1,4 @@
-//! Erases users in a data folder that nothing else uses, and in the ledger.
+//! Erases users in a data directory that nothing else uses, and in the ledger.
 
 use std::{
     fs::{self, File},
@@ -34,13 +34,13 @@ use crate::{
 /// Begins the message of an error before the first change of a record.
 pub(crate) const UNCHANGED: &str = "nothing was erased";
 
-/// Opens the log in a data folder, and locks the folder.
+/// Opens the log in a data directory, and locks the folder.
 pub type OpenLog = fn(&Path) -> anyhow::Result<Arc<Store>>;
 
-/// A data folder and its ledger.
+/// A data directory and its ledger.
 #[derive(Clone)]
 pub struct Eraser {
-    /// The data folder.
+    /// The data directory.
     pub folder: PathBuf,
     /// Opens the log before a conversion.
     pub open: OpenLog,

@@ -1,4 +1,4 @@
-//! The files of a data folder that are neither a topic nor the ledger, and the free space on its disk.
+//! The files of a data directory that are neither a topic nor the ledger, and the free space on its disk.
 
 use std::{
     fs::{self, File},
@@ -64,7 +64,7 @@ fn with_suffix(file: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-/// Whether the erasure converts or deletes this entry of the data folder.
+/// Whether the erasure converts or deletes this entry of the data directory.
 fn is_replaced(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let is_numbered = name.rsplit_once('-').is_some_and(|(_, number)| number.parse::<u32>().is_ok());

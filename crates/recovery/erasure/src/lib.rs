@@ -1,7 +1,7 @@
 //! Replaces user ids by aliases, wherever Dibs has stored them (docs/privacy.md).
 //!
 //! ```text
-//! request ─ survey ─ records ─ topics ─┬─ eraser:  a data folder and its ledger ─┬─ report
+//! request ─ survey ─ records ─ topics ─┬─ eraser:  a data directory and its ledger ─┬─ report
 //!                     search  verdicts ├─ cluster: the topics in Kafka ──────────┤
 //!                                      └─ database: the log in a database ───────┘
 //! ```

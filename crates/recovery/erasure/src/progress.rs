@@ -17,12 +17,12 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Reads the progress of a data folder. A missing or damaged file covers no campaign.
+    /// Reads the progress of a data directory. A missing or damaged file covers no campaign.
     pub fn load(folder: &Path) -> Progress {
         serde_json::from_slice(&fs::read(folder.join(ERASURE_FILE)).unwrap_or_default()).unwrap_or_default()
     }
 
-    /// Writes the progress to a data folder. An error is only logged.
+    /// Writes the progress to a data directory. An error is only logged.
     pub fn save(self, folder: &Path) {
         let json = serde_json::to_vec(&self).expect("numbers are JSON");
         if let Err(error) = replace_file(&folder.join(ERASURE_FILE), &json, PRIVATE) {

@@ -169,7 +169,7 @@ impl<'a> LostErasures<'a> {
         Ok(Some(lost))
     }
 
-    /// Converts the data folder, and closes its store. Blocks.
+    /// Converts the data directory, and closes its store. Blocks.
     pub fn repeat(mut self, store: &Store, conversion: &Conversion) -> anyhow::Result<()> {
         let prepared = self.prepare(store, conversion).and_then(|()| Ok(conversion.commit()?));
         store.close()?;
@@ -199,7 +199,7 @@ impl<'a> LostErasures<'a> {
         })?)
     }
 
-    /// The ids in the data folder that the notes have digests of.
+    /// The ids in the data directory that the notes have digests of.
     fn find_users(&self, store: &Store) -> anyhow::Result<HashSet<String>> {
         let (mut users, Note { digests, members, .. }) = (HashSet::new(), &self.note);
         let names_user =

@@ -44,7 +44,7 @@ impl<'a> Converter<'a> {
         Converter { erasure, partitions, check, snapshots, report, remarks: Remarks::default() }
     }
 
-    /// Prepares the conversion of all topics in a data folder.
+    /// Prepares the conversion of all topics in a data directory.
     pub(crate) fn of_folder(store: &Store, erasure: &'a Erasure) -> anyhow::Result<Converter<'a>> {
         let mut converter = Converter::new(erasure, places(store).count() as u32);
         for log in store.topic(SNAPSHOTS_TOPIC).iter().flat_map(|topic| topic.partitions()) {

@@ -1,4 +1,4 @@
-//! Refills the outbox with the events that the failed server published to a local topic, which was lost with its data folder.
+//! Refills the outbox with the events that the failed server published to a local topic, which was lost with its data directory.
 
 use std::{collections::HashSet, ops::ControlFlow, sync::Arc};
 

@@ -57,7 +57,7 @@ pub(super) fn config(
         }
         Some(LogPlace::Folder(log)) if settings.data.as_deref().is_some_and(|data| data != log) => {
             bail!(
-                "--log and --data name different folders: the log is in the data folder, so set only one of them"
+                "--log and --data name different folders: the log is in the data directory, so set only one of them"
             )
         }
         None if settings.log_config.is_some() => bail!("--log-config needs --log kafka://HOST:PORT"),

@@ -21,7 +21,7 @@ pub struct LogSetting(String);
 
 /// What a [`LogSetting`] names.
 pub enum LogPlace<'a> {
-    /// A data folder.
+    /// A data directory.
     Folder(&'a str),
     /// The bootstrap servers of a Kafka cluster.
     Kafka(&'a str),

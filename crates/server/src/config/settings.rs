@@ -25,7 +25,7 @@ pub struct ServerSettings {
     pub data: Option<PathBuf>,
 
     /// Location of the event log. A folder, or for a cluster postgres://USER@HOST/DATABASE, mysql://USER@HOST/DATABASE or
-    /// kafka://HOST:PORT,HOST:PORT,... [default: the data folder]
+    /// kafka://HOST:PORT,HOST:PORT,... [default: the data directory]
     #[arg(long, env = "DIBS_LOG", value_name = "DIR|URL", hide_env_values = true, help_heading = "Data")]
     pub log: Option<LogSetting>,
 
@@ -82,7 +82,7 @@ pub struct ServerSettings {
     pub kafka_add_scram: Vec<Redacted>,
 
     /// Database of issued coupons: sqlite:PATH, postgres://USER@HOST/DATABASE or mysql://USER@HOST/DATABASE [default:
-    /// the database of --log, or ledger.db in the data folder]
+    /// the database of --log, or ledger.db in the data directory]
     #[arg(long, env = "DIBS_LEDGER", value_name = "URL", hide_env_values = true, help_heading = "Ledger")]
     pub ledger: Option<LedgerSetting>,
 
@@ -184,7 +184,7 @@ pub struct ServerSettings {
     #[serde(default)]
     pub links_only: bool,
 
-    /// Let tests move the time forward with POST /v1/clock/advance. Needs loopback addresses and a new data folder, which then
+    /// Let tests move the time forward with POST /v1/clock/advance. Needs loopback addresses and a new data directory, which then
     /// works only with this flag
     #[arg(long, env = "DIBS_TEST_CLOCK", help_heading = "Data")]
     #[serde(default)]

@@ -1,5 +1,5 @@
 //! The secret of an installation, and the keys derived from it. Whoever has the secret can compute every coupon code.
-//! Without it, a ledger cannot be rebuilt with the same codes. It is a file in the data folder, or an operator's setting
+//! Without it, a ledger cannot be rebuilt with the same codes. It is a file in the data directory, or an operator's setting
 //! that several nodes share.
 
 use hmac::{Hmac, KeyInit, Mac};
@@ -8,7 +8,7 @@ use sha2::Sha256;
 /// The secret is not the one that the log was written with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "this is not the secret that the data folder was written with: winners would get other codes than before. \
+    "this is not the secret that the data directory was written with: winners would get other codes than before. \
      Restore secret.key, or give the first secret by --secret"
 )]
 pub struct WrongSecret;

@@ -188,7 +188,7 @@ pub struct DemoArgs {
     #[arg(long, value_name = "N")]
     pub pace_per_minute: Option<u32>,
 
-    /// Keep the data folder after the demo
+    /// Keep the data directory after the demo
     #[arg(long)]
     pub keep: bool,
 }

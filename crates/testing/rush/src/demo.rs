@@ -50,7 +50,7 @@ pub fn demo<'a>(
         let mut rush = RushArgs {
             url: server.url.clone(),
             public_url: server.other_url.as_ref().map(|other| format!("{},{other}", server.url)),
-            // The data folder may contain earlier demo campaigns.
+            // The data directory may contain earlier demo campaigns.
             campaign: format!("demo-{}", now.as_secs()),
             create_stock: Some(args.stock),
             create_data: None,

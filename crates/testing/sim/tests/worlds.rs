@@ -27,7 +27,7 @@ impl World {
     }
 }
 
-/// One server with the log in its data folder.
+/// One server with the log in its data directory.
 const SERVER: World = World { run: |seed, mutation| block_on(run(seed, mutation)), full_count: 2_000 };
 
 /// Several servers with the log in a Kafka cluster.

@@ -1,4 +1,4 @@
-//! `dibs restore` and `dibs backup --verify`: build a data folder from backups.
+//! `dibs restore` and `dibs backup --verify`: build a data directory from backups.
 
 use std::{
     fs::File,
@@ -25,7 +25,7 @@ pub(crate) struct RestoreCommand {
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
 
-    /// Data folder to create, or to update with a later backup
+    /// Data directory to create, or to update with a later backup
     #[arg(long, env = "DIBS_DATA", value_name = "DIR", default_value = "dibs-data")]
     data: PathBuf,
 

@@ -46,7 +46,7 @@ impl NodeSettings {
         let ledger = open_ledger(self.ledger.as_ref().unwrap_or(&database.url), &options, None)?;
         block_on(declare_database_restored(database, &ledger))??;
         println!(
-            "The log in {} is now marked as restored, and may lack its last wins. Start the nodes with empty data folders, and run \
+            "The log in {} is now marked as restored, and may lack its last wins. Start the nodes with empty data directories, and run \
              `dibs take-over show`",
             database.url
         );

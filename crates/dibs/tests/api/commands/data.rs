@@ -1,4 +1,4 @@
-//! The commands that work on data folders and databases.
+//! The commands that work on data directories and databases.
 
 use std::{
     net::TcpListener,

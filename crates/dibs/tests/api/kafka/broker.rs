@@ -76,7 +76,7 @@ impl Kafka {
         kafka
     }
 
-    /// Starts a `dibs broker` with an existing data folder. Ignores `DIBS_TEST_BOOTSTRAP`.
+    /// Starts a `dibs broker` with an existing data directory. Ignores `DIBS_TEST_BOOTSTRAP`.
     pub(crate) fn start_in(folder: &Path, settings: &[&str]) -> Kafka {
         let mut args = vec!["broker", "--listen", "127.0.0.1:0", "--data", folder.to_str().unwrap()];
         settings.iter().for_each(|setting| args.extend(["--set", setting]));

@@ -1,4 +1,4 @@
-//! Tests of `dibs broker` with the data folder of `dibs serve`.
+//! Tests of `dibs broker` with the data directory of `dibs serve`.
 
 use super::broker::{Kafka, dibs_command, expect_exit, run_with_input};
 

@@ -1,4 +1,4 @@
-//! The replica of the log in a data folder.
+//! The replica of the log in a data directory.
 
 use std::{
     sync::{Arc, OnceLock},

@@ -282,7 +282,7 @@ impl Follower {
         let page = self.fetch_unless_sealed().await?;
         self.now_ms = page.now_ms;
         if !self.copy.has_all_before(&self.copy.position) {
-            return Err(ClusterError::copy("the data folder has not taken some records. Check its disk"));
+            return Err(ClusterError::copy("the data directory has not taken some records. Check its disk"));
         }
         let has_changed = !page.blocks.is_empty();
         let is_last = page.is_last();

@@ -257,7 +257,7 @@ async fn create_if_missing(tables: &mut Tables, store: &Store, partitions: u32) 
         None if identity::copied_id(store)?.is_some() => {
             let url = tables.session.url();
             return Err(ClusterError::NoLog(format!(
-                "the data folder is a replica of a shared log, but {url}"
+                "the data directory is a replica of a shared log, but {url}"
             )));
         }
         None if store.topic(CLAIMS_TOPIC).is_some() => return Err(ClusterError::OwnLog),

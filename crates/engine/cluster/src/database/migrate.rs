@@ -1,4 +1,4 @@
-//! Moves the log between a data folder and a database. Every batch keeps its bytes, and so its offsets and its time.
+//! Moves the log between a data directory and a database. Every batch keeps its bytes, and so its offsets and its time.
 //!
 //! Only one side may be served. A move ends by sealing its source, and then opens the other side.
 
@@ -33,8 +33,9 @@ pub fn copy_to_database<'a>(
     is_complete: bool,
 ) -> LocalBoxFuture<'a, Result<u64, ClusterError>> {
     Box::pin(async move {
-        let claims =
-            store.topic(CLAIMS_TOPIC).ok_or_else(|| ClusterError::copy("the data folder has no claims"))?;
+        let claims = store
+            .topic(CLAIMS_TOPIC)
+            .ok_or_else(|| ClusterError::copy("the data directory has no claims"))?;
         let (partitions, mut tables) = (claims.partitions().len() as u32, Tables::new(database));
         let log_id = identity::copied_id(store)?.unwrap_or(Uuid::from_bytes(claims.id().0));
         let head = match tables.find_head().await? {

@@ -1,6 +1,6 @@
 //! The recorded attempts of all nodes. A node writes at most one block a second, and reads blocks only when staff ask.
 //!
-//! A block is a sequence of batches. The topic `dibs.presses` in the data folder is a cache of the blocks, with offsets of its own.
+//! A block is a sequence of batches. The topic `dibs.presses` in the data directory is a cache of the blocks, with offsets of its own.
 
 use std::{
     collections::VecDeque,

@@ -1,4 +1,4 @@
-//! Copies partitions from the cluster into the data folder.
+//! Copies partitions from the cluster into the data directory.
 
 use std::{collections::HashMap, convert::Infallible, sync::Arc, time::Duration};
 

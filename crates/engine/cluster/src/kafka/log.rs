@@ -295,7 +295,7 @@ impl Node {
             // The deciders commit what was appended.
             if let Stop::Failed(error) = copier.run(|_| {}).await {
                 return flow.fail(format!(
-                    "{error}. The replica of the log in the data folder cannot go on; see docs/failure-model.md"
+                    "{error}. The replica of the log in the data directory cannot go on; see docs/failure-model.md"
                 ));
             }
             self.is_outdated.send_replace(true);

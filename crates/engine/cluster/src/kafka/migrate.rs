@@ -1,4 +1,4 @@
-//! Moves an installation from a data folder to a cluster, and copies a cluster into a folder.
+//! Moves an installation from a data directory to a cluster, and copies a cluster into a folder.
 //!
 //! Verdicts, receipts and the ledger refer to offsets and times of the log, so both stay the same. The topics are created
 //! with `CreateTime`, and get `LogAppendTime` when everything is there.
@@ -44,7 +44,7 @@ pub fn copy_to_cluster(
     Box::pin(async move {
         let cluster = Cluster::connect(client).await?;
         let names = topics::names();
-        let missing = |name: &String| ClusterError::Copy(format!("the data folder has no topic {name}"));
+        let missing = |name: &String| ClusterError::Copy(format!("the data directory has no topic {name}"));
         let claims = store.topic(&names[0]).ok_or_else(|| missing(&names[0]))?;
         let created = topics::create_for_copy(&cluster, claims.partitions().len() as u32).await?;
         let mut copied = 0;
@@ -207,7 +207,7 @@ fn different(partition: &TopicPartition, offset: Offset) -> ClusterError {
     ClusterError::Different { partition: partition.to_string(), offset }
 }
 
-/// Copies Dibs' topics from a cluster into a data folder, for `dibs audit` and `dibs replay`. Returns the number of records
+/// Copies Dibs' topics from a cluster into a data directory, for `dibs audit` and `dibs replay`. Returns the number of records
 /// that were missing there. It can be interrupted and repeated.
 pub fn copy_from_cluster(
     client: ClientConfig,

@@ -35,7 +35,7 @@ pub(crate) fn names() -> [String; 4] {
     [CLAIMS_TOPIC.to_owned(), dead_letters, CODES_TOPIC.to_owned(), SETTINGS_TOPIC.to_owned()]
 }
 
-/// What a data folder remembers of these topics.
+/// What a data directory remembers of these topics.
 pub(crate) fn identities(topics: &[TopicDescription]) -> Vec<CopiedTopic> {
     let identity = |topic: &TopicDescription| CopiedTopic {
         name: topic.name.clone(),

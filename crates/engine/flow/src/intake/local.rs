@@ -1,4 +1,4 @@
-//! Intake topics in the data folder.
+//! Intake topics in the data directory.
 
 use std::{
     collections::BTreeMap,
@@ -26,7 +26,7 @@ use crate::flow::Flow;
 const CHUNK_BYTES: usize = 256 * 1024;
 const DELETED: &str = "the topic was deleted";
 
-/// The topics of a data folder.
+/// The topics of a data directory.
 pub struct LocalTopics {
     store: Arc<Store>,
     positions: Arc<Mutex<Positions>>,

@@ -1,7 +1,7 @@
 //! Takes claims from the intake topics of campaigns ([`dibs_model::IntakeTopic`]).
 //!
 //! `message` decodes one record, `source` reads one partition, and `feeder` submits the claims of one campaign. `status`
-//! reports how far they are. `topics` hides whether a topic is in the data folder or in a cluster.
+//! reports how far they are. `topics` hides whether a topic is in the data directory or in a cluster.
 //!
 //! A campaign starts at the first record since its opening, and starts there again when its intake settings change. Its position
 //! moves past a record when the claim is answered. After a crash, records since the last saved position are submitted again under

@@ -1,4 +1,4 @@
-//! Access to intake topics and the positions in them, in the data folder or in a cluster.
+//! Access to intake topics and the positions in them, in the data directory or in a cluster.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! DescribeLogDirs and AlterReplicaLogDirs. The broker has one data folder, so partitions cannot be moved.
+//! DescribeLogDirs and AlterReplicaLogDirs. The broker has one data directory, so partitions cannot be moved.
 
 use kafka_protocol::{
     ResponseError,

@@ -198,7 +198,7 @@ pub(crate) struct Acls {
 }
 
 impl Acls {
-    /// Loads the ACLs from the data folder.
+    /// Loads the ACLs from the data directory.
     pub(crate) fn open(
         data: &DataFolder,
         super_users: Vec<String>,

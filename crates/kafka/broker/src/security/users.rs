@@ -1,4 +1,4 @@
-//! Credentials of SASL users. PLAIN passwords come from the settings, SCRAM credentials from a file in the data folder.
+//! Credentials of SASL users. PLAIN passwords come from the settings, SCRAM credentials from a file in the data directory.
 
 use std::{
     collections::BTreeMap,
@@ -22,7 +22,7 @@ pub(crate) struct Users {
 }
 
 impl Users {
-    /// Loads the credentials from the data folder.
+    /// Loads the credentials from the data directory.
     pub(crate) fn open(data: &DataFolder) -> io::Result<Users> {
         Ok(Users { scram: Mutex::new(data.read_lines(SCRAM_FILE, parse_line)?) })
     }

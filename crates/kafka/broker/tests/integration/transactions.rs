@@ -25,7 +25,7 @@ use tokio::{
     net::TcpStream,
 };
 
-/// A broker on a data folder, with one connection.
+/// A broker on a data directory, with one connection.
 struct Running {
     store: Arc<Store>,
     broker: Broker,

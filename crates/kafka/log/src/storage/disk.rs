@@ -1,4 +1,4 @@
-//! A data folder on a real disk.
+//! A data directory on a real disk.
 
 use std::{
     fs, io,
@@ -14,7 +14,7 @@ const FILE_MODE: u32 = 0o600;
 /// Mode of new folders.
 const FOLDER_MODE: u32 = 0o700;
 
-/// A data folder on disk. Only the owner can access the files that it creates.
+/// A data directory on disk. Only the owner can access the files that it creates.
 #[derive(Clone, Debug)]
 pub struct DiskStorage {
     folder: PathBuf,

@@ -1,4 +1,4 @@
-//! A data folder in memory that simulates disk errors and power cuts. The same seed gives the same results.
+//! A data directory in memory that simulates disk errors and power cuts. The same seed gives the same results.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -44,7 +44,7 @@ pub enum Call {
     Sync,
 }
 
-/// A data folder in memory. Clones share the same folder.
+/// A data directory in memory. Clones share the same folder.
 ///
 /// It distinguishes written and durable data. [`MemoryStorage::crash`] simulates a power cut. It keeps or loses
 /// each name that was changed since the last [`Storage::sync_dir`]. It keeps, loses or tears each 512-byte
@@ -57,7 +57,7 @@ pub struct MemoryStorage {
 }
 
 struct Inner {
-    /// Files and folders, indexed by inode number. Inode 0 is the data folder.
+    /// Files and folders, indexed by inode number. Inode 0 is the data directory.
     nodes: Vec<Node>,
     locks: BTreeSet<String>,
     /// Number of crashes. Files that were opened before the last crash cannot be used.

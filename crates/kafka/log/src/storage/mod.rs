@@ -1,6 +1,6 @@
-//! Disk access of the log: a data folder with files that can be read, written and synced.
+//! Disk access of the log: a data directory with files that can be read, written and synced.
 //!
-//! Paths are relative to the data folder and use `/`. The empty path is the data folder itself.
+//! Paths are relative to the data directory and use `/`. The empty path is the data directory itself.
 
 use std::{any::Any, io};
 
@@ -10,7 +10,7 @@ mod memory;
 pub use disk::DiskStorage;
 pub use memory::{Call, MemoryStorage};
 
-/// A data folder. Changes of names become durable with [`Storage::sync_dir`], changes of contents with
+/// A data directory. Changes of names become durable with [`Storage::sync_dir`], changes of contents with
 /// [`File::sync_data`].
 pub trait Storage: Send + Sync + 'static {
     /// Opens a file for reading and writing. With `create`, a missing file is created.
@@ -27,7 +27,7 @@ pub trait Storage: Send + Sync + 'static {
     fn sync_dir(&self, dir: &str) -> io::Result<()>;
     /// Locks a file until the [`Lock`] is dropped. Returns `None` if it is locked already.
     fn try_lock(&self, path: &str) -> io::Result<Option<Lock>>;
-    /// The data folder's name, for messages.
+    /// The data directory's name, for messages.
     fn describe(&self) -> String;
 }
 
@@ -103,7 +103,7 @@ pub(crate) fn read_file(storage: &dyn Storage, path: &str) -> io::Result<Option<
     Ok(Some(bytes))
 }
 
-/// Replaces a small file in the data folder, atomically and durably.
+/// Replaces a small file in the data directory, atomically and durably.
 pub(crate) fn replace_file(storage: &dyn Storage, path: &str, bytes: &[u8]) -> io::Result<()> {
     let temporary = format!("{path}.tmp");
     write_file(storage, &temporary, bytes)?;

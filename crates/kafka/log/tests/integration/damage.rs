@@ -1,4 +1,4 @@
-//! Tests of damaged data folders: which damage a start detects, and which is found later.
+//! Tests of damaged data directories: which damage a start detects, and which is found later.
 
 use std::sync::{Arc, mpsc};
 

@@ -1,4 +1,4 @@
-//! The checks before an opening: what would make customers wait, or leave them without a response.
+//! The pre-launch checks: what would make customers wait, or leave them without a response.
 
 mod waits;
 

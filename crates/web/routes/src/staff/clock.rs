@@ -72,7 +72,7 @@ pub(crate) async fn advance(write: Arc<Write>) -> Result<Plan, Problem> {
 fn test_clock(app: &RouteState) -> Result<&TestClock, Problem> {
     app.host.test_clock.as_ref().ok_or_else(|| {
         Problem::new(ProblemType::NoTestClock)
-            .detail("start a server for your tests with --test-clock and a new data folder")
+            .detail("start a server for your tests with --test-clock and a new data directory")
     })
 }
 
