@@ -1,4 +1,4 @@
-# Publishes the version of a tag such as v0.3.0. HACKING.md has the steps before it.
+# Publishes the version of a tag such as v0.4.0. HACKING.md has the steps before it.
 name: release
 
 on:

@@ -2,7 +2,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.dibs</groupId>
   <artifactId>dibs-parent</artifactId>
-  <version>0.3.0</version>
+  <version>0.4.0</version>
   <packaging>pom</packaging>
   <licenses><license><name>Apache-2.0</name></license></licenses>
   <modules>
