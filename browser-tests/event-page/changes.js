@@ -19,7 +19,7 @@ await test('plans change: a customer cancels, and takes another slot', async () 
   const page = await visit('slots');
   await book(page, '11:00');
   await page.getByText('Cancel this coupon').click();
-  await see(page, 'You can claim again');
+  await see(page, 'You can get another one');
   await inspect(page, 'cancel-en');
   await press(page, 'Yes, cancel it');
   await state(page, 'cancelled');
@@ -33,10 +33,10 @@ await test('plans change: the page warns of a final cancellation, and reports a 
   const page = await visit('final');
   await book(page, '11:00');
   await page.getByText('Cancel this coupon').click();
-  await see(page, 'you cannot claim another one');
+  await see(page, 'you won’t be able to get another one');
   await server.api('campaigns/final/change', { service_cancels: true });
   await press(page, 'Yes, cancel it');
-  await see(page, 'The cancellation is not confirmed');
+  await see(page, 'We couldn’t confirm the cancellation');
   await page.finish();
   const later = await visit('final');
   await state(later, 'won');
