@@ -381,9 +381,16 @@ fn listen_addresses(settings: &ServerSettings) -> anyhow::Result<Vec<(Port, Sock
 }
 
 fn parse_address(flag: &str, text: &str) -> anyhow::Result<SocketAddr> {
-    text.parse().with_context(|| {
-        format!("{flag} {text:?} is not an IP address and a port, such as 127.0.0.1:8080 or [::1]:8080")
-    })
+    listen_address(text).map_err(|why| anyhow!("{flag} {text:?} {why}"))
+}
+
+/// Parses an address to listen on. `localhost` is 127.0.0.1, whatever the resolver says.
+pub fn listen_address(text: &str) -> Result<SocketAddr, &'static str> {
+    let parsed = match text.split_once(':') {
+        Some((host, port)) if host.eq_ignore_ascii_case("localhost") => format!("127.0.0.1:{port}").parse(),
+        _ => text.parse(),
+    };
+    parsed.or(Err("is not an IP address and a port, such as 127.0.0.1:8080, localhost:8080 or [::1]:8080"))
 }
 
 /// Returns the main address of the HTTP API. Every address except loopback requires an admin key.
@@ -550,6 +557,18 @@ mod tests {
         assert!(error_of(listen).contains("127.0.0.1:8080"));
         assert_eq!(parse_issue_rate("500/s").unwrap(), Some(500));
         assert_eq!(parse_issue_rate("unlimited").unwrap(), None);
+    }
+
+    #[test]
+    fn a_file_takes_localhost_and_values_without_quotes() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("dibs.toml");
+        std::fs::write(&file, "listen = 'localhost:8080'\nissue_rate = 500\nconfirm_time = 2030-05-01")
+            .unwrap();
+        assert!(shared_flags(&file).unwrap().contains(&("url", "http://127.0.0.1:8080".into())));
+        let config = ConfigSource::new(ServerSettings::default(), Some(file)).load().unwrap().validated;
+        assert_eq!((config.listen[0].0, config.flow.issue_rate), (([127, 0, 0, 1], 8080).into(), Some(500)));
+        assert!(config.confirmed_time.is_some());
     }
 
     #[test]

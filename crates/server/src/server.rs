@@ -139,12 +139,13 @@ impl Server {
     pub fn run(self) -> anyhow::Result<()> {
         let (address, url) = (self.address(), self.url());
         let Server { mut runtime, mut lasting, running, folder, .. } = self;
-        tracing::info!("the console is at {url}/console/");
         for (Endpoint { capacity, .. }, listener) in &lasting.listeners {
-            tracing::info!("port {} takes {} connections", listener.local_addr()?.port(), capacity.open);
+            tracing::debug!("port {} takes {} connections", listener.local_addr()?.port(), capacity.open);
         }
         lasting.tls.iter().for_each(Tls::report);
         tracing::info!(%address, data = %folder.display(), "listening");
+        tracing::info!("the console is at {url}/console/");
+        tracing::info!("create an event there, or with `dibs campaign create`. Ctrl-C stops the server");
         let Some(mut running) = running
             .map_or_else(|| runtime.block_on(lasting.wait_for_ledger()), |running| Ok(Some(running)))?
         else {

@@ -40,7 +40,15 @@ pub(crate) fn run_claim(command: &ClaimCommand) -> anyhow::Result<()> {
     let (choice, facts) = (by_name(&command.choice)?, by_name(&command.fact)?);
     let request = ClaimRequest { user: command.user.clone(), choice, quantity: command.quantity, facts };
     let response = command.api.post(&path, command.key.as_deref(), &request)?;
-    print_body(&command.api, &response.into_body()?, format_fields)
+    print_body(&command.api, &response.into_body()?, format_claim)
+}
+
+/// Starts with what the user would be told.
+fn format_claim(body: &serde_json::Value) -> String {
+    let mut rest = body.as_object().cloned().unwrap_or_default();
+    let first = ["verdict", "rank", "code"].map(|name| rest.remove_entry(name));
+    first.into_iter().map(|field| format_fields(&field.into_iter().collect())).collect::<String>()
+        + &format_fields(&rest.into())
 }
 
 /// `dibs coupon …`

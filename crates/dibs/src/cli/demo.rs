@@ -12,7 +12,6 @@ use std::{
 };
 
 use anyhow::{Context, bail};
-use dibs_api::operations::Audit;
 use dibs_rush::{DemoArgs, Row, ServerHandle, progress_for};
 use serde_json::json;
 
@@ -138,7 +137,8 @@ impl Drop for DemoFolder {
     }
 }
 
-pub(crate) fn run(command: &DemoCommand) -> anyhow::Result<Outcome> {
+/// With `is_verbose`, it prints the whole report of `dibs rush`.
+pub(crate) fn run(command: &DemoCommand, is_verbose: bool) -> anyhow::Result<Outcome> {
     let mut folder = DemoFolder::create().context("cannot create a data directory")?;
     let tables =
         command.log.as_deref().map(DemoTables::new).transpose().context("--log").context(InvalidConfig)?;
@@ -146,7 +146,7 @@ pub(crate) fn run(command: &DemoCommand) -> anyhow::Result<Outcome> {
     let result = runtime.block_on(async {
         let mut stop_signals = StopSignals::new()?;
         let (server, outcome) = tokio::select! {
-            result = run_demo(command, &folder.path, tables.as_ref()) => result?,
+            result = run_demo(command, &folder.path, tables.as_ref(), is_verbose) => result?,
             // Returning drops the server process and the data directory.
             () = stop_signals.recv() => bail!("interrupted; the server was stopped and its data deleted"),
         };
@@ -170,6 +170,7 @@ async fn run_demo(
     command: &DemoCommand,
     folder: &Path,
     tables: Option<&DemoTables>,
+    is_verbose: bool,
 ) -> anyhow::Result<(ServerProcess, Outcome)> {
     let mut arguments = command.serve.clone();
     // The demo skips the time until the draw.
@@ -187,28 +188,7 @@ async fn run_demo(
     let api =
         ApiClient { url: server.url.clone(), admin_key: None, json: false, _config: Default::default() };
     if !command.json {
-        eprintln!(
-            "Watch it live: {0}/console/live\n\n\
-             dibs serve is running on {0} with its data in {1}\n{2} users claim {3} for {4} coupons\n",
-            server.url,
-            folder.display(),
-            dibs_rush::count(command.rush.users),
-            if command.rush.crowd {
-                "within one second".to_owned()
-            } else {
-                format!("{} times", command.rush.press)
-            },
-            dibs_rush::count(command.rush.stock)
-        );
-        if !command.rush.crowd {
-            eprintln!("The demo drops some connections on purpose, to show that retries are safe\n");
-        }
-        if let Some(scripts) = command.rush.scripts.scripts {
-            eprintln!("{} bots claim before them\n", dibs_rush::count(scripts));
-        }
-        if let Some(victim) = &victim {
-            eprintln!("Half of them use a second node on {}, which is killed during the rush\n", victim.url);
-        }
+        announce(&command.rush, &server, victim.is_some());
     }
     let other_url = victim.as_ref().map(|victim| victim.url.clone());
     let handle =
@@ -223,14 +203,12 @@ async fn run_demo(
     if command.json {
         let mut result = json!({ "report": report, "audit": audit_report, "exact": exact });
         killed_after.into_iter().for_each(|claims| result["node_killed_after_claims"] = claims.into());
-        println!("{result}");
+        print!("{result}\n{}", next_steps(command, folder));
     } else {
-        let rows = killed_after.map(kill_row).into_iter().chain(audit_rows(&audit_report));
-        dibs_rush::print(&report, &Vec::from_iter(rows))?;
-    }
-    if command.rush.keep || command.has_audience() {
-        let fate = if command.rush.keep { "stays" } else { "is deleted then" };
-        print_next_steps(&server.url, folder, fate, &report.campaign);
+        let audit = Row::judged("audit", audit::summary(&audit_report), audit_report.exact);
+        let rows = Vec::from_iter(killed_after.map(kill_row).into_iter().chain([audit]));
+        let format = if is_verbose { dibs_rush::table } else { dibs_rush::summary };
+        print!("{}{}", next_steps(command, folder), format(&report, &rows, dibs_rush::has_colour()));
     }
     Ok((server, if exact { Outcome::Success } else { Outcome::Failure }))
 }
@@ -241,24 +219,33 @@ fn kill_row(claims: Option<u64>) -> Row {
     Row::new("node killed", when.unwrap_or_else(|| "no, the rush was too short".to_owned()))
 }
 
-fn audit_rows(audit_report: &Audit) -> Vec<Row> {
-    vec![
-        Row::new("log records", dibs_rush::count(audit_report.records)),
-        Row::new("ledger rows", dibs_rush::count(audit_report.rows)),
-        Row::judged("audit", audit::summary(audit_report), audit_report.exact),
-    ]
+fn announce(rush: &DemoArgs, server: &ServerProcess, has_second_node: bool) {
+    let (users, stock) = (dibs_rush::count(rush.users), dibs_rush::count(rush.stock));
+    eprintln!("Watch it live: {}/console/live\n", server.url);
+    if rush.crowd {
+        eprintln!("{users} users claim within one second for {stock} coupons.");
+    } else {
+        eprintln!("{users} users claim {} times for {stock} coupons.", rush.press);
+        eprintln!("The demo drops some connections on purpose, to show that retries are safe.");
+    }
+    if has_second_node {
+        eprintln!("Half of the users claim at a second node, which is killed during the rush.");
+    }
+    if let Some(scripts) = rush.scripts.scripts {
+        eprintln!("{} bots claim before them.", dibs_rush::count(scripts));
+    }
 }
 
-/// `fate` says what happens to the data in the end.
-fn print_next_steps(url: &str, data: &Path, fate: &str, campaign: &str) {
-    println!(
-        "\nSee the opening again in slow motion: {url}/console/live\n\n\
-         The server keeps running until you press Ctrl-C. Its data in {} {fate}. Try these requests:\n\n  \
-         curl -s {url}/v1/campaigns/{campaign}\n  \
-         curl -si {url}/v1/campaigns/{campaign}/claims -d '{{\"user\":\"me\"}}'\n  \
-         curl -s {url}/v1/campaigns/{campaign}/restock -d '{{\"units\":1}}'\n  \
-         curl -si {url}/v1/campaigns/{campaign}/claims -d '{{\"user\":\"me\"}}'\n  \
-         curl -s {url}/metrics\n",
+/// Empty unless the server keeps running.
+fn next_steps(command: &DemoCommand, data: &Path) -> String {
+    if !command.rush.keep && !command.has_audience() {
+        return String::new();
+    }
+    let fate = if command.rush.keep { "stays" } else { "is deleted" };
+    format!(
+        "\nThe link above replays the opening in slow motion.\n\
+         The data in {} {fate} at the end.\n\
+         The server keeps running until you press Ctrl-C.\n",
         data.display()
-    );
+    )
 }

@@ -255,7 +255,7 @@ fn dispatch(command: Command, verbose: bool) -> anyhow::Result<Outcome> {
     match command {
         Command::Serve(command) => serve::run(&command)?,
         Command::Broker(command) => broker::run(&command)?,
-        Command::Demo(command) => return demo::run(&command),
+        Command::Demo(command) => return demo::run(&command, verbose),
         Command::Campaign { command, api } => campaign::run_campaign(&command, &api)?,
         Command::Status(api) => return status::run(&api),
         Command::Claim(command) => coupon::run_claim(&command)?,

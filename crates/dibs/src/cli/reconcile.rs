@@ -54,7 +54,7 @@ pub(crate) struct ReconcileCommand {
     state: Option<PathBuf>,
 
     /// Export the number of differences for Prometheus at this address
-    #[arg(long, value_name = "ADDR:PORT", requires = "watch")]
+    #[arg(long, value_name = "ADDR:PORT", requires = "watch", value_parser = dibs_server::config::listen_address)]
     metrics: Option<SocketAddr>,
 
     /// Print SQL that repairs the right table

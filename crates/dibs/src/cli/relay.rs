@@ -59,7 +59,7 @@ pub(crate) struct RelayCommand {
     webhook_ca_file: Option<PathBuf>,
 
     /// Export metrics for Prometheus at this address
-    #[arg(long, value_name = "ADDR:PORT")]
+    #[arg(long, value_name = "ADDR:PORT", value_parser = dibs_server::config::listen_address)]
     metrics: Option<SocketAddr>,
 
     #[command(subcommand)]

@@ -171,7 +171,7 @@ fn start_demo(folder: &Path, args: &[&str]) -> std::process::Child {
 /// Returns the number of data directories of [`start_demo`], and whether its server accepts connections.
 fn demo_state(folder: &Path) -> (usize, bool) {
     let log = fs::read_to_string(folder.join("log")).unwrap();
-    let address = log.split("running on http://").nth(1).and_then(|rest| rest.split(' ').next()).unwrap();
+    let address = log.split("http://").nth(1).and_then(|rest| rest.split('/').next()).unwrap();
     (fs::read_dir(folder).unwrap().count() - 1, std::net::TcpStream::connect(address).is_ok())
 }
 
@@ -202,4 +202,26 @@ fn demo_keep_runs_until_interrupted_and_keeps_its_data() {
     kill_process(Pid::from_child(&process), Signal::INT).unwrap();
     assert_eq!(process.wait().unwrap().code(), Some(0));
     assert_eq!(demo_state(folder.path()), (1, false));
+    let log = fs::read_to_string(folder.path().join("log"))
+        .unwrap()
+        .replace(folder.path().to_str().unwrap(), "/tmp");
+    // On a terminal, the lines of progress replace each other.
+    let screen = Vec::from_iter(log.lines().filter(|line| !line.contains(" s  ")));
+    assert!(screen.len() < 23 && screen.iter().all(|line| line.len() <= 80), "{log}");
+    let labels = screen[screen.len() - 4..].iter().map(|line| line.trim_end_matches(char::is_numeric).trim());
+    assert!(labels.eq(["issued", "oversold", "issued twice", "acknowledged but missing"]), "{log}");
+}
+
+#[test]
+fn first_steps_and_their_mistakes_lead_to_the_next_step() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
+    assert_eq!(api.post("/v1/campaigns/c/claims", &json!({"userId": 1})).expect_status(422)["field"], "user");
+    assert!(run_dibs(&["claim", "c", "kim", "--url", &server.url()]).stdout.starts_with(b"verdict "));
+    server.wait_for_ledger();
+    let (other, ledger) = (tempfile::tempdir().unwrap(), server.folder().join("ledger.db"));
+    let [data, ledger] = [other.path(), &ledger].map(|path| path.to_str().unwrap());
+    let second = run_dibs(&["serve", "--listen", "localhost:0", "--data", data, "--ledger", ledger]);
+    assert!(String::from_utf8_lossy(&second.stderr).contains("see --log"), "{second:?}");
 }

@@ -22,7 +22,7 @@ const EARLIER_RECORDS: u64 = 100_000;
 /// What to do with a ledger that may have wins which the log lacks.
 const NEXT_STEP: &str = "Leave the ledger as it is: it may have the only record of some wins. Check --ledger and --data: is the data \
                          disk mounted? If this folder is an older state of the server that wrote the ledger, run \
-                         `dibs take-over declare` and start again. See docs/disaster-recovery.md";
+                         `dibs take-over declare` and start again (docs/disaster-recovery.md). Several servers must share their log: see --log";
 
 /// A restore that is this far in the future was made with a wrong clock, in days.
 pub const WRONG_CLOCK_DAYS: u32 = 1;
@@ -34,7 +34,7 @@ pub enum Mismatch {
     #[error(
         "the ledger belongs to another installation: it was written with the secret {ledger}, and this one has {log} \
          (fingerprints). Nothing was written. Check --ledger and --data: is the data disk mounted? A new installation needs tables \
-         of its own"
+         of its own. Several servers must share their log: see --log"
     )]
     Installation {
         /// The beginning of the fingerprint in the ledger.
@@ -88,7 +88,7 @@ pub enum Mismatch {
     /// Another server writes its heartbeat to the ledger.
     #[error(
         "another server is using this ledger right now: {0}. Nothing was changed. To take over, stop that server, or add --displace. \
-         For a drill, give this one a ledger of its own. See docs/disaster-recovery.md"
+         For a drill, give this one a ledger of its own (docs/disaster-recovery.md). Several servers must share their log: see --log"
     )]
     Alive(Box<str>),
     /// The server of the ledger has stopped cleanly, so a standby has no failure to recover from.

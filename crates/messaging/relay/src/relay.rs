@@ -214,7 +214,7 @@ impl Relay {
         self.task.begin();
         gauge!("dibs_relay_active").set(1);
         publish_gauge(&self.task);
-        tracing::info!("this relay publishes the events of the outbox");
+        tracing::debug!("this relay publishes the events of the outbox");
         let result = self.publish(&mut source, stop).await;
         let completed = self.complete_published(&mut source).await;
         source.close().await;

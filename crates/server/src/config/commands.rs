@@ -2,7 +2,7 @@
 
 use std::{
     ffi::OsString,
-    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
+    net::{Ipv4Addr, Ipv6Addr},
     path::Path,
 };
 
@@ -31,7 +31,7 @@ pub fn shared_flags(path: &Path) -> anyhow::Result<Vec<(&'static str, OsString)>
 
 /// Where this machine reaches the API of staff.
 fn url_of(given: &ServerSettings) -> Option<String> {
-    let mut address: SocketAddr = given.clone().with_defaults().listen?.parse().ok()?;
+    let mut address = super::listen_address(&given.clone().with_defaults().listen?).ok()?;
     let is_plain = given.tls_cert.is_none() || given.public_listen.is_some() && address.ip().is_loopback();
     if address.ip().is_unspecified() {
         address.set_ip(if address.is_ipv4() {

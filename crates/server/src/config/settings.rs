@@ -20,7 +20,7 @@ pub const EVENTS_TOPIC: &str = "dibs.coupons";
 #[derive(clap::Args, Deserialize, Serialize, Default, Clone, Debug)]
 #[serde(deny_unknown_fields)]
 pub struct ServerSettings {
-    /// Folder for all data. It holds the log, snapshots, the secret and the ledger [default: dibs-data]
+    /// Data directory. It holds the log, snapshots, the secret and the ledger [default: dibs-data]
     #[arg(long, env = "DIBS_DATA", value_name = "DIR", help_heading = "Data")]
     pub data: Option<PathBuf>,
 
@@ -236,6 +236,7 @@ pub struct ServerSettings {
 
     /// Required audience (aud) of users' JWTs. Separate several with commas [default: JWTs with an audience are rejected]
     #[arg(long, env = "DIBS_JWT_AUDIENCE", value_name = "TEXT", help_heading = "Logins")]
+    #[serde(default, deserialize_with = "unquoted_text")]
     pub jwt_audience: Option<String>,
 
     /// Origins that may call the API from a browser (CORS), such as https://shop.example.com. Separate several with commas
@@ -256,6 +257,7 @@ pub struct ServerSettings {
 
     /// Maximum number of coupons written to the ledger per second, such as 500/s, or "unlimited" [default: unlimited]
     #[arg(long, env = "DIBS_ISSUE_RATE", value_name = "N/s", help_heading = "Ledger")]
+    #[serde(default, deserialize_with = "unquoted_text")]
     pub issue_rate: Option<String>,
 
     /// Maximum delay of ledger writes under peak load, in milliseconds. Deferring them speeds up claims [default: 5000]
@@ -278,6 +280,7 @@ pub struct ServerSettings {
     /// Today's date, such as 2026-07-01, or always. A server that was stopped for more than 14 days needs it, because its clock may
     /// be wrong
     #[arg(long, env = "DIBS_CONFIRM_TIME", value_name = "DATE", help_heading = "Data")]
+    #[serde(default, deserialize_with = "unquoted_text")]
     pub confirm_time: Option<String>,
 
     /// After a restore, resume campaigns at once. Each opened campaign withholds this many units for wins that the backup
@@ -333,6 +336,7 @@ pub struct ServerSettings {
 
     /// Begin that pause within an hour after this time of day, such as 04:00+09:00 [default: at any quiet time]
     #[arg(long, env = "DIBS_ERASE_AT", value_name = "TIME", help_heading = "Retention")]
+    #[serde(default, deserialize_with = "unquoted_text")]
     pub erase_at: Option<String>,
 
     /// Secret from which coupon codes and receipts are made, 64 hexadecimal digits [default: secret.key in the data
@@ -349,6 +353,18 @@ pub struct ServerSettings {
         help_heading = "Data"
     )]
     pub secret_file: Option<PathBuf>,
+}
+
+/// Reads a string that people also write as a number, a date or a time of TOML.
+fn unquoted_text<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    match toml::Value::deserialize(deserializer)? {
+        toml::Value::String(text) => Ok(Some(text)),
+        toml::Value::Integer(number) => Ok(Some(number.to_string())),
+        toml::Value::Datetime(time) => Ok(Some(time.to_string())),
+        other => {
+            Err(serde::de::Error::invalid_type(serde::de::Unexpected::Other(other.type_str()), &"a string"))
+        }
+    }
 }
 
 impl ServerSettings {

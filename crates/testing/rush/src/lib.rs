@@ -59,5 +59,5 @@ pub use report::{CrowdReport, Latency, Memory, PageReport, Report};
 pub use run::{RushError, run};
 pub use scripts::{ScriptArgs, ScriptReport};
 pub use selections::SelectionArgs;
-pub use table::{Mark, Row, bytes, count, millis, print, table};
+pub use table::{Mark, Row, bytes, count, has_colour, millis, print, summary, table};
 pub use target::TargetError;

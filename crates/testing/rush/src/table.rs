@@ -58,18 +58,9 @@ pub fn table(report: &Report, extra: &[Row], colour: bool) -> String {
         out.push_str(&format!("  {:<label$}  {}\n", row.label, paint(&padded, row.mark, colour)));
     }
     out.push('\n');
-    for problem in &report.problems {
-        out.push_str(&paint(&format!("  {problem}\n"), Mark::Bad, colour));
-    }
-    let more = report.problem_count.saturating_sub(report.problems.len() as u64);
-    if !report.problems.is_empty() && more > 0 {
-        out.push_str(&format!("  {} problems in total\n", count(report.problem_count)));
-    }
+    out.push_str(&remarks(report, colour));
     if report.drops > 0 {
         out.push_str(DROPS_NOTE);
-    }
-    for note in &report.notes {
-        out.push_str(&format!("  note: {note}\n"));
     }
     let (result, mark) = match (report.checked, report.exact) {
         (false, _) => ("not checked", Mark::Plain),
@@ -80,12 +71,48 @@ pub fn table(report: &Report, extra: &[Row], colour: bool) -> String {
     out
 }
 
-/// Prints the table to standard output. Uses colours on a terminal, unless `NO_COLOR` is set.
+/// Formats the main rows for a small terminal. The four verdicts come last, so that they stay on the screen.
+pub fn summary(report: &Report, extra: &[Row], colour: bool) -> String {
+    const WIDTH: usize = 60;
+    let line = |row: &Row| {
+        let width = WIDTH.saturating_sub(row.label.chars().count());
+        format!("  {} {}\n", row.label, paint(&format!("{:>width$}", row.value), row.mark, colour))
+    };
+    let load = [
+        Row::new("attempts", count(report.presses)),
+        Row::new("claims/s", count(report.claims_per_s as u64)),
+        Row::new("latency p99", millis(report.latency.p99_us)),
+    ];
+    let failure = Vec::from_iter((!report.exact).then(|| Row::judged("responses", "NOT EXACT", false)));
+    let rows = [&load[..], &fairness_rows(report), extra, &failure].concat();
+    let [rows, verdicts] = [rows, verdict_rows(report)].map(|rows| rows.iter().map(line).collect::<String>());
+    format!("{}\n{rows}\n{verdicts}", remarks(report, colour))
+}
+
+/// Whether standard output is a terminal, and `NO_COLOR` is not set.
+pub fn has_colour() -> bool {
+    io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
+}
+
+/// Prints the table to standard output.
 pub fn print(report: &Report, extra: &[Row]) -> io::Result<()> {
-    let mut stdout = io::stdout().lock();
-    let no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-    let colour = stdout.is_terminal() && !no_colour;
-    stdout.write_all(table(report, extra, colour).as_bytes())
+    io::stdout().write_all(table(report, extra, has_colour()).as_bytes())
+}
+
+/// The problems and the notes.
+fn remarks(report: &Report, colour: bool) -> String {
+    let mut out = String::new();
+    for problem in &report.problems {
+        out.push_str(&paint(&format!("  {problem}\n"), Mark::Bad, colour));
+    }
+    let more = report.problem_count.saturating_sub(report.problems.len() as u64);
+    if !report.problems.is_empty() && more > 0 {
+        out.push_str(&format!("  {} problems in total\n", count(report.problem_count)));
+    }
+    for note in &report.notes {
+        out.push_str(&format!("  note: {note}\n"));
+    }
+    out
 }
 
 fn heading(report: &Report) -> String {
@@ -100,17 +127,22 @@ fn heading(report: &Report) -> String {
     )
 }
 
-fn rows(report: &Report) -> Vec<Row> {
+fn verdict_rows(report: &Report) -> Vec<Row> {
     // Rows that must be 0.
     let zero = |label, n: u64| {
         if report.checked { Row::judged(label, count(n), n == 0) } else { Row::new(label, "not checked") }
     };
-    let mut rows = vec![
+    vec![
         Row::new("issued", count(report.issued)),
         zero("oversold", report.oversold),
         zero("issued twice", report.issued_twice),
         zero("acknowledged but missing", report.acknowledged_but_missing),
-    ];
+    ]
+}
+
+/// What is left, and whether the right people have won at the right pace.
+fn fairness_rows(report: &Report) -> Vec<Row> {
+    let mut rows = Vec::new();
     if report.remaining > 0 {
         rows.push(Row::new("left", count(report.remaining)));
     }
@@ -133,6 +165,11 @@ fn rows(report: &Report) -> Vec<Row> {
         rows.push(Row::new(label, count(scripts.won)));
         rows.push(Row::new("their fair share", format!("{:.1}", scripts.fair_share)));
     }
+    rows
+}
+
+fn rows(report: &Report) -> Vec<Row> {
+    let mut rows = [verdict_rows(report), fairness_rows(report)].concat();
     if let Some(pages) = &report.pages {
         let counts = [
             ("pages: opened", pages.opened),

@@ -179,7 +179,10 @@ impl<'a> ClaimRequest<'a> {
             ClaimBody::read(uri, headers, body, caller.proven_user().is_some())?;
         let user = match (caller.proven_user(), user) {
             (Some(user), _) => app.proven_user(id, user)?.into(),
-            (None, None) => return Err(Problem::invalid("the body must name the user")),
+            (None, None) => {
+                return Err(Problem::invalid(r#"the body needs the field `user`, as in {"user":"kim"}"#)
+                    .field("user"));
+            }
             (None, Some(Id(user))) => match app.named_user(id, &user)? {
                 Cow::Owned(canonical) => canonical.into(),
                 Cow::Borrowed(_) => user,
