@@ -1,5 +1,6 @@
 //! `cargo xtask bench spring`: one Spring controller in front of Dibs, and in front of Redis and Kafka. It is in `clients/java/bench`.
 
+mod chart;
 mod crowd;
 mod faults;
 mod stack;
@@ -39,6 +40,9 @@ pub(crate) struct Args {
     /// Path of the dibs binary [default: built now, in the release profile]
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
+    /// Draw the medians into this SVG file
+    #[arg(long, value_name = "FILE")]
+    chart: Option<PathBuf>,
 }
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
@@ -53,10 +57,15 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let mut shops = Vec::new();
     for backend in Backend::ALL {
         let shop = stack.start_shop(backend)?;
-        warm_up(&stack, &shop)?;
+        if backend != Backend::Direct {
+            warm_up(&stack, &shop)?;
+        }
         shops.push(shop);
     }
-    compare_speed(&stack, &shops, args.rounds)?;
+    let bars = compare_speed(&stack, &shops, args.rounds)?;
+    if let Some(file) = &args.chart {
+        std::fs::write(file, chart::draw(&bars))?;
+    }
     shops.retain(|shop| matches!(shop.backend, Backend::Redis | Backend::Dibs));
     faults::compare(&stack, shops)
 }
@@ -83,9 +92,9 @@ fn warm_up(stack: &Stack, shop: &Shop) -> anyhow::Result<()> {
 fn wait_for_compiler(shop: &Shop) -> anyhow::Result<()> {
     const STEP: Duration = Duration::from_millis(300);
     loop {
-        let before = process::cpu(shop.jvm.pid())?;
+        let before = process::cpu(shop.front.pid())?;
         thread::sleep(STEP);
-        if process::cpu(shop.jvm.pid())? - before < STEP / 5 {
+        if process::cpu(shop.front.pid())? - before < STEP / 5 {
             return Ok(());
         }
     }
@@ -100,21 +109,24 @@ fn measure_rate(
     let choose = format!(r#"return "{campaign}", u, "Content-Type: application/json\r\n""#);
     let load = Wrk { servers: &[shop.address], choose: &choose, threads: 1, connections, seconds };
     let measured = load.run(stack.folder.path(), 0)?;
-    ensure!(measured.errors == 0.0, "{} requests have failed", measured.errors);
+    // wrk counts the 409 of Dibs as an error.
+    let expected = if shop.backend == Backend::Direct { measured.requests } else { 0.0 };
+    ensure!(
+        measured.errors == expected,
+        "{} of {} requests were rejected",
+        measured.errors,
+        measured.requests
+    );
     Ok(measured.rate)
 }
 
-fn compare_speed(stack: &Stack, shops: &[Shop], rounds: u32) -> anyhow::Result<()> {
+fn compare_speed(stack: &Stack, shops: &[Shop], rounds: u32) -> anyhow::Result<Vec<chart::Bars>> {
     let mut runs = vec![Vec::new(); shops.len()];
     for _ in 0..rounds {
         for (shop, runs) in shops.iter().zip(&mut runs) {
             let campaign = stack.open_event(shop)?;
             let crowd = crowd::send(shop.address, &campaign)?;
-            ensure!(
-                crowd.wins == STOCK || matches!(shop.backend, Backend::Waiting | Backend::Nothing),
-                "{} people have won",
-                crowd.wins
-            );
+            ensure!(crowd.wins == STOCK || shop.backend.is_baseline(), "{} people have won", crowd.wins);
             wait_for_compiler(shop)?;
             runs.push([
                 measure_rate(stack, shop, &campaign, FULL_LOAD)?,
@@ -128,7 +140,7 @@ fn compare_speed(stack: &Stack, shops: &[Shop], rounds: u32) -> anyhow::Result<(
         "Medians and ranges of {rounds} runs. The crowd has {PEOPLE} people in 1 s. {}.\n",
         process::machine()
     );
-    println!("| behind the controller | requests/s, sold out | ratio | crowd p50, ms | crowd p99, ms |");
+    println!("| customers call | requests/s, sold out | ratio | crowd p50, ms | crowd p99, ms |");
     println!("| --- | ---: | ---: | ---: | ---: |");
     let [_, rival, _] = summarise(&runs[0], 0);
     for (shop, runs) in shops.iter().zip(&runs) {
@@ -141,7 +153,8 @@ fn compare_speed(stack: &Stack, shops: &[Shop], rounds: u32) -> anyhow::Result<(
             summarise(runs, 0)[1] / rival
         );
     }
-    Ok(())
+    let drawn = shops.iter().zip(&runs).filter(|(shop, _)| !shop.backend.is_baseline());
+    Ok(drawn.map(|(shop, runs)| (shop.backend, [0, 2].map(|column| summarise(runs, column)[1]))).collect())
 }
 
 /// Minimum, median and maximum.

@@ -50,11 +50,11 @@ pub(super) fn send(shop: SocketAddr, campaign: &str) -> anyhow::Result<Crowd> {
         }
         poll.poll(&mut events, Some(Duration::from_millis(1)))?;
         for Token(person) in events.iter().map(|event| event.token()) {
-            // A response has no body, and comes in one packet.
+            // A response comes in one packet. Dibs itself says "sold out" with 409.
             let mut head = [0; 512];
             match people[person].read(&mut head) {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => continue,
-                Ok(_) if head.starts_with(b"HTTP/1.1 20") => {
+                Ok(_) if head.starts_with(b"HTTP/1.1 20") || head.starts_with(b"HTTP/1.1 409") => {
                     crowd.wins += usize::from(head.starts_with(b"HTTP/1.1 201"))
                 }
                 other => bail!("a claim has failed: {other:?} {}", String::from_utf8_lossy(&head[..12])),

@@ -4,8 +4,10 @@ use std::{cell::Cell, fs, net::SocketAddr, os::unix::fs::PermissionsExt, path::P
 
 use anyhow::{Context, ensure};
 use rustix::process::Signal;
+use serde_json::json;
 use tempfile::TempDir;
 
+use super::STOCK;
 use crate::{
     interop::{self, Service},
     server::Server,
@@ -19,29 +21,38 @@ pub(super) enum Backend {
     RedisScript,
     Dibs,
     DibsOnMysql,
+    /// No shop is in between.
+    Direct,
     Waiting,
     Nothing,
 }
 
 impl Backend {
     /// The ratios refer to the first one.
-    pub(super) const ALL: [Backend; 6] = [
+    pub(super) const ALL: [Backend; 7] = [
         Backend::Redis,
         Backend::RedisScript,
         Backend::Dibs,
         Backend::DibsOnMysql,
+        Backend::Direct,
         Backend::Waiting,
         Backend::Nothing,
     ];
 
+    /// Whether it only shows the limit of any backend.
+    pub(super) fn is_baseline(self) -> bool {
+        matches!(self, Backend::Waiting | Backend::Nothing)
+    }
+
     pub(super) fn name(self) -> &'static str {
         match self {
-            Backend::Redis => "Redis and Kafka",
-            Backend::RedisScript => "Redis and Kafka, with one Lua script",
-            Backend::Dibs => "Dibs",
-            Backend::DibsOnMysql => "Dibs, with its log in MySQL",
-            Backend::Waiting => "nothing, after a sleep of 1 ms",
-            Backend::Nothing => "nothing",
+            Backend::Redis => "Spring, Redis and Kafka",
+            Backend::RedisScript => "Spring, Redis (Lua) and Kafka",
+            Backend::Dibs => "Spring and Dibs",
+            Backend::DibsOnMysql => "Spring and Dibs, log in MySQL",
+            Backend::Direct => "Dibs directly",
+            Backend::Waiting => "Spring, sleeping for 1 ms",
+            Backend::Nothing => "Spring, doing nothing",
         }
     }
 }
@@ -49,7 +60,8 @@ impl Backend {
 pub(super) struct Shop {
     pub(super) backend: Backend,
     pub(super) address: SocketAddr,
-    pub(super) jvm: Server,
+    /// The process that customers call.
+    pub(super) front: Server,
     dibs: Option<Server>,
 }
 
@@ -92,23 +104,30 @@ impl Stack {
     }
 
     pub(super) fn start_shop(&self, backend: Backend) -> anyhow::Result<Shop> {
-        let dibs = self.start_dibs(backend, "127.0.0.1:0")?;
-        let jvm = self.start_jvm(backend, dibs.as_ref(), 0)?;
-        Ok(Shop { backend, address: jvm.address, jvm, dibs })
+        let mut dibs = self.start_dibs(backend, "127.0.0.1:0")?;
+        let front = match dibs.take_if(|_| backend == Backend::Direct) {
+            Some(dibs) => dibs,
+            None => self.start_jvm(backend, dibs.as_ref(), 0)?,
+        };
+        Ok(Shop { backend, address: front.address, front, dibs })
     }
 
     /// Returns the id of a new campaign.
     pub(super) fn open_event(&self, shop: &Shop) -> anyhow::Result<String> {
         let id = format!("e{}", self.events.replace(self.events.get() + 1));
-        let status = shop.jvm.connect()?.call("POST", &format!("/v1/campaigns/{id}"), "", None)?.status;
-        ensure!(status == 200, "the shop cannot open an event: status {status}");
+        let (path, body) = match shop.backend {
+            Backend::Direct => ("/v1/campaigns".to_owned(), Some(json!({"id": id, "stock": STOCK}))),
+            _ => (format!("/v1/campaigns/{id}"), None),
+        };
+        let status = shop.front.connect()?.call("POST", &path, "", body.as_ref())?.status;
+        ensure!(status < 300, "the shop cannot open an event: status {status}");
         Ok(id)
     }
 
     /// Kills the Spring application, and starts it again.
     pub(super) fn crash_shop(&self, shop: Shop) -> anyhow::Result<Shop> {
-        shop.jvm.kill()?;
-        Ok(Shop { jvm: self.start_jvm(shop.backend, shop.dibs.as_ref(), shop.address.port())?, ..shop })
+        shop.front.kill()?;
+        Ok(Shop { front: self.start_jvm(shop.backend, shop.dibs.as_ref(), shop.address.port())?, ..shop })
     }
 
     /// Kills what counts the coupons, and starts it again.
@@ -126,6 +145,7 @@ impl Stack {
     fn start_dibs(&self, backend: Backend, address: &str) -> anyhow::Result<Option<Server>> {
         let flags = match backend {
             Backend::Dibs => ["--ledger".to_owned(), format!("{}?schema=ledger", self.postgres.url)],
+            Backend::Direct => ["--ledger".to_owned(), format!("{}?schema=direct", self.postgres.url)],
             Backend::DibsOnMysql => ["--log".to_owned(), self.mysql.url.clone()],
             _ => return Ok(None),
         };
@@ -133,16 +153,10 @@ impl Stack {
         // Like Redis, it gets a session of its own, and so its own share of the processors.
         let mut command = Command::new("setsid");
         command.args(["setpriv", "--pdeathsig", "KILL"]).arg(&self.binary);
-        command.args([
-            "serve",
-            "--listen",
-            address,
-            "--secret",
-            &"ab".repeat(32),
-            "--admin-key",
-            KEY,
-            "--backend-only",
-        ]);
+        command.args(["serve", "--listen", address, "--secret", &"ab".repeat(32)]);
+        if backend != Backend::Direct {
+            command.args(["--admin-key", KEY, "--backend-only"]);
+        }
         command.args(flags).arg("--data").arg(&data);
         let server = Server::spawn(command, &data.with_extension("log"))?;
         server.await_ready()?;
@@ -152,7 +166,7 @@ impl Stack {
     fn start_jvm(&self, backend: Backend, dibs: Option<&Server>, port: u16) -> anyhow::Result<Server> {
         let profile = match backend {
             Backend::Redis | Backend::RedisScript => "redis",
-            Backend::Dibs | Backend::DibsOnMysql => "dibs",
+            Backend::Dibs | Backend::DibsOnMysql | Backend::Direct => "dibs",
             Backend::Waiting => "waiting",
             Backend::Nothing => "nothing",
         };
