@@ -20,7 +20,7 @@ use std::{
 use anyhow::{Context, ensure};
 
 use self::{
-    faults::{FAULTS, Fault},
+    faults::{FAULTS, Fault, UPGRADE},
     servers::{Kind, Servers},
 };
 use super::nodes::longest_gap;
@@ -53,6 +53,9 @@ pub(crate) struct Args {
     /// Only run a few short faults
     #[arg(long)]
     quick: bool,
+    /// Start the nodes with this earlier release, and upgrade them one at a time before the faults
+    #[arg(long, value_name = "PATH")]
+    upgrade_from: Option<PathBuf>,
     #[command(flatten)]
     common: Common,
 }
@@ -64,6 +67,7 @@ struct Cluster {
     addresses: Vec<SocketAddr>,
     proxies: Vec<Proxy>,
     servers: Servers,
+    /// The program of the next start.
     binary: PathBuf,
     folder: PathBuf,
 }
@@ -112,11 +116,13 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
         let is_named = args.only.is_empty() || args.only.iter().any(|only| fault.name.contains(only));
         is_named && (fault.is_quick || !args.quick)
     };
-    let chosen: Vec<_> = FAULTS.iter().filter(is_chosen).collect();
+    let chosen: Vec<_> =
+        args.upgrade_from.iter().map(|_| &UPGRADE).chain(FAULTS.iter().filter(is_chosen)).collect();
     ensure!(!chosen.is_empty(), "no fault matches --only {}", args.only.join(", "));
     let (folder, mut random) = (tempfile::tempdir()?, args.common.random());
-    let mut cluster =
-        Cluster::start(server::binary(args.common.binary.as_deref())?, args.kind, folder.path())?;
+    let binary = server::binary(args.common.binary.as_deref())?;
+    let first = args.upgrade_from.as_ref().unwrap_or(&binary).clone();
+    let mut cluster = Cluster { binary, ..Cluster::start(first, args.kind, folder.path())? };
     let mut judge = Judge::default();
     println!(
         "| fault | wins | longest time without a win | until its coupons were written | failed after a retry |"

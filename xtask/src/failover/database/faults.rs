@@ -28,6 +28,10 @@ pub(super) struct Fault {
 
 const DEFAULT: Fault = Fault { name: "none", is_quick: false, is_invisible: true, run: |_| Ok(None) };
 
+/// Its campaigns are created by the earlier release.
+pub(super) const UPGRADE: Fault =
+    Fault { name: "rolling upgrade of the nodes", run: restart_nodes, ..DEFAULT };
+
 pub(super) const FAULTS: [Fault; 9] = [
     DEFAULT,
     Fault { name: "kill -9 of a node, which loses its disk", is_quick: true, run: destroy_node, ..DEFAULT },
