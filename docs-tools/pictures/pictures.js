@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { browser, equal, finish, open, serve, test } from './kit.js';
+import { recordRush } from './recording.js';
 import { claim, create, heading, press, see, until } from './staff-kit.js';
 
 // Everybody who clones the repository downloads the pictures.
@@ -139,6 +140,9 @@ for (const [name, scene] of Object.entries({ editor, page: customerPage, till, l
       await server.stop();
     });
   }
+}
+for (const [lang, { rush }] of Object.entries(TEXTS)) {
+  await test(`rush.${lang}.webp`, () => recordRush(rush, lang, join(process.env.PICTURES, `rush.${lang}.webp`)));
 }
 await browser.close();
 finish();
