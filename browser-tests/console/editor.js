@@ -22,6 +22,7 @@ import {
   shown,
   upload,
 } from './editor-kit.js';
+import './editor-page.js';
 import { equal, inspect, open, serve, test } from './kit.js';
 import { amend } from './staff-kit.js';
 

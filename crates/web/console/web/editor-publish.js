@@ -50,7 +50,8 @@ export function explain(t, work, problem) {
     const ofField = problem.name.startsWith('invalid') && (invalid[field] ?? (field && invalid.other));
     return refusals[isLonger ? 'only_longer' : problem.name] || ofField || problemText(problem);
   };
-  showProblem(t, work, isTooShort ? 'validity' : questionOf(field, work.answers), text);
+  const question = isTooShort ? 'validity' : questionOf(field, work.answers);
+  showProblem(t, work, { question, text, isConflict: problem.name.endsWith('_meanwhile') });
 }
 
 function checkAnswers(work) {

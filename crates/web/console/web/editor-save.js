@@ -2,12 +2,14 @@
 /** @import { Campaign, Schemas } from './api-types.js' */
 import { adoptRevision, api, campaignPath, Problem, randomKey, revisionOf } from './api.js';
 import { readAdjusted } from './campaign-adjusted.js';
-import { definitionOf, difference, offerOf, scheduleOf, stated, unclearList } from './editor-definition.js';
+import { definitionOf, difference, offerOf, PAGE_LISTS, PAGE_TEXTS, PAGE_VALUES, scheduleOf, stated, unclearList } from './editor-definition.js';
 import { correctedLimits } from './editor-limits.js';
 import { checkPublication } from './plan.js';
 import { description, isSame } from './rules.js';
 
 const COUPON_SETTINGS = ['valid_from', 'valid_until', 'valid_days', 'max_redemptions'];
+// The answers that fit any rules, so they can be carried over to a colleague's version of the event.
+const TEXTS = [...Object.values(PAGE_TEXTS), ...PAGE_LISTS, ...PAGE_VALUES, 'title', 'note', 'labels'];
 
 /** A refusal that the editor finds itself. `name` selects its text. @param {string} field */
 export const refusal = (field, name = 'invalid', more = {}) => new Problem(422, { type: name, field, ...more });
@@ -16,6 +18,12 @@ export const refusal = (field, name = 'invalid', more = {}) => new Problem(422, 
 const isUnanswered = ({ status }) => status === 0 || status >= 500;
 /** @type {(fields: string[], a: Record<string, unknown>, b: Record<string, unknown>) => boolean} */
 const differsIn = (fields, a, b) => fields.some((field) => !isSame(a[field], b[field]));
+
+/** Points a rejection of the page to its question. The page has a `title` of its own. @param {Problem} problem */
+function pageProblem(problem) {
+  if (problem.status === 413) return refusal('conditions', 'page_too_large');
+  return problem.more.field === 'title' ? refusal('pageTitle') : problem;
+}
 
 // What the server would make of a new draft with these settings.
 export const planDraft = (settings = {}) =>
@@ -32,7 +40,7 @@ export class Work {
   /** The answer of `GET …/codes`. @type {Schemas['CodePage'] | undefined} */
   storedCodes;
   /** The latest refusal, and the question that it is about.
-   * @type {{ question: string, text: (t: any) => string } | undefined} */
+   * @type {{ question: string, text: (t: any) => string, isConflict: boolean } | undefined} */
   problem;
   /** Ends when the pictures and the file that were chosen have been answered. @type {Promise<unknown>} */
   uploads = Promise.resolve();
@@ -56,6 +64,8 @@ export class Work {
   /** @type {{ state: string, dark?: boolean }} */
   preview = { state: 'open', dark: undefined };
   #savedAnswers;
+  /** The answers as of the latest save of the page. @type {Record<string, string>} */
+  #savedTexts = {};
   /** @type {ReturnType<typeof definitionOf> | undefined} */
   #savedDefinition;
   /** @type {Schemas['EventPage']} */
@@ -80,6 +90,7 @@ export class Work {
     if (!campaign) return;
     this.#plan = { schedule: scheduleOf(answers), answer: campaign };
     this.#storedPage = answers.page;
+    this.#savedTexts = { ...answers };
     this.#savedDefinition = definitionOf(answers);
     this.#savedOffer = { ...offerOf(answers), description: answers.page.description };
   }
@@ -94,6 +105,11 @@ export class Work {
 
   get isUnsaved() {
     return Boolean(this.newFile) || JSON.stringify(this.answers) !== this.#savedAnswers;
+  }
+
+  get unsavedTexts() {
+    const edited = TEXTS.filter((name) => this.answers[name] !== (this.#savedTexts[name] ?? ''));
+    return Object.fromEntries(edited.map((name) => [name, this.answers[name]]));
   }
 
   // A new file replaces the codes of a draft, and adds to those of a published event.
@@ -192,14 +208,20 @@ export class Work {
     if (!this.campaign) await this.#create();
     await this.#change();
     await this.#savePage();
+    this.#savedTexts = { ...this.answers };
     if (this.newFile) await this.#importCodes();
     this.#savedAnswers = JSON.stringify({ ...JSON.parse(answers), id: this.campaign?.id });
   }
 
   async publish() {
     await this.save();
+    // An earlier attempt may have succeeded without a response.
+    if (this.isPublished) return;
     await checkPublication(this.#path);
-    this.campaign = await api(`${this.#path}/publish`, { method: 'POST', body: {}, unchangedSince: this.campaign });
+    const unchangedSince = this.campaign;
+    await this.#write(async (key) => {
+      this.campaign = await api(`${this.#path}/publish`, { method: 'POST', body: {}, key, unchangedSince });
+    });
   }
 
   get #path() {
@@ -260,6 +282,8 @@ export class Work {
     });
     this.address = `#campaign=${campaign.id}`;
     history.replaceState(null, '', this.address);
+    // A new page already has the server's defaults, which must not count as a colleague's change.
+    this.#storedPage = await api(`${campaignPath(campaign.id)}/page`);
     // The same definition succeeds again, whatever a colleague has made of the draft since.
     const { changes } = await api(`${campaignPath(campaign.id)}/changes`);
     if (changes.length > 1) throw refusal('', 'changed_meanwhile');
@@ -314,14 +338,14 @@ export class Work {
     const changes = difference(this.#savedOffer, offer);
     if (!Object.keys(changes).length) return;
     // The call replaces the whole page, and a colleague may have changed another part.
-    const page = revisionOf(this.#storedPage) ? this.#storedPage : await api(`${this.#path}/page`);
+    const page = this.#storedPage;
     const body = { ...page, ...changes };
     // The server's public address counts more than that of an earlier event.
     if (this.answers.urlPrefix && !this.answers.url.trim() && !this.#savedOffer.url && page.url) body.url = page.url;
     await this.#write(async (key) => {
       this.#storedPage = await api(`${this.#path}/page`, { method: 'PUT', body, key, unchangedSince: page });
       this.#savedOffer = offer;
-    });
+    }).catch((problem) => Promise.reject(pageProblem(problem)));
   }
 
   /** @param {string} path @param {string | Blob} body @param {string} key */

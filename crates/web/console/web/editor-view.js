@@ -60,7 +60,8 @@ function Readback(t, work, campaign, offer) {
   return html`
     <p class="sentence">${hasRules(work.answers) ? sentenceParts(campaign, offer).map(Part) : t.incomplete}</p>
     <p class="soft">${hasRules(work.answers) && details(campaign, offer).join(' · ')}</p>
-    ${problem && !hasPlace && Refusal()}`;
+    ${problem && !hasPlace && Refusal()}
+    ${problem?.isConflict && html`<button class="button quiet" data-do="loadLatest">${t.loadLatest}</button>`}`;
 }
 
 function drawPreview(t, { preview }, definition, offer) {
@@ -103,9 +104,9 @@ export function jump(question) {
   control?.scrollIntoView({ block: 'center' });
 }
 
-export function showProblem(t, work, question, text) {
-  work.problem = { question, text };
+export function showProblem(t, work, problem) {
+  work.problem = problem;
   reflect(t, work);
-  say(text(t));
-  jump(question);
+  say(problem.text(t));
+  jump(problem.question);
 }

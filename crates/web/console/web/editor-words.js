@@ -1,6 +1,11 @@
 // Texts of the editor.
 import { questionWords } from './editor-question-words.js';
 
+const AFTER_CONFLICT = {
+  ko: '최신 내용을 불러와 주세요. 여기서 고친 문구와 이미지는 남지만, 일정·수량·목록 등의 설정은 다시 고쳐야 합니다.',
+  en: 'Load the latest version. Your edits to texts and pictures stay, but you must redo those to settings and options.',
+};
+
 const ko = {
   ...questionWords.ko,
   title: '이벤트 만들기',
@@ -168,6 +173,7 @@ const ko = {
     '이미 사용한 쿠폰에도 새 내용이 표시되고, 이전 혜택은 변경 내역에만 남습니다. 받은 쿠폰을 그대로 두려면 이 이벤트를 복사해 새로 열어 주세요.',
   askLeave: '저장하지 않고 나가시겠습니까?',
   leaveEffect: '저장하지 않은 내용은 사라집니다.',
+  loadLatest: '내 문구를 남기고 최신 내용 불러오기',
   leave: '나가기',
   keepEditing: '더 수정하기',
   changed: {
@@ -206,10 +212,9 @@ const ko = {
     codes_in_use:
       '다른 이벤트에서 쓰는 번호가 있습니다. 다른 파일을 올리거나, 같은 번호를 주어도 된다고 확인해 주세요.',
     codes_differ: '등록된 번호의 수가 파일과 다릅니다. 다시 저장해 주세요.',
-    published_meanwhile:
-      '그사이 게시된 이벤트라서 저장을 멈췄습니다. 새로고침해 게시된 내용을 확인한 뒤 수정해 주세요.',
-    changed_meanwhile:
-      '그사이 다른 곳에서 이벤트를 바꿔서 저장을 멈췄습니다. 새로고침해 바뀐 내용을 확인한 뒤 수정해 주세요.',
+    published_meanwhile: `그사이 게시된 이벤트라서 저장을 멈췄습니다. ${AFTER_CONFLICT.ko}`,
+    changed_meanwhile: `그사이 다른 곳에서 이벤트를 바꿔서 저장을 멈췄습니다. ${AFTER_CONFLICT.ko}`,
+    page_too_large: '페이지의 글이 너무 많습니다. 사용 조건과 사용 방법을 합쳐 한글 4만 자 이내로 줄여 주세요.',
     created_earlier: '앞서 누른 저장이 이미 처리되어 ID를 그때의 값으로 되돌렸습니다. 확인하고 다시 눌러 주세요.',
     too_late: '이미 고객에게 적용된 조건이라 이렇게 바꿀 수 없습니다. 원래 값으로 되돌려 주세요.',
     expires_first: '쿠폰 사용 기한이 먼저 끝납니다. 사용 마감 시각도 함께 늦춰 주세요.',
@@ -386,6 +391,7 @@ const en = {
     'Used coupons show the new version too, and only the history keeps the old benefit. To leave their coupons as they are, copy this event instead.',
   askLeave: 'Leave without saving?',
   leaveEffect: 'What you have not saved is lost.',
+  loadLatest: 'Load latest, keep my texts',
   leave: 'Leave',
   keepEditing: 'Keep editing',
   changed: {
@@ -425,8 +431,9 @@ const en = {
       'This list has another language too. Edit, remove and add lines in separate saves, and reload in between.',
     codes_in_use: 'Another event uses codes of this file. Upload another one, or confirm that they may be given twice.',
     codes_differ: 'The number of imported codes differs from the file. Save again.',
-    published_meanwhile: 'Saving has stopped, because the event was published meanwhile. Reload, and edit it again.',
-    changed_meanwhile: 'Saving has stopped, because the event was changed elsewhere. Reload, and edit it again.',
+    published_meanwhile: `Saving has stopped, because the event was published meanwhile. ${AFTER_CONFLICT.en}`,
+    changed_meanwhile: `Saving has stopped, because the event was changed elsewhere. ${AFTER_CONFLICT.en}`,
+    page_too_large: 'The page has more than 128 KiB of text. Shorten the terms or the steps.',
     created_earlier: 'An earlier save has succeeded, so its ID is back. Check it, and press again.',
     too_late: 'Customers rely on this, so it cannot change in this way. Put the old value back.',
     expires_first: 'The coupons expire before that. Extend “Valid until” too.',

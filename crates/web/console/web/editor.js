@@ -1,6 +1,6 @@
 // Making an event: choose a kind, answer a few questions, keep a draft, publish. Also changes and copies one.
 import { ask, find, say } from './actions.js';
-import { api, campaignPath, optional, Problem } from './api.js';
+import { api, campaignPath, optional, params, Problem } from './api.js';
 import { readAdjusted, readForCopy } from './campaign-adjusted.js';
 import { answersOf, copiedAnswers, newAnswers, newChoice, newCondition, newLimit, newValue } from './editor-answers.js';
 import { newTimes } from './editor-choice-times.js';
@@ -232,7 +232,18 @@ async function addTimes(_, t, { data: work }) {
   if (isAdded) find(`#form [name^="choice_times.${rows.length - 1}."]:enabled`)?.focus();
 }
 
+// Reloading the tab would lose what was typed.
+async function loadLatest(_, t, page) {
+  const work = page.data;
+  const latest = await loadStored(params().get('campaign'), false).catch((problem) => explain(t, work, problem));
+  if (!latest) return;
+  Object.assign(latest.answers, work.unsavedTexts);
+  current = latest;
+  await page.load(true);
+}
+
 const actions = {
+  loadLatest,
   addTimes,
   save: (_, t, page) => saveDraft(t, page.data),
   finish: (_, t, page) => finish(t, page.data),
