@@ -1,5 +1,5 @@
 // The texts and pictures of an event: their limits, and that no failed save loses them.
-import { confirm, field, fill, goTo, openEditor, press, refusedAt, saveDraft, showMore, shown } from './editor-kit.js';
+import { confirm, field, fill, goTo, openEditor, press, refusedAt, saveDraft, showMore, shown, upload } from './editor-kit.js';
 import { equal, serve, test } from './kit.js';
 import { create, inspectBoth } from './staff-kit.js';
 
@@ -61,6 +61,28 @@ await test("typed texts are carried over to a colleague's version", async () => 
   await saveDraft(page);
   const { benefit, conditions } = await stored('/page');
   equal([benefit, conditions, (await stored()).stock], ['케이크', ['1인 1회'], 7]);
+});
+
+// A shop's detail page, full of text.
+async function uploadTall(width, height) {
+  const url = await page.evaluate((size) => {
+    const context = Object.assign(document.createElement('canvas'), size).getContext('2d');
+    context.font = '28px sans-serif';
+    for (let y = 0; y < size.height; y += 70) context.fillText(`${y} 매장에서만 쓸 수 있습니다. `.repeat(3), 0, y);
+    return context.canvas.toDataURL();
+  }, { width, height });
+  await upload(page, '이미지 올리기', 'tall.png', Buffer.from(url.split(',')[1], 'base64'));
+}
+
+await test('a tall picture keeps its width, or is rejected', async () => {
+  await goTo(page, 'kind=once');
+  await fill(page, { '고객이 받는 것': '커피' });
+  await uploadTall(20, 33_000);
+  await refusedAt(page, '대표 이미지', '선명하게 올릴 수 없습니다');
+  await uploadTall(1080, 8000);
+  const sizeOf = (image) => image.decode().then(() => [image.naturalWidth, image.naturalHeight]);
+  equal(await page.getByRole('img', { name: '대표 이미지' }).evaluate(sizeOf), [1080, 8000]);
+  await saveDraft(page);
 });
 
 await test("a publication without a response is not taken for a colleague's", async () => {
