@@ -90,7 +90,8 @@ await test('weekdays decide the opening, the stock and the rounds of a week, als
   for (const day of '토일') await field(page, day).uncheck();
   await field(page, '한도 기준').selectOption('일주일');
   await saveDraft(page);
-  const { id, opens_at: opening, stock, rounds } = await saved(page);
+  const { id, opens_at: opening, stock, rounds, ends_at: end } = await saved(page);
+  equal([rounds.midnight_zone, end], ['Asia/Seoul', '2099-05-15T15:00:00.000Z'], 'the end of Friday');
   equal([opening, stock, rounds.at.length, rounds.periods], ['2099-05-04T01:00:00.000Z', 1000, 10, { week: 5 }]);
   const { description } = await server.api(`campaigns/${id}/page`);
   equal(/^월~금 오전 10시.*일주일에 1장.*15일\(금\)까지$/.test(description.ko), true, description.ko);
@@ -102,6 +103,11 @@ await test('weekdays decide the opening, the stock and the rounds of a week, als
   for (const day of '토일') await field(page, day).check();
   await saveDraft(page);
   equal((await saved(page)).rounds.at.length, 16);
+  for (const [isUntilNext, expected] of [[true, '2099-05-25T01:00:00.000Z'], [false, '2099-05-24T15:00:00.000Z']]) {
+    await field(page, '자정이 지나도 다음 회차까지 열기').setChecked(isUntilNext);
+    await saveDraft(page);
+    equal((await saved(page)).ends_at, expected);
+  }
   await page.finish();
 });
 

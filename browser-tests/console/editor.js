@@ -293,7 +293,20 @@ await test('each example is saved without a change, and its copy has the same ru
       { per: ['store', 'round'], max: { by: 'round', 1: 2, '*': 9 } },
     ],
   };
-  for (const example of [...examples, odd, numbered]) {
+  const daily = { daily: ['10:00'], zone: 'Asia/Seoul', from: '2030-01-01', days: 3 };
+  const midnights = [
+    daily,
+    { ...daily, open_seconds: 72_000 },
+    { at: ['2030-01-01T01:00:00Z', '2030-01-02T01:00:00Z'] },
+    { every_seconds: 172_800, count: 2 },
+  ].map((rounds, i) => ({
+    id: `midnight-${i}`,
+    title: '자정',
+    stock: 9,
+    opens_at: '2030-01-01T01:00:00Z',
+    rounds: { ...rounds, midnight_zone: 'Asia/Bangkok' },
+  }));
+  for (const example of [...examples, odd, numbered, ...midnights]) {
     const { id } = example;
     const before = await server.api('campaigns', { ...example, draft: true });
     await goTo(page, `campaign=${id}`);
@@ -728,6 +741,7 @@ await test('the question names the real end, a missing payment page, and only wh
   await refusedAt(page, '종료 시각', '마지막 회차가 2099년 8월 3일(월) 낮 12시에 끝납니다');
   equal((await summary(page))[1].includes('8월 3일(월) 낮 12시 종료'), true);
   await pick(page, '매일');
+  await field(page, '자정이 지나도 다음 회차까지 열기').check();
   await fill(page, { 종료일: '2099-08-04' });
   await press(page, '게시하기');
   await shown(dialog, '8월 4일(화) 뒤로는 새 회차 없이 남은 수량만 2099년 8월 10일(월) 오후 10시까지');

@@ -53,7 +53,8 @@ function scheduleAnswers(campaign) {
   const atOnce = opensAtOnce(campaign);
   const first = atOnce ? `${addDays(today(), 1)}T10:00` : localTime(campaign.opens_at);
   // Without an end, the last round of a list stays open. Daily rounds of the form always end.
-  const pattern = (rounds?.open_seconds || campaign.closes_at) && dailyPattern(rounds);
+  const endsEarly = rounds?.open_seconds || rounds?.midnight_zone;
+  const pattern = (rounds?.midnight_zone ? rounds.daily : endsEarly || campaign.closes_at) && dailyPattern(rounds);
   const isOwn = ([key, period]) =>
     !campaign.limits?.some(({ per }) => per.includes(key)) ||
     !(key in PERIOD_DAYS && isSame(period, periodOfDays(campaign, PERIOD_DAYS[key])));
@@ -69,11 +70,13 @@ function scheduleAnswers(campaign) {
     every: span(rounds?.every_seconds ?? 3600),
     count: rounds?.every_seconds ? text(rounds.count) : '4',
     openFor: span(rounds?.open_seconds, 3600),
+    untilNext: Boolean(rounds) && !endsEarly,
+    midnight: { zone: rounds?.midnight_zone, hasLength: Boolean(rounds?.open_seconds) },
     periods: Object.fromEntries(Object.entries(rounds?.periods ?? {}).filter(isOwn)),
   };
   for (const name of MOMENTS) answers[name] = campaign[name] ? localTime(campaign[name]) : '';
   // The end of the last daily round moves with the last day.
-  const endsByItself = pattern && !rounds.open_seconds && answers['closes_at'] === dayAfter(pattern);
+  const endsByItself = pattern && !endsEarly && answers['closes_at'] === dayAfter(pattern);
   return endsByItself ? { ...answers, closes_at: '' } : answers;
 }
 
@@ -259,7 +262,8 @@ export function copiedAnswers(campaign, page) {
     .filter(Boolean)
     .sort();
   const weeks = dates.length ? Math.max(1, Math.floor(daysBetween(dates[0].slice(0, 10), today()) / 7) + 1) : 0;
-  const moved = (local) => local && moveByDays(local, weeks * 7, campaign.rounds?.zone ?? campaign.valid_zone);
+  const zone = campaign.rounds?.zone ?? campaign.rounds?.midnight_zone ?? campaign.valid_zone;
+  const moved = (local) => local && moveByDays(local, weeks * 7, zone);
   for (const name of MOMENTS) answers[name] = moved(answers[name]);
   for (const row of answers.choice_times) for (const name of TIME_FIELDS) row[name] = moved(row[name]);
   for (const name of ['start', 'end']) answers[name] = addDays(answers[name], weeks * 7);

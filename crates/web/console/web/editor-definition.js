@@ -68,31 +68,42 @@ export function limitKeys(answers) {
 
 const dayCount = ({ start, end }) => Math.max(0, daysBetween(start, end) + 1 || 0);
 
+// The zone in which rounds without a length end at midnight. Only daily rounds have one by default.
+export const midnightZone = ({ repeat, midnight, zone }) =>
+  midnight.zone ?? (repeat === 'daily' ? (zone ?? browserZone()) : undefined);
+
+// A length replaces midnight, unless the stored event has both.
+function roundEndOf(answers) {
+  const { openFor, midnight, untilNext } = answers;
+  if (!seconds(openFor)) return untilNext ? {} : { midnight_zone: midnightZone(answers) };
+  return { open_seconds: seconds(openFor), midnight_zone: midnight.hasLength ? midnight.zone : undefined };
+}
+
 export function scheduleOf(answers) {
   const { repeat, start, times } = answers;
-  const open = seconds(answers.openFor) || undefined;
+  const end = roundEndOf(answers);
   const closing = instant(answers.closes_at);
   const first = instant(`${start}T${times[0]}`);
   if (repeat === 'once') return { opens_at: answers.atOnce ? AT_ONCE : first, closes_at: closing, rounds: {} };
   if (repeat === 'every') {
     const every = { every_seconds: seconds(answers.every), count: Number(answers.count) || undefined };
-    return { opens_at: first, closes_at: closing, rounds: { ...every, open_seconds: open } };
+    return { opens_at: first, closes_at: closing, rounds: { ...every, ...end } };
   }
   if (repeat === 'listed') {
     const at = answers.listed
       .map((local) => instant(local))
       .filter(Boolean)
       .sort();
-    return { opens_at: at[0] ?? null, closes_at: closing, rounds: { at, open_seconds: open } };
+    return { opens_at: at[0] ?? null, closes_at: closing, rounds: { at, ...end } };
   }
   const [daily, zone] = [times.filter(Boolean).sort(), answers.zone ?? browserZone()];
   const chosen = WEEKDAYS.filter((day) => answers.weekdays.includes(day));
   const weekdays = chosen.length < WEEKDAYS.length ? chosen : undefined;
-  const rounds = { daily, zone, from: start, days: dayCount(answers), weekdays, open_seconds: open };
-  // Without a closing time, the server chooses the end of the last day.
+  const rounds = { daily, zone, from: start, days: dayCount(answers), weekdays, ...end };
+  // If nothing else ends the last round, the server chooses a closing time.
   return {
     opens_at: instant(`${firstOpenDay(start, weekdays)}T${daily[0]}`, answers.zone),
-    closes_at: closing ?? (open ? null : undefined),
+    closes_at: closing ?? (isEmpty(end) ? undefined : null),
     rounds,
   };
 }

@@ -14,6 +14,7 @@ const SETTINGS = {
   every: 'rounds',
   count: 'rounds',
   openFor: 'rounds',
+  untilNext: 'rounds',
   entry: 'draw_seconds',
   hold: 'hold_seconds',
   offer: 'offer_seconds',

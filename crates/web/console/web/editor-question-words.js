@@ -25,7 +25,8 @@ const ko = {
     end: '종료일',
     every: '오픈 간격',
     count: ['회차 수', '비워 두면 종료 시각까지 반복합니다.'],
-    openFor: ['회차마다 여는 시간', '비워 두면 다음 회차까지 엽니다.'],
+    openFor: ['회차마다 여는 시간', '비워 두면 다음 회차까지 엽니다. 매일 오픈은 기본적으로 자정에 마감합니다.'],
+    untilNext: ['자정이 지나도 다음 회차까지 열기', '선택하지 않으면 수량이 남아도 그날 자정에 마감합니다.'],
     closes_at: ['종료 시각', '이때부터 쿠폰을 받을 수 없습니다.'],
     fairStart: [
       '',
@@ -212,7 +213,8 @@ const en = {
     end: 'Last day',
     every: 'Time between openings',
     count: ['Number of rounds', 'If empty, rounds repeat until the closing time.'],
-    openFor: ['Length of each round', 'If empty, a round is open until the next one.'],
+    openFor: ['Length of each round', 'If empty, a round is open until the next one. Daily rounds end at midnight by default.'],
+    untilNext: ['Stay open past midnight, until the next round', 'Otherwise a round ends at midnight, even with coupons left.'],
     closes_at: ['Closing time', 'From then on, nobody gets a coupon.'],
     fairStart: ['', 'A draw orders those who enter in this time. Without it, bots win: they are faster than people.'],
     entry: [
