@@ -7,30 +7,79 @@ const server = await serve();
 const url = (address) => `${server.url}/console/${address}`;
 const saved = (page) => server.api(`campaigns/${page.url().split('=').at(-1)}`);
 
-async function addTimes(page, name, times) {
-  await press(page, '일정 따로 정하기');
-  await page.getByRole('dialog').getByRole('combobox').selectOption(name);
+await test('slots are pasted with their times, and an unclear cell is named', async () => {
+  const page = await openEditor(server, '#kind=choice');
+  await fill(page, { '고객이 받는 것': '방문 예약', 오픈일: '2099-03-01' });
+  await press(page, '매장 목록 붙여넣기');
+  const times = ['3/8/27 10:00', '2099-02-30 10:00', '2099-03-08', '2099-03-08 오전 13:00'];
+  for (const [text, place] of [
+    ...times.map((time) => [`가\n\n나\t\t${time}`, `3행 3열 ‘${time}’`]),
+    ['\t5', '1행 1열'],
+    ['가\t5\t\t\t\t\t메모', '1행 7열'],
+    ['이름\t수량\t시작\n가\t5\t2099-03-08 10:00', '1행 3열 ‘시작’'],
+  ]) {
+    await fill(page, { '한 줄에 하나씩': text });
+    await press(page, '적용');
+    await see(page.getByRole('dialog'), place);
+  }
+  await inspect(page, 'times-paste');
+  await press(page, '닫기');
+  await paste(page, '매장', '20\t5\t2099-03-02 9:00\t\t\t\t\r\n\t\t\r\n');
+  const rows = [
+    '시간대\t사용 시작\t사용 마감\t수량\t',
+    '오후\t2099. 3. 8 오후 2:00:00\t2099/3/8 3:00 PM\t7\t',
+    '20\t2099-03-08 12:00 AM\t2099. 3. 8. 오후 12:30\t5',
+    '3',
+  ];
+  await paste(page, '매장', rows.join('\r\n'));
+  await pick(page, '기한 없음');
+  await fill(group(page, '3'), { '사용 마감': '내일' });
+  await press(page, '임시 저장');
+  await see(group(page, '3'), '연도부터');
+  await inspectBoth(page, 'times-list');
+  await fill(group(page, '3'), { '사용 마감': '' });
+  await saveDraft(page);
+  equal((await saved(page)).choice_times.store['오후'].valid_from, '2099-03-08T05:00:00.000Z');
+  await page.reload();
+  await press(page, '매장 목록 붙여넣기');
+  equal((await field(page, '한 줄에 하나씩').inputValue()).split('\n').slice(1), [
+    '오후\t7\t\t\t2099-03-08 14:00\t2099-03-08 15:00',
+    '20\t5\t2099-03-02 09:00\t\t2099-03-08 00:00\t2099-03-08 12:30',
+    '3\t\t\t\t\t',
+  ]);
   await press(page, '적용');
-  await fill(group(page, name), times);
-}
+  equal(await page.locator('[data-unsaved]').count(), 0, 'the list is read as it was written');
+
+  const region = { busan: { opens_at: '2099-03-02T00:00:00.123Z' } };
+  const rules = { choices: { store: ['a'] }, require: { region: ['seoul', 'busan'] }, choice_times: { region } };
+  await create(server, { id: 'facts', title: '지역', stock: 9, draft: true, ...rules });
+  await goTo(page, 'campaign=facts');
+  await paste(page, '매장', 'a\t\t2099-03-03 9:00');
+  await saveDraft(page);
+  equal((await saved(page)).choice_times, { region, store: { a: { opens_at: '2099-03-03T00:00:00.000Z' } } });
+  await page.finish();
+});
 
 await test('own times follow a renamed value, and a grade can have some', async () => {
   const page = await openEditor(server, '#kind=choice');
   await fill(page, { '고객이 받는 것': '방문 예약', 오픈일: '2099-05-01', '매장 1 이름': '성수' });
-  await addTimes(page, '성수', { '신청 시작': '2099-05-02T10:00', '신청 마감': '2099-05-02T09:00' });
+  await press(page, '항목별 일정 정하기');
+  await fill(group(page, '성수'), { '신청 시작': '2099-05-02T10:00', '신청 마감': '2099-05-02T09:00' });
   await press(page, '임시 저장');
   await refusedAt(page, '항목별 일정', '마감은 시작보다');
-  await fill(page, { '신청 마감': '', '매장 1 이름': '성수점' });
+  await fill(group(page, '성수'), { '신청 마감': '' });
+  await fill(page, { '매장 1 이름': '성수점' });
   await paste(page, '매장', '연남점\n성수점');
   await pick(page, '특정 등급만');
   await fill(page, { '등급 이름': 'vip, basic' });
-  await addTimes(page, 'basic', { '신청 시작': '2099-05-02T10:00' });
+  await fill(group(page, 'basic'), { '신청 시작': '2099-05-02T10:00' });
   await saveDraft(page);
   const times = { opens_at: '2099-05-02T01:00:00.000Z' };
   equal((await saved(page)).choice_times, { grade: { basic: times }, store: { 성수점: times } });
   await group(page, 'basic').scrollIntoViewIfNeeded();
   await inspectBoth(page, 'times-editor');
-  for (const name of ['basic 일정 삭제', '매장 2 삭제']) await press(page, name);
+  await fill(group(page, 'basic'), { '신청 시작': '' });
+  await press(page, '매장 2 삭제');
   await saveDraft(page);
   equal((await saved(page)).choice_times, undefined);
   await page.finish();
@@ -40,11 +89,12 @@ await test('dated slots replace the default validity, and a chosen one that is t
   const page = await openEditor(server, '#kind=choice');
   await page.setViewportSize({ width: 1280, height: 900 });
   await fill(page, { '고객이 받는 것': '입장권', '매장 1 이름': '성수' });
-  await addTimes(page, '성수', { '사용 시작': '2099-12-28T10:30', '사용 마감': '2099-12-28T23:30' });
+  await press(page, '항목별 일정 정하기');
+  await fill(group(page, '성수'), { '사용 시작': '2099-12-28T10:30', '사용 마감': '2099-12-28T23:30' });
   await saveDraft(page);
   equal((await saved(page)).valid_days ?? 0, 0);
-  const cut = (all) => all.filter((one) => one.scrollWidth > one.clientWidth).map((one) => one.textContent);
-  equal(await page.locator('.card .when span').evaluateAll(cut), []);
+  const cut = (all) => all.filter((one) => one.scrollWidth > one.clientWidth).map((one) => one.value);
+  equal(await page.locator('.time-cells input').evaluateAll(cut), []);
   await pick(page, '받은 뒤 30일');
   await press(page, '임시 저장');
   await see(page.locator('#validity:focus[aria-describedby=validity-hint]'), '성수: 사용 시작 전에');
@@ -103,7 +153,10 @@ await test('weekdays decide the opening, the stock and the rounds of a week, als
   for (const day of '토일') await field(page, day).check();
   await saveDraft(page);
   equal((await saved(page)).rounds.at.length, 16);
-  for (const [isUntilNext, expected] of [[true, '2099-05-25T01:00:00.000Z'], [false, '2099-05-24T15:00:00.000Z']]) {
+  for (const [isUntilNext, expected] of [
+    [true, '2099-05-25T01:00:00.000Z'],
+    [false, '2099-05-24T15:00:00.000Z'],
+  ]) {
     await field(page, '자정이 지나도 다음 회차까지 열기').setChecked(isUntilNext);
     await saveDraft(page);
     equal((await saved(page)).ends_at, expected);

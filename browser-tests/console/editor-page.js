@@ -1,5 +1,17 @@
 // The texts and pictures of an event: their limits, and that no failed save loses them.
-import { confirm, field, fill, goTo, openEditor, press, refusedAt, saveDraft, showMore, shown, upload } from './editor-kit.js';
+import {
+  confirm,
+  field,
+  fill,
+  goTo,
+  openEditor,
+  press,
+  refusedAt,
+  saveDraft,
+  showMore,
+  shown,
+  upload,
+} from './editor-kit.js';
 import { equal, serve, test } from './kit.js';
 import { create, inspectBoth } from './staff-kit.js';
 
@@ -47,6 +59,26 @@ await test('each rejected field of a new page is corrected, and nothing else is 
   for (const [name, value] of Object.entries(expected)) equal(offer[name], value, name);
 });
 
+await test('a rejected setting or name of an option is corrected', async () => {
+  const definition = { id: 'named', title: '매장', stock: 5, choices: { store: ['a'] }, draft: true };
+  await create(server, definition, { names: { a: '성수' } });
+  await goTo(page, 'campaign=named');
+  await showMore(page);
+  for (const [label, wrong, message, right, question = label] of [
+    ['이벤트 이름', '가'.repeat(300), '80자', '단골 감사'],
+    ['라벨', '가'.repeat(50), '라벨은', '봄'],
+    ['번호 형식', '?', '영문, 숫자', ''],
+    ['매장 1 이름', '가'.repeat(201), '200자', '성수점', '고를 수 있는 목록'],
+  ]) {
+    await enter(label, wrong);
+    await press(page, '임시 저장');
+    await refusedAt(page, question, message);
+    await enter(label, right);
+  }
+  await saveDraft(page);
+  equal([(await stored()).title, (await stored('/page')).names], ['단골 감사', { a: '성수점' }]);
+});
+
 await test("typed texts are carried over to a colleague's version", async () => {
   await create(server, { id: 'both', title: '함께', stock: 5, draft: true }, { benefit: '커피' });
   await goTo(page, 'campaign=both');
@@ -65,12 +97,15 @@ await test("typed texts are carried over to a colleague's version", async () => 
 
 // A shop's detail page, full of text.
 async function uploadTall(width, height) {
-  const url = await page.evaluate((size) => {
-    const context = Object.assign(document.createElement('canvas'), size).getContext('2d');
-    context.font = '28px sans-serif';
-    for (let y = 0; y < size.height; y += 70) context.fillText(`${y} 매장에서만 쓸 수 있습니다. `.repeat(3), 0, y);
-    return context.canvas.toDataURL();
-  }, { width, height });
+  const url = await page.evaluate(
+    (size) => {
+      const context = Object.assign(document.createElement('canvas'), size).getContext('2d');
+      context.font = '28px sans-serif';
+      for (let y = 0; y < size.height; y += 70) context.fillText(`${y} 매장에서만 쓸 수 있습니다. `.repeat(3), 0, y);
+      return context.canvas.toDataURL();
+    },
+    { width, height },
+  );
   await upload(page, '이미지 올리기', 'tall.png', Buffer.from(url.split(',')[1], 'base64'));
 }
 
@@ -88,6 +123,7 @@ await test('a tall picture keeps its width, or is rejected', async () => {
 await test("a publication without a response is not taken for a colleague's", async () => {
   await goTo(page, 'kind=once');
   await fill(page, { '고객이 받는 것': '커피' });
+  await page.route('**/console/campaigns', (route) => route.fulfill({ contentType: 'text/html', body: '' }));
   await page.route(/publish$/, (route) => route.fetch().then(() => route.abort()), { times: 1 });
   await confirm(page, '게시하기');
   await shown(page.getByRole('main'), '서버의 응답을 받지 못했습니다');

@@ -170,7 +170,8 @@ const hardEvents = {
   'coffee-gifts': [
     'daily',
     async (page) => {
-      await fill(page, { 시작일: '2030-05-01', 종료일: '2030-05-14', [HOUR]: '07:00', '회차마다 여는 시간': 15 });
+      await fill(page, { 시작일: '2030-05-01', 종료일: '2030-05-14', [HOUR]: '07:00' });
+      await field(page, '회차마다 여는 시간').pressSequentially('15');
       await pick(page, '매장');
       await paste(page, '매장', 'gangnam\npangyo');
       await press(page, '고를 것 하나 더');
@@ -371,7 +372,7 @@ await test('2,000 stores are pasted with their own quantities', async () => {
   await press(page, '매장 목록 붙여넣기');
   await fill(page, { '한 줄에 하나씩': '성수점\t미정' });
   await press(page, '적용');
-  await shown(page.getByRole('dialog'), '‘성수점’ 줄의 수량 ‘미정’');
+  await shown(page.getByRole('dialog'), '1행 2열 ‘미정’');
   await press(page, '닫기');
   await paste(page, '매장', Array.from({ length: 2000 }, (_, i) => `${i + 1}호점\t${1 + (i % 2)}`).join('\n'));
   await shown(page, '1호점부터 2000호점까지 2,000개');

@@ -1,18 +1,19 @@
 // Fills the form: for a new event, from a stored one, or from a copy. What no question shows is carried along.
 import { WEEKDAYS } from './dibs-schedule.js';
 import { randomKey, serverNow } from './api.js';
-import { TIME_FIELDS, timeRows } from './editor-choice-times.js';
+import { cellText, newTimes, parseTime, TIME_FIELDS } from './editor-choice-times.js';
 import {
-  choiceTargets,
+  factTimesOf,
   limitKeys,
-  listText,
   PAGE_LISTS,
   PAGE_TEXTS,
   PAGE_VALUES,
   PERIOD_DAYS,
   sumOfShares,
+  timeTargets,
   valuesText,
 } from './editor-definition.js';
+import { listText } from './editor-table.js';
 import { hasKeys, limitsAfter, ownerOf } from './rules-limits.js';
 import {
   addDays,
@@ -26,7 +27,7 @@ import {
   periodOfDays,
 } from './rules-rounds.js';
 import { textOf } from './campaign-texts.js';
-import { hasGeneratedDescription, isSame, unitOf } from './rules.js';
+import { hasGeneratedDescription, isSame, keyName, unitOf } from './rules.js';
 import { me } from './ui.js';
 
 const SHOP_FIELDS = ['shop', 'link', 'sign_in_page', 'color', 'logo'];
@@ -43,7 +44,7 @@ const namesKey = (max) => typeof max.by === 'string';
 const today = () => localDate(serverNow());
 const suffix = () => randomKey().slice(0, 4);
 
-export const newValue = () => ({ id: randomKey(), name: '', max: '' });
+export const newValue = () => ({ name: '', max: '', times: newTimes() });
 export const newChoice = (name = '') => ({ id: randomKey(), name, values: [newValue(), newValue()] });
 export const newLimit = () => ({ keys: [], facts: '', max: '1', own: '', countsWins: false });
 export const newCondition = () => ({ fact: '', test: 'oneOf', values: '', min: '', max: '', callingCode: '82' });
@@ -100,9 +101,11 @@ function stockAnswers(campaign, nameOf, keepsKeys) {
   const choiceOf = (key) => ({
     id: randomKey(),
     ...named(key),
+    // The console's word for a key is no text of the page.
+    ...(!nameOf(key) && keyName(key) !== key && { key, name: keyName(key), defaultName: keyName(key) }),
     values: choices[key].map((value) => ({
-      id: randomKey(),
       ...named(value),
+      times: newTimes(campaign.choice_times?.[key]?.[value]),
       max: key === owner ? String(own.get(value) ?? '') : '',
     })),
   });
@@ -115,6 +118,9 @@ function limitRow({ per, max, counts }, answers) {
   const ids = new Map([...limitKeys(answers)].map(([id, key]) => [key, id]));
   const isTyped = isFlat(max) && !namesKey(max);
   const own = isObject(max) && isTyped ? Object.entries(max).filter(([name]) => name !== '*') : [];
+  // The server sorts the names, and the form has the order of the choices.
+  const order = answers.choices.flatMap(({ values }) => values.map(({ key, name }) => key ?? name));
+  own.sort(([a], [b]) => order.indexOf(a) - order.indexOf(b));
   return {
     keys: per.filter((key) => ids.has(key)).map((key) => ids.get(key)),
     facts: per.filter((key) => !ids.has(key)).join(', '),
@@ -149,22 +155,25 @@ function audienceAnswers(campaign) {
   const require = campaign.require ?? {};
   const { grade, ...others } = require;
   const isListed = Array.isArray(grade) && !grade.some((value) => String(value).includes(','));
-  return {
+  const facts = Object.entries(campaign.choice_times ?? {}).filter(([key]) => !campaign.choices?.[key]);
+  const answers = {
     audience: isListed ? 'grade' : 'all',
     grade: isListed ? valuesText(grade) : '',
     require: Object.entries(isListed ? others : require).map(conditionRow),
+    factTimes: facts.flatMap(([key, values]) =>
+      Object.entries(values).map(([value, times]) => ({ key, value, times: newTimes(times) })),
+    ),
   };
+  return { ...answers, factTimes: factTimesOf(answers) };
 }
 
-function validityAnswers(
-  { valid_days: days, valid_until: until, valid_for_round: isForRound, remind_days: remind },
-  choiceTimes,
-) {
+function validityAnswers(campaign) {
+  const { valid_days: days, valid_until: until, valid_for_round: isForRound, remind_days: remind } = campaign;
+  const choiceTimes = Object.values(campaign.choice_times ?? {}).flatMap(Object.values);
   const usual = until ? undefined : { 0: 'none', 7: '7', 30: '30' }[days ?? 0];
   return {
     validity: isForRound ? 'round' : (usual ?? 'other'),
     valid_days: text(days),
-    choice_times: choiceTimes,
     remind_days: days || until || choiceTimes.some((row) => row.valid_until) ? String(remind ?? 0) : '',
   };
 }
@@ -207,7 +216,7 @@ export function answersOf(campaign, page, keepsKeys = false) {
     ...frame,
     ...limitAnswers(campaign, rest, frame),
     ...audienceAnswers(campaign),
-    ...validityAnswers(campaign, timeRows(campaign.choice_times ?? {}, choiceTargets(frame))),
+    ...validityAnswers(campaign),
     wholeDays: Boolean(campaign.valid_zone),
     valid_zone: campaign.valid_zone,
     ...pageAnswers(campaign, page, lang),
@@ -257,7 +266,8 @@ export function newAnswers(kind, latest, storeName) {
 // Moves all dates by whole weeks, until the first one is in the future.
 export function copiedAnswers(campaign, page) {
   const answers = answersOf(campaign, { ...page, description: undefined, url: undefined });
-  const ofValues = answers.choice_times.flatMap((row) => TIME_FIELDS.map((name) => row[name]));
+  const rows = timeTargets(answers).map(({ times }) => times);
+  const ofValues = rows.flatMap((row) => TIME_FIELDS.map((name) => parseTime(row[name])));
   const dates = [...ofValues, !answers.atOnce && answers.start, ...MOMENTS.map((name) => answers[name])]
     .filter(Boolean)
     .sort();
@@ -265,7 +275,7 @@ export function copiedAnswers(campaign, page) {
   const zone = campaign.rounds?.zone ?? campaign.rounds?.midnight_zone ?? campaign.valid_zone;
   const moved = (local) => local && moveByDays(local, weeks * 7, zone);
   for (const name of MOMENTS) answers[name] = moved(answers[name]);
-  for (const row of answers.choice_times) for (const name of TIME_FIELDS) row[name] = moved(row[name]);
+  for (const row of rows) for (const name of TIME_FIELDS) row[name] = cellText(moved(parseTime(row[name])));
   for (const name of ['start', 'end']) answers[name] = addDays(answers[name], weeks * 7);
   return { ...answers, listed: answers.listed.map(moved), id: '', suffix: suffix(), urlPrefix: urlPrefixOf(page) };
 }

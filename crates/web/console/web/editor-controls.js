@@ -24,7 +24,7 @@ export function Hint(form, path, text = question(form, path)[1]) {
   return html`<p class="hint" id="${path}-hint">${[text, fixed].filter(Boolean).join(' ')}</p>`;
 }
 
-const named = (form, path) => html`id="${path}" name="${path}" aria-describedby="${path}-hint"
+export const named = (form, path) => html`id="${path}" name="${path}" aria-describedby="${path}-hint"
   aria-invalid="${String(isRefused(form, path))}" ${disabled(form, path)}`;
 
 function Field(form, path, control, { label = question(form, path)[0], hint = question(form, path)[1] }) {

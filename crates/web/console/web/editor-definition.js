@@ -3,7 +3,8 @@ import { WEEKDAYS } from './dibs-schedule.js';
 import { daysBetween, namedCount, firstOpenDay, periodOfDays, timeIn } from './rules-rounds.js';
 import { textOf } from './campaign-texts.js';
 import { zone as browserZone } from './dates.js';
-import { choiceTimesOf } from './editor-choice-times.js';
+import { choiceTimesOf, hasTimes, newTimes } from './editor-choice-times.js';
+import { hasQuantity, parseList } from './editor-table.js';
 import { description, isSame, sum } from './rules.js';
 
 const AT_ONCE = new Date(0).toISOString();
@@ -24,30 +25,6 @@ const seconds = ({ amount, unit }) => Math.round(amount * unit);
 export const hasOffers = ({ hold, waitlist }) => Number(hold.amount) > 0 && Number(waitlist) > 0;
 const isEmpty = (value) => value == null || (typeof value === 'object' && !Object.keys(value).length);
 const withoutEmpty = (object) => Object.fromEntries(Object.entries(object).filter(([, value]) => !isEmpty(value)));
-
-const QUANTITY = /^(\d[\d,]*)\s*(?:장|개|매|명|ea|pcs|coupons?)?$/i;
-const HEADER = /^(?:(?:매장|지점|상품)\s*(?:명|이름)?|이름|(?:store|item)(?: name)?|name)(?:,\D*)?$/i;
-const TOTAL = /^(?:(?:총?\s*합|총|소)?\s*계|총\s*합|총\s*수량|(?:sub|grand )?total|sum)$/i;
-
-// Lines of `name`, `name, 20`, or two cells from a spreadsheet. A quantity that is no number stays as it is.
-export const parseList = (text) =>
-  text.split('\n').flatMap((line) => {
-    const [name, max = ''] = line.includes('\t') ? line.split('\t') : line.split(/,\s*(\d[\d,]*\s*[장개매명]?)\s*$/);
-    const digits = QUANTITY.exec(max.trim())?.[1].replaceAll(',', '');
-    return name.trim() ? [{ name: name.trim(), max: digits ?? max.trim() }] : [];
-  });
-export const hasQuantity = ({ max }) => /^\d+$/.test(max);
-
-// A pasted table. `skipped` has the names of its header and its totals.
-export function parseTable(text) {
-  const all = parseList(text);
-  const isHeader = ({ name, max }) => !/^\d/.test(max) && (HEADER.test(name) || /수량|개수|quantity|qty/i.test(max));
-  const isSkipped = (row, i) => (i === 0 && isHeader(row)) || TOTAL.test(row.name);
-  return { rows: all.filter((row, i) => !isSkipped(row, i)), skipped: all.filter(isSkipped).map(({ name }) => name) };
-}
-
-export const listText = (rows) =>
-  rows.map(({ name, max }) => (name.includes(',') ? `${name}\t${max}` : max ? `${name}, ${max}` : name)).join('\n');
 
 /** @param {{ key?: string, name: string }} choice */
 export const choiceKey = ({ key, name }) => key ?? CHOICE_KEYS.get(name.trim()) ?? name.trim();
@@ -181,27 +158,34 @@ const requireOf = (answers) => [
   ...answers.require.map((row) => [row.fact.trim(), testOf(row)]),
 ];
 
-export const choiceTargets = ({ choices }) =>
-  choices.flatMap((choice) =>
-    namedValues(choice).map((value) => ({
-      id: value.id,
+// The values that can have their own times, in the order of the form.
+export const timeTargets = ({ choices, factTimes }) => [
+  ...choices.flatMap((choice, index) =>
+    choice.values.map((value, i) => ({
       key: choiceKey(choice),
       value: valueKey(value),
       label: choices.length > 1 ? `${choice.name}: ${value.name}` : value.name,
+      path: `choices.${index}.values.${i}.times`,
+      times: value.times,
     })),
-  );
-
-// The values that can have their own times: those of the choices, and the groups that a condition lists.
-export const timeTargets = (answers) => [
-  ...choiceTargets(answers),
-  ...requireOf(answers).flatMap(([key, test]) =>
-    Array.isArray(test) ? test.map(String).map((value) => ({ key, value, label: value })) : [],
   ),
+  ...factTimes.map((row, i) => ({ ...row, label: row.value, path: `factTimes.${i}.times` })),
 ];
 
+// A row for each value that a condition lists, and for any other value of a fact that has times.
+export function factTimesOf(answers) {
+  const rowOf = (key, value) =>
+    answers.factTimes.find((row) => row.key === key && row.value === value) ?? { key, value, times: newTimes() };
+  const listed = requireOf(answers).flatMap(([key, test]) =>
+    Array.isArray(test) ? test.map((value) => rowOf(key, String(value))) : [],
+  );
+  const others = answers.factTimes.filter((row) => hasTimes(row) || !isEmpty(row.times.stored));
+  return [...new Set([...listed, ...others])];
+}
+
 // Whether every coupon gets an expiry from the value that was chosen.
-export function hasDatedSlots({ choices, choice_times: rows }) {
-  const isDated = ({ id }) => rows.some((row) => row.target.id === id && row.valid_until);
+export function hasDatedSlots({ choices }) {
+  const isDated = ({ times }) => times.valid_until;
   return choices.map(namedValues).some((values) => values.length > 0 && values.every(isDated));
 }
 
@@ -209,7 +193,7 @@ function validityOf(answers) {
   const { validity } = answers;
   const days = Number(validity === 'other' ? answers.valid_days : validity) || 0;
   const until = validity === 'other' ? instant(answers.valid_until) : null;
-  const choiceTimes = choiceTimesOf(answers.choice_times, choiceTargets(answers));
+  const choiceTimes = choiceTimesOf(timeTargets(answers));
   const expires =
     days ||
     until ||
@@ -322,7 +306,8 @@ export function gapOf(answers) {
     weekdays: repeat === 'daily' && !namedCount({ ...scheduleOf(answers).rounds, daily: times }),
     'times.0': hasDate && (repeat === 'daily' ? times : times.slice(0, 1)).includes(''),
     'listed.0': repeat === 'listed' && answers.listed.includes(''),
-    choices: hasTwice(answers.choices.map(choiceKey)),
+    choices:
+      hasTwice(answers.choices.map(choiceKey)) || timeTargets(answers).some((one) => !one.value && hasTimes(one)),
     limits: answers.limits.some(isUnclear),
     require: hasTwice(requireOf(answers).map(([fact]) => fact)) || answers.require.some(isBlank),
     grade: answers.audience === 'grade' && !answers.grade.trim(),
@@ -364,7 +349,7 @@ export function offerOf(answers) {
     if (name.trim() !== (textOf(names[key], lang) || key)) names[key] = edited(names[key], name.trim());
   };
   for (const choice of answers.choices) {
-    rename(choiceKey(choice), choice.name);
+    if (choice.name !== choice.defaultName) rename(choiceKey(choice), choice.name);
     for (const value of namedValues(choice)) rename(valueKey(value), value.name);
   }
   /** @type {any} */

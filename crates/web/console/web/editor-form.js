@@ -107,7 +107,9 @@ function Opening(form) {
     every: () => [First(), Pair(Span(form, 'every'), Amount(form, 'count', t.units.rounds))],
     listed: () => [Times(form, 'listed', 'datetime-local')],
   };
-  return parts[answers.repeat]();
+  const asksForEnd = hasRounds(answers) && midnightZone(answers) && !Number(answers.openFor.amount);
+  // One element, so that the fields below keep their place and their caret when the checkbox disappears.
+  return html`<div class="fields">${parts[answers.repeat]()}${asksForEnd && Check(form, 'untilNext')}</div>`;
 }
 
 function Validity(form) {
@@ -151,7 +153,6 @@ function Schedule(form) {
     'schedule',
     Options(form, 'repeat'),
     Opening(form),
-    hasRounds(answers) && midnightZone(answers) && !Number(answers.openFor.amount) && Check(form, 'untilNext'),
     changesAhead(form, 'rounds') && NextRound(form),
     isPast && Warning(t.isPast),
     answers.kind === 'draw' ? Span(form, 'entry') : FairStart(form),
@@ -202,11 +203,10 @@ function Quantities(form) {
     form,
     'limits',
     Options(form, 'choose', undefined, chosen),
-    first && Choices(form),
+    first && [Choices(form), ChoiceTimes(form)],
     Stock(form),
     changesAhead(form, 'share') && NextRound(form),
     Person,
-    first && ChoiceTimes(form),
     Amount(form, 'pace_per_minute', t.units.people),
     answers.pace_per_minute === '0' && Warning(t.holdsAll),
     More(form, 'limits', [

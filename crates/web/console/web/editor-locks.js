@@ -34,7 +34,7 @@ const SHAPE = ['repeat', 'choose', 'limitPer'];
 
 /** @param {Form} form @param {string} path */
 function leewayOf({ canChange, answers, work }, path) {
-  const [name] = path.split('.');
+  const [name] = /\d\.times\./.test(path) ? ['choice_times'] : path.split('.');
   // The id is no setting.
   if (name === 'id') return 'never';
   // Only a draft can get its partner codes later.

@@ -6,6 +6,7 @@ import { lacksFacts, noFacts } from './campaign-facts.js';
 import { lacksPayPage, noPayPage, textOf } from './campaign-texts.js';
 import { problemText } from './common-words.js';
 import { timeWords } from './dates.js';
+import { invalidCells } from './editor-choice-times.js';
 import { missingCodes, reusesCodes } from './editor-codes.js';
 import { gapOf, missingTableData, offerOf, timeTargets } from './editor-definition.js';
 import { questionOf } from './editor-form.js';
@@ -57,6 +58,8 @@ export function explain(t, work, problem) {
 function checkAnswers(work) {
   const halfTyped = [...find('#form').elements].find((control) => control.validity.badInput);
   if (halfTyped) throw refusal(halfTyped.id, 'half_typed');
+  const [cell] = invalidCells(timeTargets(work.answers));
+  if (cell) throw refusal(cell, 'not_a_time');
   const gap = gapOf(work.answers);
   if (gap) throw refusal(gap);
   // A save removes the codes of a draft before it imports the new ones.

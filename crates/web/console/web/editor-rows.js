@@ -1,9 +1,23 @@
 // The questions with any number of rows: times, choices, further limits and conditions.
 import { zoneWords } from './dates.js';
-import { targetOf, TIME_FIELDS } from './editor-choice-times.js';
-import { Add, Amount, Check, Compound, Lines, Menu, Pair, Remove, Text, When } from './editor-controls.js';
+import { TIME_FIELDS } from './editor-choice-times.js';
+import {
+  Add,
+  Amount,
+  Check,
+  Compound,
+  Hint,
+  Lines,
+  Menu,
+  named,
+  Pair,
+  read,
+  Remove,
+  Text,
+  When,
+} from './editor-controls.js';
 import { changesAhead, isFixed } from './editor-locks.js';
-import { choiceKey, limitKeys, timeTargets } from './editor-definition.js';
+import { choiceKey, limitKeys } from './editor-definition.js';
 import { count, flag, html, Icon } from './html.js';
 import { WEEKDAYS } from './dibs-schedule.js';
 import { weekdayName } from './dates.js';
@@ -32,33 +46,28 @@ export function Weekdays(form) {
   return Compound(form, 'weekdays', html`<div class="row keys">${WEEKDAYS.map(Day)}</div>`);
 }
 
-// The values that have no row of times yet.
-export function untimedTargets(answers) {
-  const targets = timeTargets(answers);
-  const timed = answers.choice_times.map((row) => targetOf(row, targets));
-  return targets.filter(({ key, value }) => !timed.some((one) => one?.key === key && one.value === value));
-}
+const showsTimes = ({ work }) => work.openSections.has('times');
 
-function ValueTimes(form, { label }, i) {
-  const path = `choice_times.${i}`;
-  const fields = TIME_FIELDS.map((field) => When(form, `${path}.${field}`, 'datetime-local'));
+function TimeCells(form, path, label) {
+  const Cell = (field) => html`
+    <label>${form.t.columns[field]}<input ${named(form, `${path}.${field}`)}
+      value="${read(form.answers, path)[field]}" autocomplete="off"></label>`;
   return html`
-    <div class="card" role="group" aria-label="${label}">
-      <div class="card-title"><b>${label}</b>${Remove(form, path, form.t.timesOf(label))}</div>
-      ${fields}
+    <div class="time-cells" role="group" aria-label="${label}">
+      ${TIME_FIELDS.map(Cell)}${TIME_FIELDS.map((field) => Hint(form, `${path}.${field}`))}
     </div>`;
 }
 
+// The values of choices have their times in their own list. Those of facts, such as grades, have no other list.
 export function ChoiceTimes(form) {
   const { t, answers } = form;
-  const targets = timeTargets(answers);
-  const rows = answers.choice_times
-    .map((row) => targetOf(row, targets))
-    .map((target, i) => target && ValueTimes(form, target, i));
-  const canAdd = !isFixed(form, 'choice_times') && untimedTargets(answers).length > 0;
-  const AddTimes = html`
-    <button type="button" class="plain add" id="choice_times-add" data-do="addTimes">${Icon('plus')}${t.addTimes}</button>`;
-  return (canAdd || rows.some(Boolean)) && Compound(form, 'choice_times', html`${rows}${canAdd && AddTimes}`);
+  if (!answers.choices.length && !answers.factTimes.length) return '';
+  const Fact = ({ value }, i) => html`<b>${value}</b>${TimeCells(form, `factTimes.${i}.times`, value)}`;
+  if (showsTimes(form)) return Compound(form, 'choice_times', answers.factTimes.map(Fact));
+  return (
+    !isFixed(form, 'choice_times') &&
+    html`<button type="button" class="plain add" data-do="showTimes">${Icon('plus')}${t.showTimes}</button>`
+  );
 }
 
 function ValueRow(form, index, i) {
@@ -82,7 +91,8 @@ function ValueRow(form, index, i) {
         </span>`
       }
       ${values.length > 1 && !isStored && Remove(form, path, label)}
-    </div>`;
+    </div>
+    ${showsTimes(form) && TimeCells(form, `${path}.times`, values[i].name || label)}`;
 }
 
 function Choice(form, index) {

@@ -2,7 +2,17 @@
 /** @import { Campaign, Schemas } from './api-types.js' */
 import { adoptRevision, api, campaignPath, Problem, randomKey, revisionOf } from './api.js';
 import { readAdjusted } from './campaign-adjusted.js';
-import { definitionOf, difference, offerOf, PAGE_LISTS, PAGE_TEXTS, PAGE_VALUES, scheduleOf, stated, unclearList } from './editor-definition.js';
+import {
+  definitionOf,
+  difference,
+  offerOf,
+  PAGE_LISTS,
+  PAGE_TEXTS,
+  PAGE_VALUES,
+  scheduleOf,
+  stated,
+  unclearList,
+} from './editor-definition.js';
 import { correctedLimits } from './editor-limits.js';
 import { checkPublication } from './plan.js';
 import { description, isSame } from './rules.js';

@@ -6,6 +6,11 @@ const AFTER_CONFLICT = {
   en: 'Load the latest version. Your edits to texts and pictures stay, but you must redo those to settings and options.',
 };
 
+const NOT_A_TIME = {
+  ko: '실제로 있는 날짜와 시각을 2027-03-08 14:00처럼 연도부터 써 주세요.',
+  en: 'Enter a valid date and time with the year first, such as 2027-03-08 14:00.',
+};
+
 const ko = {
   ...questionWords.ko,
   title: '이벤트 만들기',
@@ -80,9 +85,7 @@ const ko = {
     limits: '한도 추가',
     require: '조건 추가',
   },
-  addTimes: '일정 따로 정하기',
-  whoseTimes: '일정을 따로 정할 항목',
-  timesOf: (name) => `${name} 일정`,
+  showTimes: '항목별 일정 정하기',
   addOf: (name) => `${name} 추가`,
   remove: '삭제',
   removeOf: (name) => `${name} 삭제`,
@@ -90,10 +93,19 @@ const ko = {
   editList: (name) => `${name} 목록 편집`,
   longList: (first, last, n) => `${first}부터 ${last}까지 ${n}개`,
   listLabel: '한 줄에 하나씩',
-  listHint: '수량이 다르면 "성수점, 30"처럼 쓰거나 엑셀의 두 열을 붙여 넣어 주세요.',
+  listHint: '수량이 다르면 "성수점, 30"처럼 써 주세요.',
   skippedRows: (names) => `제목이나 합계로 보이는 줄은 뺐습니다: ${names.join(', ')}`,
-  noQuantity: ({ name, max }) =>
-    `‘${name}’ 줄의 수량 ‘${max}’을(를) 읽을 수 없습니다. 숫자로 고치거나 줄을 지워 주세요.`,
+  noQuantities: '이 목록에서는 수량 열을 비워 주세요.',
+  columnsHint: (titles) =>
+    `엑셀에서 붙여 넣을 때 열 순서는 ${titles}입니다. 첫 줄에 이 제목을 쓰면 필요한 열만 넣어도 됩니다.`,
+  cellAt: ({ line, column, cell }) => `${line}행 ${column}열${cell && ` ‘${cell}’`}`,
+  cellErrors: {
+    name: '이름을 한 줄로 입력해 주세요.',
+    quantity: '수량을 쓰는 열입니다. 숫자로 고치거나 비워 주세요.',
+    time: NOT_A_TIME.ko,
+    header: '알 수 없거나 중복된 제목입니다. 위에 안내한 제목으로 바꾸거나 열을 지워 주세요.',
+    extra: '이 목록에서 쓰지 않는 열입니다. 값을 지워 주세요.',
+  },
   apply: '적용',
   nested: 'API로 정한 조합별 수량이 있습니다. 그대로 유지합니다.',
   upload: { picture: '이미지 올리기', logo: '로고 올리기' },
@@ -205,6 +217,7 @@ const ko = {
     `마지막 회차가 ${time}에 끝납니다. 종료 시각을 늦춰도 회차는 늘지 않습니다. 시각을 앞당기거나 비워 주세요.`,
   refusals: {
     taken: '이미 있는 ID입니다. 다른 ID를 입력해 주세요.',
+    not_a_time: NOT_A_TIME.ko,
     half_typed: '끝까지 입력하거나 모두 지워 주세요.',
     codes_missing: '번호가 수량보다 적습니다. 파일을 올리거나 수량을 줄여 주세요.',
     two_languages:
@@ -300,9 +313,7 @@ const en = {
     limits: 'Add a limit',
     require: 'Add a condition',
   },
-  addTimes: 'Give an option its own times',
-  whoseTimes: 'Option that gets its own times',
-  timesOf: (name) => `the times of ${name}`,
+  showTimes: 'Set times per option',
   addOf: (name) => `Add ${name.toLowerCase()}`,
   remove: 'Remove',
   removeOf: (name) => `Remove ${name}`,
@@ -310,10 +321,19 @@ const en = {
   editList: (name) => `Edit ${name.toLowerCase()} list`,
   longList: (first, last, n) => `${n} options, from ${first} to ${last}`,
   listLabel: 'One on each line',
-  listHint: 'For own quantities, write "Soho, 30", or paste two columns of a spreadsheet.',
+  listHint: 'For own quantities, write "Soho, 30".',
   skippedRows: (names) => `Left out as a header or a total: ${names.join(', ')}`,
-  noQuantity: ({ name, max }) =>
-    `The quantity "${max}" of "${name}" is no whole number. Correct it, or remove the row.`,
+  noQuantities: 'Leave the quantities of this list empty.',
+  columnsHint: (titles) =>
+    `From a spreadsheet, paste these columns: ${titles}. With these titles in the first line, you can leave columns out.`,
+  cellAt: ({ line, column, cell }) => `Line ${line}, column ${column}${cell && ` (“${cell}”)`}`,
+  cellErrors: {
+    name: 'Enter a name, on one line.',
+    quantity: 'This column is the quantity. Enter a whole number, or leave it empty.',
+    time: NOT_A_TIME.en,
+    header: 'This title is unknown or repeated. Use one of the titles above, or remove the column.',
+    extra: 'This list has no such column. Clear the cell.',
+  },
   apply: 'Apply',
   nested: 'This limit has quantities per combination from the API. They stay as they are.',
   upload: { picture: 'Upload a picture', logo: 'Upload a logo' },
@@ -426,6 +446,7 @@ const en = {
     `The last round ends on ${time}, and a later closing time adds no round. Choose an earlier time, or clear it.`,
   refusals: {
     taken: 'This ID is taken. Enter another one.',
+    not_a_time: NOT_A_TIME.en,
     half_typed: 'Complete this, or clear it.',
     codes_missing: 'There are fewer codes than coupons. Upload a file, or lower the quantity.',
     two_languages:

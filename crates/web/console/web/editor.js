@@ -3,29 +3,28 @@ import { ask, find, say } from './actions.js';
 import { api, campaignPath, optional, params, Problem } from './api.js';
 import { readAdjusted, readForCopy } from './campaign-adjusted.js';
 import { answersOf, copiedAnswers, newAnswers, newChoice, newCondition, newLimit, newValue } from './editor-answers.js';
-import { newTimes } from './editor-choice-times.js';
+import { hasTimes } from './editor-choice-times.js';
 import { readFile } from './editor-codes.js';
 import { read, write } from './editor-controls.js';
 import {
+  factTimesOf,
   FAIR_START_SECONDS,
   hasDatedSlots,
-  hasQuantity,
   hasRounds,
   isDivided,
   isDrawn,
-  listText,
-  parseTable,
   sumOfShares,
+  timeTargets,
 } from './editor-definition.js';
 import { questionOf } from './editor-form.js';
 import { uploadPicture } from './editor-picture.js';
 import { explain, finish, saveDraft } from './editor-publish.js';
-import { untimedTargets } from './editor-rows.js';
 import { planDraft, refusal, Work } from './editor-save.js';
 import { Kinds, loadEvents, offeredKinds, Past } from './editor-start.js';
+import { listText, parseTable, tableText } from './editor-table.js';
 import { Editor, jump, reflect } from './editor-view.js';
 import { words } from './editor-words.js';
-import { html, Select } from './html.js';
+import { html } from './html.js';
 import { addDays, daysBetween } from './rules-rounds.js';
 import { canOperate, mount } from './ui.js';
 
@@ -47,6 +46,7 @@ async function startWork(answers, campaign) {
   // What an earlier event has set there must not go unseen.
   if (answers.limits.length) work.openSections.add('more-limits');
   if (answers.require.length) work.openSections.add('more-audience');
+  if (timeTargets(answers).some(hasTimes)) work.openSections.add('times');
   if (answers.valid_from) work.openSections.add('more-schedule');
   return work;
 }
@@ -95,6 +95,7 @@ function change(t, work, apply) {
   const before = { start: answers.start, isDivided: isDivided(answers), total: sumOfShares(answers) };
   const neededPayment = needsPayment(answers);
   apply(answers);
+  answers.factTimes = factTimesOf(answers);
   if (!work.campaign && needsPayment(answers) !== neededPayment) answers.service_confirms = !neededPayment;
   if (isDivided(answers) && !before.isDivided) Object.assign(answers, { share: answers.stock, stock: '' });
   if (!isDivided(answers) && before.isDivided) answers.stock ||= answers.share || String(before.total);
@@ -194,42 +195,31 @@ function paste({ dataset }, t, { data: work }) {
   const isFirst = dataset.row === '0';
   const send = (fields) => {
     const known = new Map(choice.values.map((value) => [value.name, value]));
-    const { rows, skipped } = parseTable(fields.get('list'));
-    const unclear = isFirst && rows.find((row) => row.max && !hasQuantity(row));
-    if (unclear) throw refusal('list', 'invalid', { row: unclear });
-    const values = rows.map(({ name, max }) => ({ ...(known.get(name) ?? newValue()), name, max: isFirst ? max : '' }));
+    const { rows, skipped } = parseTable(fields.get('list'), isFirst);
+    const values = rows.map((row) => {
+      const old = known.get(row.name) ?? newValue();
+      return { ...old, ...row, times: { ...old.times, ...row.times } };
+    });
+    if (values.some(hasTimes)) work.openSections.add('times');
     work.skippedRows.set(choice, skipped);
     if (skipped.length) say(t.skippedRows(skipped));
     change(t, work, () => (choice.values = values.length ? values : [newValue()]));
   };
+  const listed = choice.values.filter(({ name }) => name);
   const body = html`
     <div class="field">
       <label for="list">${t.listLabel}</label>
-      <textarea id="list" name="list" rows="10" aria-describedby="list-hint"
-        >${listText(choice.values.filter(({ name }) => name))}</textarea>
-      <p class="hint" id="list-hint">${isFirst && t.listHint}</p>
+      <textarea id="list" name="list" rows="10" wrap="off" aria-describedby="list-hint"
+        >${work.openSections.has('times') ? tableText(listed, t.columns) : listText(listed)}</textarea>
+      <p class="hint" id="list-hint">${isFirst ? t.listHint : t.noQuantities} ${t.columnsHint(Object.values(t.columns).join(', '))}</p>
     </div>`;
   return ask({
     title: t.pasteList(choice.name),
     body,
     yes: t.apply,
     send,
-    explain: ({ more }) => t.noQuantity(more.row),
+    explain: (error) => `${t.cellAt(error)}: ${t.cellErrors[error.message]}`,
   });
-}
-
-async function addTimes(_, t, { data: work }) {
-  const rows = work.answers.choice_times;
-  const targets = untimedTargets(work.answers);
-  const options = targets.map(({ label }, i) => [String(i), label]);
-  const send = (fields) => change(t, work, () => rows.push(newTimes(targets[fields.get('target')])));
-  const isAdded = await ask({
-    title: t.whoseTimes,
-    body: Select('target', t.whoseTimes, options, '0'),
-    yes: t.apply,
-    send,
-  });
-  if (isAdded) find(`#form [name^="choice_times.${rows.length - 1}."]:enabled`)?.focus();
 }
 
 // Reloading the tab would lose what was typed.
@@ -244,7 +234,11 @@ async function loadLatest(_, t, page) {
 
 const actions = {
   loadLatest,
-  addTimes,
+  showTimes(_, t, { data: work }) {
+    work.openSections.add('times');
+    reflect(t, work);
+    (find('.time-cells input') ?? find('#choice_times')).focus();
+  },
   save: (_, t, page) => saveDraft(t, page.data),
   finish: (_, t, page) => finish(t, page.data),
   paste,
