@@ -740,7 +740,8 @@ await test('the question names the real end, a missing payment page, and only wh
   await fill(page, { '고객이 받는 것': '특가', 오픈일: '2099-08-03', '회차 수': 2, '종료 시각': '2099-08-10T22:00' });
   await press(page, '게시하기');
   await refusedAt(page, '종료 시각', '마지막 회차가 2099년 8월 3일(월) 낮 12시에 끝납니다');
-  equal((await summary(page))[1].includes('8월 3일(월) 낮 12시 종료'), true);
+  const [, period] = await summary(page);
+  equal(/8월 3일.* ~ .*낮 12시/.test(period), true, period);
   await pick(page, '매일');
   await field(page, '자정이 지나도 다음 회차까지 열기').check();
   await fill(page, { 종료일: '2099-08-04' });
