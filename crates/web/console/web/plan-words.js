@@ -90,9 +90,9 @@ const ko = {
       return (ends.length ? `쿠폰은 ${ends.join(', 늦어도 ')}에 만료됩니다.` : '쿠폰은 만료되지 않습니다.') + start;
     },
     redemptions: ({ units }) => `${count(units)}장까지만 사용할 수 있습니다.`,
-    opening_passed: ({ at }) => `오픈 시각(${timeWords(at)})이 이미 지났습니다. 날짜를 확인해 주세요.`,
-    end_passed: ({ at }) => `끝나는 시각(${timeWords(at)})이 이미 지나서 아무도 받을 수 없습니다.`,
-    coupons_end_early: ({ at }) =>
+    opening_passed: ({ at = '' }) => `오픈 시각(${timeWords(at)})이 이미 지났습니다. 날짜를 확인해 주세요.`,
+    end_passed: ({ at = '' }) => `끝나는 시각(${timeWords(at)})이 이미 지나서 아무도 받을 수 없습니다.`,
+    coupons_end_early: ({ at = '' }) =>
       `이벤트가 끝나기 전인 ${timeWords(at)}에 쿠폰이 만료되어, 그 뒤에는 아무도 받을 수 없습니다. 사용 기한을 늦춰 주세요.`,
     stock_unreachable: ({ units, stock }) =>
       `한도 때문에 ${count(stock)}장 중 ${count(units)}장만 나갈 수 있습니다. 전체 수량을 줄이거나 한도를 늘려 주세요.`,
@@ -159,9 +159,9 @@ const en = {
       return (ends.length ? `A coupon expires ${ends.join(', and at the latest ')}.` : 'Coupons never expire.') + start;
     },
     redemptions: ({ units }) => `Only ${counted(units, 'coupon')} can be used.`,
-    opening_passed: ({ at }) => `The opening (${timeWords(at)}) has passed. Check its date.`,
-    end_passed: ({ at }) => `The end (${timeWords(at)}) has passed, so nobody can win.`,
-    coupons_end_early: ({ at }) =>
+    opening_passed: ({ at = '' }) => `The opening (${timeWords(at)}) has passed. Check its date.`,
+    end_passed: ({ at = '' }) => `The end (${timeWords(at)}) has passed, so nobody can win.`,
+    coupons_end_early: ({ at = '' }) =>
       `Coupons expire on ${timeWords(at)}, before the event does. Nobody can win after that. Let them last longer.`,
     stock_unreachable: ({ units, stock }) =>
       `The limits let winners get only ${count(units)} of ${counted(stock, 'coupon')}. Lower the total, or raise the limits.`,
