@@ -115,7 +115,7 @@ await test('after a rush, the opening plays in slow motion, and the whole crowd 
   const opening = () => server.api('campaigns/rush/opening');
   // Presses are recorded a moment after their answers.
   await until(async () => (await opening()).presses.length >= 390);
-  const { presses, last_coupon: last } = await opening();
+  const { presses } = await opening();
   equal(
     [presses.filter(({ verdict }) => verdict === 'won').length, presses.length],
     [300, 390],
@@ -123,7 +123,9 @@ await test('after a rush, the opening plays in slow motion, and the whole crowd 
   );
   const page = await live('rush');
   await shown(page, '.live.film');
-  equal(await figure(page, 'hero'), (last.after_us / 1e6).toFixed(last.after_us < 1e7 ? 3 : 1));
+  const { started_at: start, sold_out_at: soldOutAt } = await server.api('campaigns/rush/live');
+  const seconds = (Date.parse(soldOutAt) - Date.parse(start)) / 1000;
+  equal(await figure(page, 'hero'), seconds.toFixed(seconds < 10 ? 3 : 1));
   const end = await figure(page, 'number');
   await page.getByRole('slider').press('Home');
   if ((await figure(page, 'number')) === end) throw new Error('the slider does not move the film');
@@ -131,6 +133,19 @@ await test('after a rush, the opening plays in slow motion, and the whole crowd 
   await press(page, '전체 고객');
   await shown(page, '.live.crowd');
   await inspect(page, 'live-crowd');
+  await page.finish();
+});
+
+await test('the first loser is late by the time since the last winner arrived, not since the log decided', async () => {
+  const page = await live('rush');
+  const missedBy = await page.evaluate(async () => {
+    const presses = [
+      { after_us: 1000, verdict: 'won' },
+      { after_us: 3000, verdict: 'sold_out' },
+    ];
+    return (await import('./opening.js')).filmOf({ presses, last_coupon: presses[0], each: 1 }, 5).missedBy;
+  });
+  equal(missedBy, 2);
   await page.finish();
 });
 

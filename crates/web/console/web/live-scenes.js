@@ -49,9 +49,9 @@ function waiting(canvas, t, data) {
 }
 
 function film(canvas, t, data, page) {
-  const { presses, end, until, miss } = data.film;
+  const { presses, end, until, miss, missedBy } = data.film;
   const { opens_at: opensAt, each } = data.opening;
-  const missLabel = presses[miss] && t.miss(presses[miss].number, presses[miss].at - end);
+  const missLabel = presses[miss] && t.miss(presses[miss].number, missedBy);
   const chart = () =>
     pressChart(canvas, {
       presses,

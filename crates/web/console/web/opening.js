@@ -19,7 +19,10 @@ export function filmOf({ last_coupon: last, presses, each, opens_at: opened, rec
   if (!last || presses.length < 2) return undefined;
   const dots = presses.map(({ after_us: us, number, verdict }) => ({ at: us / 1000, number, won: verdict === 'won' }));
   const miss = each === 1 ? dots.findIndex(({ at, won }) => !won && at >= last.after_us / 1000) : -1;
-  return { presses: dots, end, until: Math.max(end * 1.02, dots.at(-1).at), miss, from: from > opened && from };
+  // Both are times of arrival. The log's time of the last coupon can be later than that of the first loser.
+  const missedBy = dots[miss]?.at - last.after_us / 1000;
+  const until = Math.max(end * 1.02, dots.at(-1).at);
+  return { presses: dots, end, until, miss, missedBy, from: from > opened && from };
 }
 
 // The whole crowd, with a dot for many people. `won` is the number of winners.
