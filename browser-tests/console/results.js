@@ -221,9 +221,11 @@ await test('a week is shown by round, and a year with many stores by week', asyn
     365,
     Array.from({ length: 40 }, (_, n) => `매장 ${n + 1}`),
   );
+  json.values[0].won--;
   await page.setViewportSize(sizes.phone);
   await page.reload();
   await seen(page, '53주 중 1–7');
+  equal(await textOf(page.getByRole('rowheader').first()), '매장 1', 'stores keep their order');
   await seen(page, '점 하나는 약 10장');
   await page.getByRole('button', { name: '다음 주' }).click();
   await page.getByRole('columnheader', { name: /4월 26일 ~ .*5월 2일/ }).waitFor();

@@ -122,12 +122,12 @@ function Table(t, { campaign }, { corner, columns, rows, footer }) {
     </div>`;
 }
 
-// A long list of values begins with those that gave most coupons.
+// Only a long list of values has a search.
 function valuesOf({ results, page, matrix }) {
   const values = results.values.map((total) => ({ name: nameOf(page, total.value), total }));
   if (values.length <= ROWS) return values;
   const part = matrix.find.trim().toLowerCase();
-  return values.filter(({ name }) => name.toLowerCase().includes(part)).sort((a, b) => b.total.won - a.total.won);
+  return values.filter(({ name }) => name.toLowerCase().includes(part));
 }
 
 function ByRound(t, data, corner, rows) {
