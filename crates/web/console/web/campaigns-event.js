@@ -103,7 +103,7 @@ function Overview(t, data) {
     <div>
       <p class="under">${page.benefit && html`<b>${textOf(page.benefit)}</b><br>`}${sentence({ ...rules, limits }, page)}</p>
       ${Figures(t, c)}
-      ${c.ends_at && html`<p>${t.period}: ${periodText(c)}</p>`}
+      ${c.ends_at && html`<p class="period">${t.period}: ${periodText(c)}</p>`}
       ${Boolean(c.valid_from || c.valid_until || c.valid_days) && html`<p>${t.valid(rules)}</p>`}
       ${ChoiceTimes(data)}
       ${c.note && html`<p class="soft">${c.note}</p>`}

@@ -21,7 +21,8 @@ const TIMES = ['opens_at', 'closes_at', 'valid_from', 'valid_until'];
 function differenceWords({ field, from, to }) {
   const name = historyWords().settings[field];
   /** @param {(value: any) => string} show */
-  const step = (show) => `${name}: ${[from, to].map((value) => (value === null ? '–' : show(value))).join(' → ')}`;
+  const step = (show) =>
+    `${name}: ${(from === null ? [to] : [from, to]).map((value) => (value === null ? '–' : show(value))).join(' → ')}`;
   if (field === 'pace_per_minute') return `${paceWords().title}: ${paceText(from)} → ${paceText(to)}`;
   if (field === 'reopens_at') return typeof to === 'string' && `${name}: ${timeWords(to)}`;
   if (field === 'benefit' || field === 'title') return step((text) => textOf(text));
@@ -79,7 +80,7 @@ export function History({ campaign, changes, page }) {
     return html`
       <li>
         <time datetime="${entry.at}">${day(entry.at)} ${clockTime(entry.at, 0)}</time>
-        <b>${whatWords(entry, page)}${coupons}${why && ` · ${why}`}</b><span>${whoWords(entry)}</span>
+        <b>${whatWords(entry, page)}${coupons}${why && html`<small>${why}</small>`}</b><span>${whoWords(entry)}</span>
       </li>`;
   };
   return html`<ul class="log">${changes.toReversed().map(Line)}</ul>`;

@@ -19,11 +19,14 @@ const SORTABLE = 1000;
 const STATES = ['draft', 'scheduled', 'open', 'paused', 'sold_out', 'closed'];
 const ROW_ACTIONS = /** @type {const} */ ({ draft: 'publish', open: 'pause', paused: 'resume' });
 
+/** A draft that opens at once has no start yet. @param {Campaign} campaign @param {Summary} summary */
+const startOf = (campaign, summary) => (opensAtOnce(campaign) ? summary.started_at : campaign.opens_at);
+
 /** The value by which each column sorts. @satisfies {Record<string, (campaign: Campaign, summary: Summary) => string | number>} */
 const COLUMNS = {
   name: ({ title = '' }) => title,
   state: (campaign) => STATES.indexOf(stateOf(campaign)),
-  period: ({ opens_at: planned }, { started_at: start = planned }) => Date.parse(start) || Number.MAX_VALUE,
+  period: (campaign, summary) => Date.parse(startOf(campaign, summary) ?? '') || Number.MAX_VALUE,
   won: ({ won }) => won,
   rate: (_, { won, used }) => (won && used !== undefined ? used / won : -1),
 };
@@ -73,9 +76,9 @@ function RowAction(t, campaign) {
 }
 
 /** @param {Words} t @param {Campaign} campaign @param {Summary} summary */
-function Period(t, campaign, { started_at: start }) {
+function Period(t, campaign, summary) {
   const { next_opening: next } = campaign;
-  const text = periodText(opensAtOnce(campaign) && !campaign.draft ? { ...campaign, opens_at: start } : campaign);
+  const text = periodText({ ...campaign, opens_at: startOf(campaign, summary) });
   const round = next?.round ?? 0;
   return html`${text || t.whenPublished}${next && round > 1 && html`<small>${t.roundOpens({ round, at: next.at })}</small>`}`;
 }
@@ -93,7 +96,7 @@ const Row = (t, c, summary) => html`
   <tr>
     <th scope="row"><a href="${linkTo('', c.id)}">${c.title}</a><small>${textOf(summary.benefit)}</small></th>
     <td>${State(t, c)}${Stopped(c)}</td>
-    <td>${Period(t, c, summary)}</td>
+    <td class="period">${Period(t, c, summary)}</td>
     <td class="stock">
       <span><b>${count(c.won)}</b> / ${count(c.stock)}</span>
       <progress max="${c.stock}" value="${c.won}" aria-label="${t.won}: ${c.title}"></progress>

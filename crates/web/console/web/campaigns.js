@@ -72,8 +72,17 @@ async function more(button, t, page) {
   find(`tbody tr:nth-child(${known + 1}) a`)?.focus();
 }
 
+const hashWith = (change) => `#${new URLSearchParams({ ...Object.fromEntries(params()), ...change })}`;
+
 function narrow(change) {
-  location.hash = String(new URLSearchParams({ ...Object.fromEntries(params()), ...change }));
+  location.hash = hashWith(change);
+}
+
+// The column keeps the focus, so that a second press reverses the order.
+async function sort({ value }, t, page) {
+  history.replaceState(null, '', hashWith({ sort: value }));
+  await page.load();
+  find('[aria-sort] button')?.focus();
 }
 
 // By the name of the form.
@@ -113,7 +122,7 @@ mount({
     showTab,
     readCodes,
     filter: ({ value }) => narrow({ state: value }),
-    sort: ({ value }) => narrow({ sort: value }),
+    sort,
     tryAsCustomer,
   },
 });

@@ -87,7 +87,8 @@ const Heading = (t, data) => {
         <div class="row">
           <h1 tabindex="-1">${campaign.title}</h1><span class="tag">${stateWords(campaign.state)}</span>
         </div>
-        <p class="soft">${[campaign.ends_at && periodText(campaign), sentence(campaign, page)].filter(Boolean).join(' · ')}</p>
+        ${campaign.ends_at && html`<p class="period">${periodText(campaign)}</p>`}
+        <p class="soft">${sentence(campaign, page)}</p>
       </div>
       <div class="row">
         ${hasWinners(data) && Download(t.download, campaign.id)}
