@@ -88,11 +88,17 @@ export const sizes = {
   wall: { width: 1920, height: 1080 },
 };
 
+// The content security policy of each server, by its address.
+const policies = new Map();
+
 // Answers with the files of a folder instead of those in the binary, under the policy of the server.
 async function serveFromFolder(route) {
   const [root, name] = route.request().url().split('?')[0].split('/console/');
   const path = join(WEB, name.startsWith('vendor-') ? '../vendor' : '', name.includes('.') ? name : 'index.html');
-  const { 'content-security-policy': policy } = (await route.fetch({ url: `${root}/console/icon.svg` })).headers();
+  if (!policies.has(root)) {
+    policies.set(root, (await route.fetch({ url: `${root}/console/icon.svg` })).headers()['content-security-policy']);
+  }
+  const policy = policies.get(root);
   return route.fulfill(existsSync(path) ? { path, headers: { 'content-security-policy': policy } } : { status: 404 });
 }
 
