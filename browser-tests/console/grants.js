@@ -85,15 +85,22 @@ await test('support transfers a coupon to another customer', async () => {
 });
 
 await test('a sponsor gets a coupon for one store before the opening', async () => {
-  const [choices, limits] = [{ store: ['seongsu', 'yeonnam'] }, [{ per: ['store'], max: 5 }]];
+  const [choices, limits] = [{ store: ['yeonnam', 'seongsu'] }, [{ per: ['store'], max: 5 }]];
   const times = { opens_at: '2099-01-01T00:00:00Z', valid_days: 7 };
-  await create(server, { id: 'soon', title: '곧 오픈', stock: 9, choices, limits, ...times });
+  const names = { seongsu: '성수점', yeonnam: '연남점' };
+  await create(server, { id: 'soon', title: '곧 오픈', stock: 9, choices, limits, ...times }, { names });
   const page = await at('campaigns#campaign=soon&tab=stock');
   await press(page, '직접 발급');
   const dialog = page.getByRole('dialog');
   await field(dialog, '고객 ID').fill('sponsor');
-  await dialog.getByRole('combobox').last().selectOption('yeonnam');
+  const store = dialog.getByRole('combobox', { name: '매장' });
+  equal(await store.locator('option').allTextContents(), ['선택해 주세요', '연남점', '성수점']);
   await press(dialog, '다음');
+  equal(await store.evaluate((menu) => menu.matches(':invalid:focus')), true, 'the dialog asks for the store');
+  await inspect(page, 'grant-store');
+  await store.selectOption('yeonnam');
+  await press(dialog, '다음');
+  await see(dialog, '매장: 연남점');
   await see(dialog, '이벤트가 시작되기 전에 이 쿠폰의 기한이 끝납니다');
   await press(dialog, '직접 발급');
   await see(page, '담당자가 발급한 쿠폰입니다');

@@ -96,7 +96,7 @@ await test('a list of customers comes back with links that win, and links are wi
   await lacks(page, 'undefined');
   await inspectBoth(page, 'links');
   await page.goto(`${server.url}/console/campaigns#campaign=gift&tab=history`);
-  await see(page, /개인 링크 생성 · \d/);
+  await see(page, /개인 링크 생성·내려받기 · \d/);
   await page.goto(`${server.url}/console/attention`);
   for (const text of ['개인 링크 생성', '개인 링크 폐기']) await see(page, text);
   await page.finish();
