@@ -3,6 +3,7 @@ import { nameOf } from './campaign-texts.js';
 import { dayWords, hourWords } from './dates.js';
 import { count, html, Switch } from './html.js';
 import { Dots, largestOf, Legend, Pager, rateOf, Search, startOfDay, unitFor } from './results-parts.js';
+import { keyName } from './rules.js';
 import { day, span } from './times.js';
 
 // Columns and rows on one page.
@@ -167,7 +168,7 @@ export function Tables(t, data) {
   // The server leaves out the cells of a very large table. Then each axis has a table of its own.
   const ByValue = hasRounds && results.cells ? ByRound : WithoutRounds;
   return html`
-    ${ByValue(t, data, nameOf(page, results.by), rows)}
+    ${ByValue(t, data, keyName(results.by, page), rows)}
     ${values.length > ROWS && Pager(t, 'rows', { first: matrix.rows, size: ROWS, total: values.length })}
     ${hasRounds && !results.cells && ByRound(t, data, t.round, whole)}`;
 }
@@ -195,8 +196,8 @@ function summary(t, data) {
 
 export function Matrix(t, data) {
   const { campaign, results, page, matrix } = data;
-  const axes = Object.keys(campaign.choices ?? {}).map((name) => [name, nameOf(page, name)]);
-  const axis = results.by && nameOf(page, results.by);
+  const axes = Object.keys(campaign.choices ?? {}).map((name) => [name, keyName(name, page)]);
+  const axis = results.by && keyName(results.by, page);
   return html`
     <div class="heading">
       <div><h2>${t.matrix(results.rounds.length > 0, axis)}</h2><p class="soft">${summary(t, data)}</p></div>
