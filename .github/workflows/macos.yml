@@ -1,4 +1,4 @@
-# Dibs publishes no package for macOS, so a release does not wait for this workflow.
+# The archive for macOS is optional, so a release does not wait for this workflow.
 name: macos
 
 on:

@@ -86,6 +86,10 @@ jobs:
             docker push "$image-$architecture"
           done
           docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
+          # A pre-release has a hyphen, as in v0.5.0-rc.1.
+          if [[ $GITHUB_REF_NAME != *-* ]]; then
+            docker buildx imagetools create --tag "${image%:*}:latest" "$image"
+          fi
           { deploy/release-notes "$GITHUB_REF_NAME"; echo; echo "Image: $image"; } >notes.md
       # Writes the settings with which Maven logs in to the server `github`.
       - uses: actions/setup-java@v5
@@ -104,7 +108,36 @@ jobs:
           mkdir files
           cp built/*/target/package/*.{deb,tar.gz} built/amd64/target/package/*.tgz clients/java/*/target/dibs-*.jar files/
           (cd files && sha256sum dibs* >SHA256SUMS)
-          gh release create "$GITHUB_REF_NAME" --verify-tag --title "Dibs ${GITHUB_REF_NAME#v}" --notes-file notes.md files/*
+          flags=(--verify-tag --title "Dibs ${GITHUB_REF_NAME#v}" --notes-file notes.md)
+          if [[ $GITHUB_REF_NAME == *-* ]]; then flags+=(--prerelease); fi
+          gh release create "$GITHUB_REF_NAME" "${flags[@]}" files/*
+
+  # Adds its archive to the finished release, so it cannot block it.
+  macos:
+    needs: publish
+    runs-on: macos-15
+    timeout-minutes: 60
+    continue-on-error: true
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - name: Install the compiler of rust-toolchain.toml
+        run: rustup toolchain install
+      - name: Build and use the program
+        run: cargo run --release --locked -- demo
+      - name: Publish the archive
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          name=dibs-${GITHUB_REF_NAME#v}-aarch64-macos
+          mkdir "$name"
+          cp target/release/dibs LICENSE deploy/THIRD-PARTY-NOTICES.txt "$name/"
+          tar -czf "$name.tar.gz" "$name"
+          shasum -a 256 "$name.tar.gz" >"$name.sha256"
+          gh release upload "$GITHUB_REF_NAME" --clobber "$name.tar.gz" "$name.sha256"
 
   npm:
     needs: publish
@@ -125,4 +158,5 @@ jobs:
           tar -xzf target/package/dibs-client-*.tgz
           cd package
           npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
-          npm publish --access public
+          if [[ $GITHUB_REF_NAME == *-* ]]; then tag=next; else tag=latest; fi
+          npm publish --access public --tag "$tag"
