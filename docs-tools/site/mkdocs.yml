@@ -1,0 +1,137 @@
+site_name: Dibs
+site_url: !ENV [SITE_URL, 'http://127.0.0.1:8000/']
+docs_dir: ../../docs
+hooks: [hooks.py]
+# There is no `repo_url`, because each page would then call GitHub's API.
+
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+theme:
+  name: material
+  custom_dir: theme
+  font: false
+  logo: assets/icon.svg
+  favicon: assets/icon.svg
+  features: [navigation.tabs, navigation.prune, navigation.footer, content.code.copy, search.highlight]
+  palette:
+    - { media: '(prefers-color-scheme: light)', scheme: default, primary: black }
+    - { media: '(prefers-color-scheme: dark)', scheme: slate, primary: black }
+extra_css: [assets/manual.css]
+extra_javascript: [{ path: assets/search.js, type: module }]
+
+markdown_extensions:
+  - attr_list
+  - sane_lists
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - pymdownx.tasklist
+  - toc: { permalink: true }
+
+plugins:
+  - search:
+      # The search matches the start of a word, so 쿠폰 finds 쿠폰을. Punctuation must not hide that start.
+      separator: '[\s\-,.:;!?=/()\[\]{}"·]+'
+      pipeline: [stopWordFilter]
+  - i18n:
+      reconfigure_search: false
+      languages:
+        - { locale: en, name: English, default: true }
+        - locale: ko
+          name: 한국어
+          nav_translations:
+            Start: 시작하기
+            Integrate: 연동하기
+            Run an event: 이벤트 진행하기
+            Operate: 서버 운영하기
+            Look up: 찾아보기
+            Routes: API(영어)
+            Commands: 명령(영어)
+            Details: 세부 규칙
+            Decisions: 설계 결정(영어)
+
+nav:
+  - Start:
+      - README.md
+      - tutorial.md
+      - concepts.md
+      - install.md
+      - from-redis-and-kafka.md
+  - Integrate:
+      - first-coupon.md
+      - java.md
+      - api.md
+      - event-page.md
+      - ledger.md
+      - events.md
+      - intake.md
+      - saga.md
+      - relay.md
+      - testing.md
+  - Run an event:
+      - console.md
+      - recipes.md
+      - limits.md
+      - draw.md
+      - pace.md
+      - checklist.md
+      - grants.md
+      - changes.md
+      - brakes.md
+  - Operate:
+      - deployment.md
+      - operations.md
+      - crowd.md
+      - database-log.md
+      - cluster.md
+      - scale.md
+      - backup.md
+      - disaster-recovery.md
+      - upgrading.md
+      - privacy.md
+      - dead-letters.md
+      - reconcile.md
+  - Look up:
+      - reference/README.md
+      - Routes:
+          - reference/api.md
+          - reference/api-campaigns.md
+          - reference/api-claims.md
+          - reference/api-coupons.md
+          - reference/api-events.md
+          - reference/api-sagas.md
+          - reference/api-dead-letters.md
+          - reference/api-keys.md
+          - reference/api-operations.md
+          - reference/api-console.md
+          - reference/api-types.md
+      - Commands:
+          - reference/commands.md
+          - reference/commands-server.md
+          - reference/commands-campaigns.md
+          - reference/commands-operations.md
+          - reference/commands-kafka.md
+      - Details:
+          - reference/http-details.md
+          - reference/size-limits.md
+          - reference/campaign-rules.md
+          - reference/campaign-validation.md
+          - reference/customer-lists.md
+          - reference/browser-client.md
+          - reference/ledger.md
+          - reference/configuration.md
+          - reference/metrics.md
+          - reference/recovery.md
+          - reference/data-tools.md
+          - reference/personal-data.md
+          - reference/compatibility.md
+      - kafka-compatibility.md
+      - kafka-tools.md
+      - failure-model.md
+      - benchmarks.md
+  # hooks.py adds the pages of this index to the last section.
+  - Decisions:
+      - decisions/README.md
