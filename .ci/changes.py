@@ -24,6 +24,8 @@ CRATES = {
     " cluster-faults cluster-migration client-failover truncation apache-kafka",
     "saga": "docs kafka-clients fresh-seeds",
     "server dibs": "reference databases java crash docs failover cluster-migration deploy packages",
+    # The formats that old and new nodes share.
+    "model decide ledger cluster": "upgrade mariadb-upgrade",
     # The code that generated cases check.
     "model decide cases sim log broker flow ledger coupon audit saga backup takeover erasure sheets routes server"
     " dibs": "all-cases",
@@ -31,7 +33,9 @@ CRATES = {
 # Patterns of other paths, and their stages. Every pattern that matches counts.
 PATHS = {
     # Rust tests check the links and the snippets of all pages.
-    "*.md docs/*": "tests docs",
+    "*.md docs/*": "tests docs site",
+    "docs-tools/site/* browser-tests/site/*": "site",
+    ".ci/last-release": "upgrade mariadb-upgrade",
     "docs/reference/* docs-tools/reference/*": "reference",
     "README.md .ci/tests/* .github/*": "self-test",
     "Cargo.lock deny.toml": f"{RUST} licences databases advisories macos",
@@ -39,7 +43,7 @@ PATHS = {
     "examples/*": "tests examples",
     "clients/*": "tests java examples",
     "fuzz/*": "fuzz",
-    "browser-tests/console/*": "console event-page pictures",
+    "browser-tests/console/*": "console event-page pictures site",
     "browser-tests/event-page/*": "event-page",
     "docs-tools/commands/*": "docs",
     "interop/openapi/*": "openapi openapi-all-cases",

@@ -6,6 +6,7 @@ dependencies again.
 
 import os
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 from runner import Stage, main
@@ -13,6 +14,7 @@ from runner import Stage, main
 MINUTE = 60
 DEBUG = '"$CARGO_TARGET_DIR/debug/dibs"'
 RELEASE = '"$CARGO_TARGET_DIR/release/dibs"'
+LAST_RELEASE = '"$CARGO_TARGET_DIR/last-release/dibs"'
 # These JVMs end before the optimising compiler pays off.
 SHORT_JVM = "JAVA_TOOL_OPTIONS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC'"
 DATABASES = ("postgresql", "mariadb")
@@ -30,6 +32,12 @@ def experiment(name: str, arguments: str, minutes: int, *packages: str, is_gate:
     """A fault experiment of xtask with the debug build."""
     needs = ("programs", "system", *(("kafka-jars",) if "java" in packages else ()))
     return Stage(name, xtask(f"{arguments} --binary {DEBUG}"), minutes * MINUTE, is_gate, needs, packages)
+
+
+def upgrade(name: str, arguments: str, database: str) -> Stage:
+    """A rolling upgrade from the last release, under load."""
+    stage = experiment(name, f"{arguments} --quick --upgrade-from {LAST_RELEASE}", 15, database)
+    return replace(stage, needs=(*stage.needs, "last-release"))
 
 
 def debug_suite(name: str, command: str, minutes: int, *packages: str, is_background: bool = False) -> Stage:
@@ -91,6 +99,7 @@ STAGES = (
         packages=("promtool",),
         is_background=True,
     ),
+    Stage("site", "browser-tests/site/run", 15 * MINUTE, True, ("system",), (*BROWSER, "venv"), is_background=True),
     Stage("format", "cargo fmt --all --check", 5 * MINUTE, is_gate=True),
     # The first command of the README. A shell of macOS allows so few open files.
     Stage("demo", "ulimit -Sn 256; cargo run --locked -- demo", 30 * MINUTE, is_gate=True),
@@ -159,6 +168,9 @@ STAGES = (
     experiment("cluster-faults", "failover nodes", 120, "e2fsprogs", "iproute2", *CLUSTER),
     experiment("database-faults", "failover database", 30, "postgresql"),
     experiment("mariadb-faults", "failover database --kind mariadb", 30, "mariadb"),
+    Stage("last-release", ".ci/last-release", 30 * MINUTE),
+    upgrade("upgrade", "failover database", "postgresql"),
+    upgrade("mariadb-upgrade", "failover database --kind mariadb", "mariadb"),
     experiment("cluster-migration", "failover migration", 25, *CLUSTER),
     experiment("cluster-erasure", "failover erasure", 25, *CLUSTER),
     Stage("client-failover", xtask("failover client"), 25 * MINUTE, False, ("programs", "kafka-jars"), ("venv",)),

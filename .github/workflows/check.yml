@@ -34,6 +34,8 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
+          # The stage last-release builds an earlier commit.
+          fetch-depth: ${{ env.STAGES == '' && 1 || 0 }}
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
