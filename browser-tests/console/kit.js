@@ -38,7 +38,7 @@ export function equal(found, expected, what = '') {
   if (a !== b) throw new Error(`${what}: found ${a}, expected ${b}`);
 }
 
-// A server with a temporary data folder. `api` calls it with the admin key, if it has one.
+// A server with a temporary data directory. `api` calls it with the admin key, if it has one.
 export async function serve(args = [], key) {
   const folder = mkdtempSync(join(tmpdir(), 'dibs-console-'));
   const all = ['serve', '--data', folder, '--listen', '127.0.0.1:0', ...args, ...(key ? ['--admin-key', key] : [])];

@@ -38,7 +38,7 @@ async function find(page, text, verdict) {
   await heading(page, verdict);
 }
 
-// A server on an existing data folder.
+// A server on an existing data directory.
 async function serveFolder(data) {
   const args = ['serve', '--data', data, '--listen', '127.0.0.1:0'];
   const child = spawn(process.env.DIBS, args, { stdio: ['ignore', 'pipe', 'ignore'] });

@@ -155,7 +155,7 @@ export const words = {
     perCoupon: (n) => `One dot is ${count(n)} coupons.`,
     fullDots: 'Full dots won.',
     watching: 'People waiting',
-    checks: 'Checks before opening',
+    checks: 'Pre-launch checks',
     allGood: (n) => `${n} of ${n} good`,
     someBad: (bad) => `${bad} to look at`,
     clock: 'This clock and the server’s differ by',
