@@ -112,7 +112,7 @@ for (const size of ['desk', 'phone']) {
     equal(campaign.limits[0], { max: { '*': 20, 연남점: 30 }, per: ['store', 'round'] });
     equal(
       [offer.conditions, offer.names, offer.color],
-      [['매장 주문 시', '레귤러 사이즈'], { store: '매장' }, '#d6284b'],
+      [['매장 주문 시', '레귤러 사이즈'], { store: { ko: '매장', en: 'Store' } }, '#d6284b'],
     );
     equal(offer.description.ko, '매일 오전 10시 · 하루 선착순 50명 · 1인 하루 1장 · 2099년 3월 15일(일)까지');
     equal((await fetch(`${server.url}/dibs-picture-${offer.picture}`)).headers.get('content-type'), 'image/jpeg');

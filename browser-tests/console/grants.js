@@ -66,7 +66,7 @@ await test('support transfers a coupon to another customer', async () => {
   await page.unroute(dryRun);
   await field(dialog, '새 쿠폰을 받을 고객 ID').fill('lee');
   await press(dialog, '다음');
-  for (const text of ['새 쿠폰은 2099년 3월 15일', '기존 쿠폰의 기한은 2099년 3월 15일']) await see(dialog, text);
+  for (const text of ['새 쿠폰은 2099년 3월 15일', '취소되는 쿠폰의 기한은 2099년 3월 15일']) await see(dialog, text);
   await see(dialog, '발급 사유: 양도');
   await inspect(page, 'grant-confirmation');
   await press(dialog, '재발급');

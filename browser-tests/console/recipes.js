@@ -123,7 +123,10 @@ function timeOf(time) {
   const hours = hour < 12 ? `오전 ${hour}` : hour === 12 ? '낮 12' : `오후 ${hour - 12}`;
   return `${dayOf(time)} ${hours}시${minute ? ` ${minute}분` : ''}`;
 }
-function periodOf({ opens_at: start, ends_at: end, rounds }) {
+// Claims for time slots end with the last slot.
+const endOf = ({ ends_at: end, choice_times: times }) => end ?? Object.values(times?.slot ?? {}).at(-1)?.valid_until;
+function periodOf(campaign) {
+  const [{ opens_at: start, rounds }, end] = [campaign, endOf(campaign)];
   const from = Date.parse(start) > 0 ? (rounds?.daily ? dayOf : timeOf)(start) : undefined;
   const to = end && (clockOf(end) === '00:00:00' ? dayOf(Date.parse(end) - 1) : timeOf(end));
   return from && to ? `${from} ~ ${to}` : to ? `${to}까지` : from && `${from}부터`;
@@ -141,7 +144,7 @@ const SCREENS = {
     `campaigns#campaign=${campaign.id}`,
     {
       '.figure:first-child dd': [`${campaign.won}/ ${campaign.stock}`],
-      '.period': campaign.ends_at ? [`기간: ${periodOf(campaign)}`] : [],
+      '.period': endOf(campaign) ? [`기간: ${periodOf(campaign)}`] : [],
     },
   ],
   history: ({ campaign, changes }) => [
@@ -162,7 +165,7 @@ const SCREENS = {
       `results#campaign=${campaign.id}`,
       {
         '#funnel > :nth-last-child(-n + 3) b': [`${total.won}장`, `${total.used}장`, rateOf(total)],
-        '.period': campaign.ends_at ? [periodOf(campaign)] : [],
+        '.period': endOf(campaign) ? [periodOf(campaign)] : [],
         '.matrix tbody th': order ?? ['전체'],
         '.matrix tbody td:last-child': rows.map(rateOf),
       },

@@ -563,7 +563,19 @@ await test('a daily event names its days and hours, and the time until which cla
   const page = await visit('reader', 'none');
   for (const [id, rounds, ...expected] of [
     ['week', { at: [10, 11, 12].map(opening) }, '부터', '매일 오전 10시'],
-    ['weekdays', { daily: ['10:00'], zone: 'Asia/Seoul', midnight_zone: 'Asia/Seoul', from: '2099-03-10', days: 6, weekdays: ['fri', 'thu', 'tue'] }, ' ~ 2099년 3월 13일(금)', '매주 화·목·금 오전 10시'],
+    [
+      'weekdays',
+      {
+        daily: ['10:00'],
+        zone: 'Asia/Seoul',
+        midnight_zone: 'Asia/Seoul',
+        from: '2099-03-10',
+        days: 6,
+        weekdays: ['fri', 'thu', 'tue'],
+      },
+      ' ~ 2099년 3월 13일(금)',
+      '매주 화·목·금 오전 10시',
+    ],
     [
       'twice',
       { daily: ['10:00', '14:00'], zone: 'Asia/Seoul', from: '2099-03-10', days: 2 },

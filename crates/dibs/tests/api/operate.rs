@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::{
     contract::Api,
-    server::{ADMIN_KEY, Server, dibs_command, wait_until},
+    server::{ADMIN_KEY, Server, dibs_command, run_dibs, wait_until},
 };
 
 fn pause(server: &Server, campaign: &str, key: &str) -> u16 {

@@ -85,6 +85,8 @@ fn a_campaign_sells_out_when_its_last_free_unit_goes() {
         [&read(&api, "/live")["sold_out_at"], &history(&api, "sold_out")[0]["at"], &person["sold_out_at"]],
         [&last; 3]
     );
+    assert_eq!(read(&api, "/live")["sold_out_units"], 2);
+    assert_eq!(read(&api, "/winners?find=park")["winners"][0]["replaced_by_rank"], 4);
     wait_until("the last attempt is recorded", || {
         read(&api, "/opening")["last_coupon"]["after_us"].as_u64().filter(|us| *us > 50_000_000)
     });

@@ -215,6 +215,8 @@ pub struct Live {
     pub last_win_at: Option<Time>,
     /// When the last free unit went, by the log. Only with `all_taken`.
     pub sold_out_at: Option<Time>,
+    /// The units that were won by then. Grants can have added more since.
+    pub sold_out_units: Option<u64>,
     /// Open event streams of this campaign on this node.
     pub watching: usize,
     /// Absent if attempts are not recorded, or if the campaign opened before this node started.

@@ -149,6 +149,8 @@ pub struct Winner {
     pub cancel_reason: Option<CancelReason>,
     /// Present if staff have granted it.
     pub grant_reason: Option<GrantReason>,
+    /// The coupon that staff have issued in its place.
+    pub replaced_by_rank: Option<u32>,
     /// The key that has redeemed or cancelled the coupon.
     pub api_key: Option<String>,
 }

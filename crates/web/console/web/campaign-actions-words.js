@@ -1,6 +1,7 @@
 // Texts of the dialogs that act on a campaign.
 import { timeWords } from './dates.js';
 import { count } from './html.js';
+import { firstOpening } from './rules-rounds.js';
 
 // The stock also has what earlier rounds have left, and a limit can keep that from everybody.
 const koLeft = ({ round, remaining }) =>
@@ -40,7 +41,7 @@ const ko = {
       '링크가 열리고, 고객이 이벤트 페이지를 볼 수 있습니다.',
       hasOpened
         ? '지금 바로 오픈합니다. 첫 당첨자가 나오면 바꿀 수 없는 설정이 있습니다.'
-        : `${timeWords(c.opens_at)}에 열립니다.`,
+        : `${timeWords(firstOpening(c))}에 열립니다.`,
     ],
   },
   delete: {
@@ -79,7 +80,7 @@ const ko = {
     effects: (c, { hasOpened, until }) => [
       until && koReopens(until),
       c.reopens_at && '앞당기면 이미 열어 둔 페이지에는 몇 분 늦게 반영될 수 있습니다.',
-      !until && !hasOpened && `예정대로 ${timeWords(c.opens_at)}에 열립니다.`,
+      !until && !hasOpened && `예정대로 ${timeWords(firstOpening(c))}에 열립니다.`,
       !until && hasOpened && (c.rounds ? '회차 일정에 따라 다시 신청을 받습니다.' : '지금부터 다시 신청을 받습니다.'),
       `${koLeft(c)}을 발급합니다.`,
     ],
@@ -156,7 +157,7 @@ const en = {
       'Its link starts to work, and customers can see its page.',
       hasOpened
         ? 'It opens at once. Some settings are fixed from the first win on.'
-        : `It opens on ${timeWords(c.opens_at)}.`,
+        : `It opens on ${timeWords(firstOpening(c))}.`,
     ],
   },
   delete: {
@@ -195,7 +196,7 @@ const en = {
     effects: (c, { hasOpened, until }) => [
       until && enReopens(until),
       c.reopens_at && 'Pages that are open can take some minutes to notice an earlier time.',
-      !until && !hasOpened && `It opens as planned, on ${timeWords(c.opens_at)}.`,
+      !until && !hasOpened && `It opens as planned, on ${timeWords(firstOpening(c))}.`,
       !until &&
         hasOpened &&
         (c.rounds ? 'Customers can claim again while a round is open.' : 'Customers can claim again at once.'),

@@ -9,6 +9,7 @@ import { html, Icon, Select } from './html.js';
 import { checkPublication } from './plan.js';
 import { listedIn } from './rules-limits.js';
 import { localTime } from './rules-rounds.js';
+import { firstOpening } from './rules-rounds.js';
 import { description, hasGeneratedDescription, keyName } from './rules.js';
 
 const MAX_UNITS = 1_000_000_000;
@@ -126,7 +127,7 @@ export async function askTo(action, id) {
   const t = all[question];
   const form = forms[question]?.(t, campaign, page);
   const before = action === 'restock' && (await readAdjusted(campaign, true));
-  const hasOpened = !(Date.parse(campaign.opens_at) > serverNow());
+  const hasOpened = !(Date.parse(firstOpening(campaign)) > serverNow());
   // A repeated command has the same key, so it happens once.
   const key = randomKey();
   /** @type {{ until?: string }} */

@@ -16,7 +16,7 @@ import { timeWords } from './dates.js';
 import { count, Figure, html, Icon } from './html.js';
 import { paceText, paceWords } from './pace-words.js';
 import { limitsAfter } from './rules-limits.js';
-import { periodText } from './rules-rounds.js';
+import { firstOpening, periodText, shownSchedule } from './rules-rounds.js';
 import { choiceTimeWords, sentence } from './rules.js';
 import { StoreSection } from './stores-left.js';
 import { canOperate } from './ui.js';
@@ -42,7 +42,8 @@ export function State(t, campaign) {
 }
 
 /** Between rounds, people ask for the next opening. @param {Words} t @param {Campaign} campaign */
-function opening(t, { opens_at: first, draft, next_opening: next }) {
+function opening(t, campaign) {
+  const [{ draft, next_opening: next }, first] = [campaign, firstOpening(campaign)];
   if (next?.round && next.round > 1) return t.roundOpens({ round: next.round, at: next.at });
   if (next && Date.parse(next.at) > Date.parse(first)) return timeWords(next.at);
   return Date.parse(first) > 0 ? timeWords(first) : draft ? t.whenPublished : t.atOnce;
@@ -103,7 +104,7 @@ function Overview(t, data) {
     <div>
       <p class="under">${page.benefit && html`<b>${textOf(page.benefit)}</b><br>`}${sentence({ ...rules, limits }, page)}</p>
       ${Figures(t, c)}
-      ${c.ends_at && html`<p class="period">${t.period}: ${periodText(c)}</p>`}
+      ${shownSchedule(c).closes_at && html`<p class="period">${t.period}: ${periodText(c)}</p>`}
       ${Boolean(c.valid_from || c.valid_until || c.valid_days) && html`<p>${t.valid(rules)}</p>`}
       ${ChoiceTimes(data)}
       ${c.note && html`<p class="soft">${c.note}</p>`}

@@ -34,6 +34,7 @@ function differenceWords({ field, from, to }) {
 function whatWords({ change, units, imported, removed, per = {}, changes: fields = [], coupons = [], outcome }, page) {
   const t = historyWords();
   if (fields.some(({ field, to }) => field === 'draft' && !to)) return t.changes.publish;
+  if (fields.some(({ field }) => field === 'for_test')) return t.changes.test_link;
   const amount = units ?? imported ?? removed;
   const settings = ['change', 'page', 'pause'].includes(change) ? fields.map(differenceWords) : [];
   const unnamed = change !== 'pause' && settings.filter((text) => !text).length;

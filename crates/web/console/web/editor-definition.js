@@ -8,7 +8,10 @@ import { hasQuantity, parseList } from './editor-table.js';
 import { description, isSame, sum } from './rules.js';
 
 const AT_ONCE = new Date(0).toISOString();
-const CHOICE_KEYS = new Map(Object.entries({ 매장: 'store', Store: 'store', 상품: 'item', Item: 'item' }));
+const CHOICE_NAMES = { store: { ko: '매장', en: 'Store' }, item: { ko: '상품', en: 'Item' } };
+const CHOICE_KEYS = new Map(
+  Object.entries(CHOICE_NAMES).flatMap(([key, { ko, en }]) => [ko, en].map((name) => [name, key])),
+);
 export const PERIOD_DAYS = { day: 1, week: 7 };
 export const PERSON_FACTS = ['device', 'card', 'address'];
 export const PAGE_TEXTS = { benefit: 'benefit', title: 'pageTitle', shop: 'shop', description: 'description' };
@@ -320,7 +323,10 @@ const isTranslated = (text) => typeof text === 'object' && Object.keys(text).len
 
 // Whether the page has texts in a language that the form does not show.
 export const hasOtherLanguage = ({ page }) =>
-  [...Object.keys(PAGE_TEXTS), ...PAGE_LISTS].flatMap((field) => page[field] ?? []).some(isTranslated);
+  [...Object.keys(PAGE_TEXTS), ...PAGE_LISTS]
+    .filter((field) => field !== 'description')
+    .flatMap((field) => page[field] ?? [])
+    .some(isTranslated);
 
 // The lines of a list, and for each the stored text that it comes from. An edited line has one only if no other line has moved.
 function linesOf(answers, field) {
@@ -349,7 +355,11 @@ export function offerOf(answers) {
     if (name.trim() !== (textOf(names[key], lang) || key)) names[key] = edited(names[key], name.trim());
   };
   for (const choice of answers.choices) {
-    if (choice.name !== choice.defaultName) rename(choiceKey(choice), choice.name);
+    const key = choiceKey(choice);
+    if (choice.name !== choice.defaultName) {
+      if (CHOICE_KEYS.get(choice.name) === key) names[key] ??= CHOICE_NAMES[key];
+      rename(key, choice.name);
+    }
     for (const value of namedValues(choice)) rename(valueKey(value), value.name);
   }
   /** @type {any} */

@@ -14,6 +14,7 @@ import { refusal } from './editor-save.js';
 import { exitOf, reflect, showProblem } from './editor-view.js';
 import { count, html } from './html.js';
 import { Plan, rejectErrors } from './plan.js';
+import { firstOpening } from './rules-rounds.js';
 import { choiceTimeWords, details, sentence } from './rules.js';
 import { me } from './ui.js';
 
@@ -96,7 +97,7 @@ export async function saveDraft(t, work) {
 }
 
 function publicationEffects(t, work, campaign) {
-  const opening = Date.parse(campaign.opens_at);
+  const opening = Date.parse(firstOpening(campaign));
   return [
     opening > serverNow() ? t.effects.opens(timeWords(opening)) : t.effects.opensNow,
     t.effects.issues(count(work.outline?.terms.find(({ kind }) => kind === 'units').value.units ?? campaign.stock)),

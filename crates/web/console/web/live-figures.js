@@ -38,9 +38,9 @@ export const moments = {
       chart: t.openChart(won, stock),
     };
   },
-  film(t, { film, live: { campaign } }) {
+  film(t, { film, live: { sold_out_units: units } }) {
     const [value, unit] = span(film.end);
-    return { label: t.gone(campaign.won), value, unit, chart: t.goneChart(campaign.won, spanText(film.end)) };
+    return { label: t.gone(units), value, unit, chart: t.goneChart(units, spanText(film.end)) };
   },
   crowd: (t, { crowd, live: { campaign } }) => ({
     label: (crowd.isCut ? t.pressedFirst : t.pressed)(crowd.total),
@@ -57,11 +57,11 @@ export const moments = {
     }
     const [value, unit] = span(after);
     return {
-      label: t.gone(won),
+      label: t.gone(live.sold_out_units),
       value,
       unit,
       lead: ['', isComplete(opening, live.sold_out_at) && t.unrecorded],
-      chart: t.goneChart(won, spanText(after)),
+      chart: t.goneChart(live.sold_out_units, spanText(after)),
     };
   },
   behind: (t, { live: { campaign, ledger } }) => ({

@@ -147,9 +147,10 @@ const orderSteps = (s, { id, history }) =>
 
 function stepsOf(s, data) {
   const { claims, asked, record, orders } = data;
+  const replaced = claims.filter((claim) => claim.replaced_by_rank === asked?.rank);
   return [
     ...(record?.presses ?? []).flatMap((press) => pressSteps(s, data, press)),
-    ...(asked ? [asked] : claims).flatMap((claim) => claimSteps(s, data, claim)),
+    ...(asked ? [asked, ...replaced] : claims).flatMap((claim) => claimSteps(s, data, claim)),
     ...orders.flatMap((order) => orderSteps(s, order)),
     step(data.facts.soldOutAt, s.soldOut, [data.facts.soldOutAt && s.chosen(data.facts)], 'sold_out'),
     step(data.facts.lastCouponAt, s.last, [], 'sold_out'),

@@ -34,7 +34,15 @@ const shortTime = (at) => at && `${day(at)} ${clockTime(at, 0).slice(0, 5)}`;
 
 const grantOf = ({ grant_reason: reason }) => reason && grantWords().granted(grantWords().reasons[reason]);
 
-function lastChange({ state, redeemed_at: usedAt, redeemed_by: place, cancelled_at: at, cancel_reason: reason }) {
+function lastChange({
+  state,
+  redeemed_at: usedAt,
+  redeemed_by: place,
+  cancelled_at: at,
+  cancel_reason: reason,
+  replaced_by_rank: successor,
+}) {
+  if (successor) return [grantWords().replacedBy(String(successor))];
   if (state === 'used') return [shortTime(usedAt), place];
   return state === 'cancelled' ? [shortTime(at), reason && reasonWords(reason)] : [];
 }

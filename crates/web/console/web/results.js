@@ -11,7 +11,7 @@ import { rateOf } from './results-parts.js';
 import { Trend } from './results-trend.js';
 import { Download, ListDownload, readWinners, WinnerList, Winners } from './results-winners.js';
 import { words } from './results-words.js';
-import { periodText } from './rules-rounds.js';
+import { periodText, shownSchedule } from './rules-rounds.js';
 import { sentence } from './rules.js';
 import { canOperate, mount, notice } from './ui.js';
 
@@ -31,6 +31,7 @@ async function readResults(id, by) {
   for (const tally of tallies) {
     tally.won -= tally.replaced ?? 0;
     tally.cancelled -= tally.replaced ?? 0;
+    tally.granted &&= tally.granted - (tally.replaced ?? 0);
   }
   // These units are taken, but are no coupons yet.
   for (const tally of tallies) tally.pending = tally.held + (tally.queued ?? 0);
@@ -87,7 +88,7 @@ const Heading = (t, data) => {
         <div class="row">
           <h1 tabindex="-1">${campaign.title}</h1><span class="tag">${stateWords(campaign.state)}</span>
         </div>
-        ${campaign.ends_at && html`<p class="period">${periodText(campaign)}</p>`}
+        ${shownSchedule(campaign).closes_at && html`<p class="period">${periodText(campaign)}</p>`}
         <p class="soft">${sentence(campaign, page)}</p>
       </div>
       <div class="row">

@@ -98,7 +98,26 @@ export function dailyOpenings({ rounds, opens_at: opening = '', closes_at: closi
  * @param {{ end: string, times: string[], zone?: string }} pattern */
 export const dayAfter = ({ end, times, zone }) => localTime(timeIn(`${addDays(end, 1)}T${times[0]}`, zone));
 
-/** @typedef {{ rounds?: Rounds, opens_at?: string, closes_at?: string, ends_at?: string }} Timed */
+/** @typedef {{ rounds?: Rounds, opens_at?: string, closes_at?: string, ends_at?: string,
+ *   choices?: Record<string, unknown[]>, choice_times?: Record<string, Record<string, any>> }} Timed */
+
+/** From the first opening of a value to the last closing, in ms. @param {Timed} campaign */
+function spanOfChoices({ choices = {}, choice_times: setting }) {
+  const all = Object.entries(choices).map(([key, values]) =>
+    values.map((value) => setting?.[key]?.[String(value)] ?? {}),
+  );
+  /** @param {{ closes_at: string, valid_until: string }} times */
+  const endOf = (times) => Math.min(Date.parse(times.closes_at) || Infinity, Date.parse(times.valid_until) || Infinity);
+  const filled = all.filter((values) => values.length > 0);
+  return {
+    start: Math.max(0, ...filled.map((values) => Math.min(...values.map((times) => Date.parse(times.opens_at) || 0)))),
+    end: Math.min(...filled.map((values) => Math.max(...values.map(endOf)))),
+  };
+}
+
+/** The opening, unless all values of a choice open later. @param {Timed} campaign */
+export const firstOpening = (campaign) =>
+  new Date(Math.max(Date.parse(campaign.opens_at ?? '') || 0, spanOfChoices(campaign).start)).toISOString();
 
 /** When a round ends, unless the next one begins earlier. Both times are in ms. @param {Rounds} rounds @param {number} start */
 export function latestEnd({ open_seconds: open = Infinity, midnight_zone: zone }, start) {
@@ -124,13 +143,15 @@ function plannedEnd(campaign) {
 
 /** The schedule of a campaign or a definition, as the event page gets it. @param {Timed} campaign */
 export function shownSchedule(campaign) {
-  const { rounds, opens_at: opening, closes_at: closing, ends_at: end } = campaign;
+  const { rounds, closes_at: closing, ends_at: end } = campaign;
   const times = dailyOpenings(campaign)?.times;
   // Rounds without a count go on for centuries.
   const isEndless = rounds?.every_seconds && !rounds.count && !closing;
+  const own = (!isEndless && (Date.parse(end ?? '') || plannedEnd(campaign))) || Infinity;
+  const last = Math.min(own, spanOfChoices(campaign).end);
   return {
-    opens_at: times?.[0] ?? (opensAtOnce(campaign) ? undefined : opening),
-    closes_at: isEndless ? undefined : (end ?? plannedEnd(campaign)),
+    opens_at: Math.max(times?.[0] ?? 0, Date.parse(firstOpening(campaign))) || undefined,
+    closes_at: last < Infinity ? last : undefined,
     daily: times && times.length <= DAILY_TIMES ? times : undefined,
     rounds,
   };

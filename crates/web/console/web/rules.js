@@ -9,6 +9,7 @@ import {
   dailyOpenings,
   dailyPattern,
   dayAfter,
+  firstOpening,
   localTime,
   namedCount,
   namedTimes,
@@ -39,9 +40,10 @@ export const hasOneRoundADay = ({ rounds }) =>
   rounds?.every_seconds === 86_400 || dailyPattern(rounds)?.times.length === 1;
 
 function openingParts(campaign, t) {
-  const { rounds, opens_at: opening } = campaign;
+  const { rounds } = campaign;
+  const opening = rounds ? campaign.opens_at : firstOpening(campaign);
   const [pattern, times = []] = [dailyPattern(rounds), namedTimes(rounds)];
-  const isAtOnce = !times.length && opensAtOnce(campaign);
+  const isAtOnce = !times.length && opensAtOnce({ opens_at: opening });
   let [text, after] = isAtOnce ? [t.atOnce, t.afterRounds] : [timeWords(times[0] ?? opening), t.afterTime];
   if (pattern && pattern.times.length > LISTED)
     [text, after] = [t.timesADay(pattern.times.length, weekdayWords(reader(), campaign)), t.afterRounds];
@@ -287,8 +289,12 @@ function formerDescription(campaign, page) {
 // Whether the description of the page was made from these rules. A date names its year only in another year.
 export function hasGeneratedDescription(campaign, page) {
   const withoutYears = (text) => textOf(text, 'ko').replace(/\d{4}년 /g, '');
-  // Publishing turns "at once" into a time.
-  const versions = [campaign, { ...campaign, state: 'draft' }].flatMap((one) => [one, { ...one, opens_at: undefined }]);
+  // Publishing turns "at once" into a time, and earlier releases ignored the times of choices.
+  const versions = [campaign, { ...campaign, state: 'draft' }].flatMap((one) => [
+    one,
+    { ...one, opens_at: undefined },
+    { ...one, choice_times: undefined },
+  ]);
   const texts = versions.flatMap((version) => [description(version, page), formerDescription(version, page)]);
   return texts.map(withoutYears).includes(withoutYears(page.description));
 }

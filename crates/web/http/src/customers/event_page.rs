@@ -295,7 +295,9 @@ fn rules(campaign: &Campaign) -> Value {
     let limits = spec.allotment.limits().iter().filter_map(|limit| {
         Some(json!({ "per": limit.per(), "max": limit.common_max()?, "counts_wins": limit.amount(2) == 1 }))
     });
-    let last = spec.round_at(spec.ends_at());
+    let span = spec.allotment.span();
+    let ends_at = spec.ends_at().min(span.claims_end());
+    let last = spec.round_at(ends_at);
     // Rounds without a count go on for centuries.
     let end = |at: Timestamp| time(at).filter(|_| last < ROUNDS);
     let values = spec.values();
@@ -307,7 +309,7 @@ fn rules(campaign: &Campaign) -> Value {
         .into_iter()
         .find_map(|first| daily_openings(spec, first, last, weekdays.is_array()));
     json!({
-        "opens_at": time(spec.opens_at), "closes_at": end(spec.ends_at()), "stock": campaign.stock(),
+        "opens_at": time(spec.opens_at.max(span.opens_at)), "closes_at": end(ends_at), "stock": campaign.stock(),
         "daily": daily,
         "has_rounds": spec.allotment.rounds().is_some(), "limits": Value::from_iter(limits), "per_user_limit": spec.per_user_limit,
         "max_quantity": spec.allotment.max_quantity(), "draw_seconds": spec.draw_seconds, "hold_seconds": spec.hold_seconds,

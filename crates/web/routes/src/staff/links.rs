@@ -29,7 +29,7 @@ use crate::{
     LINK_BYTES,
     caller::person::contact_of,
     wire::problem::Problem,
-    write::{Done, Plan, Write, work},
+    write::{Done, Plan, Write, difference, work},
 };
 
 /// Largest body with user ids, in bytes.
@@ -115,17 +115,22 @@ pub(crate) async fn make(write: Arc<Write>) -> Result<Plan, Problem> {
 }
 
 fn plan_links(write: Arc<Write>, users: Vec<String>, recipients: Option<Arc<Recipients>>) -> Plan {
-    Plan::checked(making(&write, users.len()), Done::new(Links { links: Vec::new() }), async move {
-        if let Some(recipients) = &recipients {
-            remember(&write, recipients).await?;
-        }
-        let page = write.app.offer(&write.variable).url;
-        let link = |user: String| {
-            let token = write.app.link_token(&write.variable, &user);
-            Link { url: page.as_deref().map(|page| address(page, &token)), user, token }
-        };
-        Ok(Done::new(Links { links: users.into_iter().map(link).collect() }).personal())
-    })
+    let changes = Vec::from_iter(recipients.is_none().then(|| difference("for_test", false, true)));
+    Plan::checked(
+        Work { changes, ..making(&write, users.len()) },
+        Done::new(Links { links: Vec::new() }),
+        async move {
+            if let Some(recipients) = &recipients {
+                remember(&write, recipients).await?;
+            }
+            let page = write.app.offer(&write.variable).url;
+            let link = |user: String| {
+                let token = write.app.link_token(&write.variable, &user);
+                Link { url: page.as_deref().map(|page| address(page, &token)), user, token }
+            };
+            Ok(Done::new(Links { links: users.into_iter().map(link).collect() }).personal())
+        },
+    )
     .safe_to_repeat()
 }
 

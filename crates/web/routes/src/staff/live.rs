@@ -33,6 +33,12 @@ use crate::{
 /// Ranks that are read at once. The decider waits meanwhile.
 const RANKS: Rank = 10_000;
 
+fn units_won_by(campaign: &Campaign, sold_out_at: dibs_model::Timestamp) -> u64 {
+    let is_added = |rank| campaign.granted(rank).is_some_and(|granted| granted.has_added_unit);
+    let later = campaign.granted_wins().filter(|win| win.timestamp > sold_out_at && is_added(win.rank));
+    campaign.live().saturating_sub(later.map(|win| u64::from(campaign.quantity(&win))).sum())
+}
+
 /// `GET /v1/campaigns/{id}/live`
 pub(crate) async fn show(
     State(app): State<Arc<RouteState>>,
@@ -42,7 +48,7 @@ pub(crate) async fn show(
     let campaign = view::campaign(&app, &id, Detail { is_lean: lean, ..Detail::PUBLIC })?;
     let (now, partition) = (now(), app.flow.partition(&id));
     let (issued, issued_at) = (partition.issuance.issued(&id), partition.issuance.latest_issued_at(&id));
-    let (started_at, last_win_at, sold_out_at, waiting, last_record) = {
+    let (started_at, last_win_at, sold_out, waiting, last_record) = {
         let state = partition.state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
         let is_behind = state.next_offset() > partition.issuance.next_offset();
@@ -51,7 +57,7 @@ pub(crate) async fn show(
         (
             campaign.started_at().filter(|at| *at <= now),
             last_win_at(campaign),
-            campaign.sold_out_at(now),
+            campaign.sold_out_at(now).map(|at| (Time(at), units_won_by(campaign, at))),
             waiting,
             last_record,
         )
@@ -68,7 +74,8 @@ pub(crate) async fn show(
         campaign,
         started_at: started_at.map(Time),
         last_win_at,
-        sold_out_at: sold_out_at.map(Time),
+        sold_out_at: sold_out.map(|(at, _)| at),
+        sold_out_units: sold_out.map(|(_, units)| units),
         watching: app.streams.watchers(&id),
         presses: counts.map(|counts| LivePresses {
             people: counts.people,

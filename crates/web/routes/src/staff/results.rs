@@ -85,7 +85,8 @@ impl Report {
             }
         }
         let times = [
-            (win.issued && !is_replaced).then_some(at),
+            (win.issued && campaign.granted(win.rank).is_none_or(|granted| granted.replaces.is_none()))
+                .then_some(at),
             campaign.redemption(win.rank).map(|used| used.at).or(reading.used_at),
         ];
         for (kind, at) in times.into_iter().enumerate().filter_map(|(kind, at)| Some((kind, at?))) {

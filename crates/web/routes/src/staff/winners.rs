@@ -83,6 +83,7 @@ fn winner(app: &RouteState, campaign: &Campaign, win: &Win<'_>, reading: Reading
         cancelled_at: cancellation.as_ref().map(|cancellation| Time::from_ms(cancellation.at)),
         cancel_reason: cancellation.and_then(|cancellation| CancelReason::parse(&cancellation.reason)),
         grant_reason: campaign.granted(win.rank).map(|grant| grant.reason.into()),
+        replaced_by_rank: campaign.replaced_by(win.rank),
         api_key: campaign.actor(win.rank).map(Into::into),
     }
 }

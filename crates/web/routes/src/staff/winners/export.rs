@@ -225,6 +225,9 @@ impl Export {
             Column::ValidUntil => format.time(winner.valid_until),
             Column::RedeemedAt => format.time(winner.redeemed_at),
             Column::RedeemedBy => text(winner.redeemed_by.as_deref()),
+            Column::CancelReason if winner.replaced_by_rank.is_some() => {
+                text(Some(format.word("재발급", "Replaced")))
+            }
             Column::CancelReason => text(winner.cancel_reason.map(|reason| format.reason(reason))),
         }
     }
