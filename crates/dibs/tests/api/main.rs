@@ -67,6 +67,7 @@ mod presses;
 mod producer;
 mod protections;
 mod real_events;
+mod released_answers;
 mod releases;
 mod replanning;
 mod results;

@@ -12,6 +12,7 @@ use serde_json::Value;
 use crate::{
     erase::erase,
     http::Connection,
+    released_answers::{contains, expect_answers},
     server::{ADMIN_KEY, Server, dibs_command, files_with, run_dibs, wait_until},
 };
 
@@ -38,20 +39,6 @@ fn releases() -> Vec<Release> {
     releases
 }
 
-/// Whether `now` has everything that `then` has. Later releases may add members, and entries to a list.
-fn contains(now: &Value, then: &Value) -> bool {
-    match (now, then) {
-        (Value::Object(now), Value::Object(then)) => {
-            then.iter().all(|(name, then)| now.get(name).is_some_and(|now| contains(now, then)))
-        }
-        (Value::Array(now), Value::Array(then)) => {
-            let mut now = now.iter();
-            then.iter().all(|then| now.any(|now| contains(now, then)))
-        }
-        _ => now == then,
-    }
-}
-
 #[test]
 fn a_server_gives_the_answers_of_earlier_releases() {
     for release in releases() {
@@ -67,19 +54,7 @@ fn a_server_gives_the_answers_of_earlier_releases() {
             let mut lags = metrics.text().lines().filter(|line| line.starts_with("dibs_issue_lag_records"));
             lags.all(|line| line.ends_with(" 0")).then_some(())
         });
-        for answer in release.answers.iter().filter(|answer| answer.get("get").is_some()) {
-            let path = answer["get"].as_str().unwrap();
-            let token = format!("Bearer {}", answer["token"].as_str().unwrap());
-            let get = || {
-                let mut connection = Connection::open(&server.address);
-                let response = connection.request("GET", path, &[("authorization", &token)], b"");
-                (response.status != 503).then_some(response)
-            };
-            let now = wait_until(path, get);
-            assert_eq!(answer["status"], now.status, "{path}: {}", now.text());
-            let (now, then) = (now.json(), &answer["body"]);
-            assert!(contains(&now, then), "{path}\nnow:  {now}\nthen: {then}");
-        }
+        expect_answers(&server, &release.answers);
         assert!(server.stop().success());
         let (data, rebuilt) = (data.to_str().unwrap(), data.join("rebuilt.db"));
         let rebuilt = rebuilt.to_str().unwrap();

@@ -29,6 +29,8 @@ mod endpoint;
 mod http;
 #[path = "../api/producer.rs"]
 mod producer;
+#[path = "../api/released_answers.rs"]
+mod released_answers;
 #[expect(dead_code, reason = "shared with the tests of the API")]
 #[path = "../api/server.rs"]
 mod server;

@@ -1,31 +1,78 @@
-//! Ledgers on database servers that earlier releases have written.
+//! Ledgers and logs on database servers that earlier releases have written.
 
-use std::{fs, path::Path, process::Command};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use dibs_sql::{Connection, DatabaseUrl, Dialect};
+use serde_json::Value;
 
-/// Loads the dumps of all releases into a server, and audits them with the logs of the same releases, before and after an erasure.
+use crate::{
+    database_log::SECRET,
+    nodes::{claim, wait_for_exact_ledger},
+    released_answers::expect_answers,
+    server::{ADMIN_KEY, Server},
+};
+
+fn url_in(variable: &str) -> String {
+    std::env::var(variable).unwrap_or_else(|_| panic!("run interop/ledger, which sets {variable}"))
+}
+
+/// The folders of the releases that have this file.
+fn releases_with(file: &str) -> Vec<PathBuf> {
+    let all = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases").read_dir().unwrap();
+    let releases =
+        Vec::from_iter(all.map(|entry| entry.unwrap().path()).filter(|path| path.join(file).exists()));
+    assert!(!releases.is_empty(), "no release has {file}");
+    releases
+}
+
+/// Replaces the tables with this schema or prefix by those of a dump.
+async fn load(url: &str, name: &str, dump: &Path) -> Connection {
+    let mut db = Connection::open(&url.parse().unwrap(), None).await.unwrap();
+    let dump = fs::read_to_string(dump).unwrap();
+    if db.dialect() == Dialect::Postgres {
+        db.run(&format!("DROP SCHEMA IF EXISTS {name} CASCADE; {dump}")).await.unwrap();
+        return db;
+    }
+    // A dump drops only the tables of its release. The others would name another installation.
+    let tables = format!(
+        "SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE() AND LOCATE('{name}_', table_name) = 1"
+    );
+    for table in db.query_texts(&tables).await.unwrap().into_iter().flatten().flatten() {
+        db.run(&format!("DROP TABLE {table}")).await.unwrap();
+    }
+    for statement in dump.split_terminator(";\n") {
+        db.run(statement).await.unwrap();
+    }
+    db
+}
+
+/// Starts an empty node on the log of each release.
+async fn continue_logs(variable: &str, dump: &str, place: &str) {
+    let url = url_in(variable);
+    for release in releases_with(dump) {
+        load(&url, "logged", &release.join(dump)).await;
+        let log = format!("{url}?{place}");
+        let flags = ["--log", &log, "--secret", SECRET, "--admin-key", ADMIN_KEY, "--partitions", "2"];
+        let mut node = Server::start(&[&flags[..], &["--confirm-time", "always"]].concat());
+        wait_for_exact_ledger(&node);
+        node.wait_for_ledger();
+        let answers = fs::read(release.join(dump).with_extension("json")).unwrap();
+        expect_answers(&node, &serde_json::from_slice::<Vec<Value>>(&answers).unwrap());
+        assert_eq!(claim(&node, "granted", "newcomer")["rank"], 2);
+        wait_for_exact_ledger(&node);
+        assert!(node.stop().success());
+    }
+}
+
+/// Loads the ledgers of all releases into a server, and audits them with the logs of the same releases, before and after an erasure.
 async fn audit_releases(variable: &str, dump: &str, place: &str) {
-    let url = std::env::var(variable).unwrap_or_else(|_| panic!("run interop/ledger, which sets {variable}"));
-    let database: DatabaseUrl = url.parse().unwrap();
-    let all = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases");
-    let releases = all.read_dir().unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_dir());
-    let mut count = 0;
-    for release in releases {
-        let mut db = Connection::open(&database, None).await.unwrap();
-        let dump = fs::read_to_string(release.join(dump)).unwrap();
-        if db.dialect() == Dialect::Postgres {
-            db.run(&format!("DROP SCHEMA IF EXISTS released CASCADE; {dump}")).await.unwrap();
-        } else {
-            // A dump drops only the tables of its release. The others would name another installation.
-            let tables = "SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE() AND LEFT(table_name, 9) = 'released_'";
-            for table in db.query_texts(tables).await.unwrap().into_iter().flatten().flatten() {
-                db.run(&format!("DROP TABLE {table}")).await.unwrap();
-            }
-            for statement in dump.split_terminator(";\n") {
-                db.run(statement).await.unwrap();
-            }
-        }
+    let url = url_in(variable);
+    for release in releases_with(dump) {
+        let mut db = load(&url, "released", &release.join(dump)).await;
         let coupons = format!("{url}?{place}")
             .parse::<DatabaseUrl>()
             .unwrap()
@@ -51,9 +98,7 @@ async fn audit_releases(variable: &str, dump: &str, place: &str) {
             assert!(output.status.success(), "{output:?}");
         }
         assert_eq!(db.query_texts(&coupons_where("user_id LIKE 'erased:%'")).await.unwrap(), selected);
-        count += 1;
     }
-    assert!(count > 0);
 }
 
 #[tokio::test]
@@ -64,4 +109,14 @@ async fn postgres_has_the_ledgers_of_earlier_releases() {
 #[tokio::test]
 async fn mysql_has_the_ledgers_of_earlier_releases() {
     audit_releases("DIBS_TEST_MYSQL", "mysql.sql", "prefix=released_").await;
+}
+
+#[tokio::test]
+async fn a_node_continues_the_logs_of_earlier_releases_in_postgres() {
+    continue_logs("DIBS_TEST_POSTGRES", "log-postgres.sql", "schema=logged").await;
+}
+
+#[tokio::test]
+async fn a_node_continues_the_logs_of_earlier_releases_in_mysql() {
+    continue_logs("DIBS_TEST_MYSQL", "log-mysql.sql", "prefix=logged_").await;
 }

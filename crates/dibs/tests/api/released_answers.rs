@@ -1,0 +1,38 @@
+//! Compares the responses of a server with those that an earlier release gave for the same data.
+
+use serde_json::Value;
+
+use crate::{
+    http::Connection,
+    server::{Server, wait_until},
+};
+
+/// Whether `now` has everything that `then` has. Later releases may add members, and entries to a list.
+pub(crate) fn contains(now: &Value, then: &Value) -> bool {
+    match (now, then) {
+        (Value::Object(now), Value::Object(then)) => {
+            then.iter().all(|(name, then)| now.get(name).is_some_and(|now| contains(now, then)))
+        }
+        (Value::Array(now), Value::Array(then)) => {
+            let mut now = now.iter();
+            then.iter().all(|then| now.any(|now| contains(now, then)))
+        }
+        _ => now == then,
+    }
+}
+
+pub(crate) fn expect_answers(server: &Server, answers: &[Value]) {
+    for answer in answers.iter().filter(|answer| answer.get("get").is_some()) {
+        let path = answer["get"].as_str().unwrap();
+        let token = format!("Bearer {}", answer["token"].as_str().unwrap());
+        let get = || {
+            let mut connection = Connection::open(&server.address);
+            let response = connection.request("GET", path, &[("authorization", &token)], b"");
+            (response.status != 503).then_some(response)
+        };
+        let now = wait_until(path, get);
+        assert_eq!(answer["status"], now.status, "{path}: {}", now.text());
+        let (now, then) = (now.json(), &answer["body"]);
+        assert!(contains(&now, then), "{path}\nnow:  {now}\nthen: {then}");
+    }
+}
