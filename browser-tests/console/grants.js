@@ -79,7 +79,8 @@ await test('support transfers a coupon to another customer', async () => {
   await page.getByRole('link', { name: '재발급된 쿠폰 보기(lee)' }).click();
   await see(page, 'lee · 좌석');
   await page.goto(`${server.url}/console/results#campaign=seat`);
-  await see(page, '직접 발급 1장 포함');
+  await see(page, '2번 쿠폰으로 재발급');
+  await lacks(page, '직접 발급 1장 포함');
   await lacks(page, '취소 1장 포함');
   await page.finish();
 });

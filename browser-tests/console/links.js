@@ -225,7 +225,8 @@ await test('a new event needs the payment server to confirm, and has the languag
   await press(page, 'Save draft');
   await see(page, 'Saved just now');
   const english = await read('/page');
-  equal([(await read()).service_confirms, english.language, english.names], [true, 'en', { store: 'Store' }]);
+  equal([(await read()).service_confirms, english.language], [true, 'en']);
+  equal(english.names, { store: { ko: '매장', en: 'Store' } });
   await page.finish();
   await plain.stop();
 });

@@ -236,7 +236,7 @@ fn another_log_replaces_no_copy() {
         for to in ["folder", "file", "- --since since"] {
             assert_eq!(place.run(&format!("backup --data {source} --to {to}"), 3, why), b"");
         }
-        place.pipe(&place.follow(source), "restore - --data directory", 3, why);
+        place.pipe(&place.follow(source), "restore - --data folder", 3, why);
     }
     assert!(before == ["folder", "file", "since"].map(|name| contents(&place.path(name))));
 }
@@ -281,10 +281,10 @@ fn looking_at_a_copy_does_not_change_it() {
     let place = Place::new();
     let before = contents(&place.path("folder"));
     for line in [
-        "audit --data directory",
-        "replay --data directory --into sqlite:new.db",
+        "audit --data folder",
+        "replay --data folder --into sqlite:new.db",
         "backup --verify folder",
-        "backup --data directory --to second/",
+        "backup --data folder --to second/",
     ] {
         place.run(line, 0, "");
         assert!(before == contents(&place.path("folder")), "dibs {line}");

@@ -511,8 +511,8 @@ fn a_rush_with_pages_counts_their_requests_apart_from_the_presses() {
     let counts = ["opened", "polls", "own_results", "failed"].map(|name| pages[name].as_u64().unwrap());
     // Everybody gets a coupon, so no page asks again.
     assert_eq!(counts, [5, 5, 5, 0]);
-    // A page, its 9 files, the status and the own result.
-    assert_eq!(pages["latency"]["count"], 5 * 12);
+    // A page, its 10 files, the status and the own result.
+    assert_eq!(pages["latency"]["count"], 5 * 13);
     assert_eq!((&report["pressed"], &report["won"]), (&json!(5), &json!(5)));
 }
 

@@ -78,7 +78,7 @@ fn a_page_without_scripts_tells_why_a_limit_or_condition_refuses() {
         (json!({"id": "b", "stock": 9, "require": {"grade": ["gold"]}}), "not eligible"),
         (
             json!({"id": "c", "stock": 9, "rounds": rounds, "limits": [{"per": ["round"], "max": 1}]}),
-            "of this round",
+            "This round is sold out",
         ),
     ] {
         api.post("/v1/campaigns", &definition).expect_status(201);

@@ -21,6 +21,25 @@ pub(crate) fn contains(now: &Value, then: &Value) -> bool {
     }
 }
 
+/// Corrects the one wrong result in the answers. Up to 0.3.0, a campaign sold out when its last winner from the waitlist paid, not
+/// when she won.
+fn corrected(server: &Server, path: &str, token: &str, mut body: Value) -> Value {
+    if path == "/v1/campaigns/expired/changes" {
+        let winners = Connection::open(&server.address).request(
+            "GET",
+            "/v1/campaigns/expired/winners",
+            &[("authorization", token)],
+            b"",
+        );
+        for line in
+            body["changes"].as_array_mut().unwrap().iter_mut().filter(|line| line["change"] == "sold_out")
+        {
+            line["at"] = winners.json()["winners"][1]["won_at"].take();
+        }
+    }
+    body
+}
+
 pub(crate) fn expect_answers(server: &Server, answers: &[Value]) {
     for answer in answers.iter().filter(|answer| answer.get("get").is_some()) {
         let path = answer["get"].as_str().unwrap();
@@ -32,7 +51,7 @@ pub(crate) fn expect_answers(server: &Server, answers: &[Value]) {
         };
         let now = wait_until(path, get);
         assert_eq!(answer["status"], now.status, "{path}: {}", now.text());
-        let (now, then) = (now.json(), &answer["body"]);
+        let (now, then) = (now.json(), &corrected(server, path, &token, answer["body"].clone()));
         assert!(contains(&now, then), "{path}\nnow:  {now}\nthen: {then}");
     }
 }

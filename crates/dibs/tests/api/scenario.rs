@@ -648,7 +648,8 @@ fn call_with_invalid_requests(api: &Api<'_>) {
         let kib = match path.rsplit('/').next().unwrap() {
             "codes" | "remove" | "code-files" | "sheet" => 64 * 1024,
             "campaigns" | "change" | "apply" => 1024,
-            "pictures" => 512,
+            "pictures" => 960,
+            "page" => 128,
             "links" | "withdraw" => 256,
             _ => 64,
         };

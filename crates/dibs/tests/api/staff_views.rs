@@ -70,14 +70,13 @@ fn a_campaign_sells_out_when_its_last_free_unit_goes() {
     assert_eq!((&read(&api, "/live")["sold_out_at"], history(&api, "sold_out").len()), (&Value::Null, 0));
     advance_to(&api, api.time_in(60));
     let last = claim("park", "b", 201)["claim"]["timestamp"].take();
-    // None of these makes a unit free.
+    // Neither grant takes a free unit.
     advance_to(&api, api.time_in(60));
-    send(&api, "claims/kim/cancel", json!({}), 200);
     send(&api, "grants", json!({"user": "park", "grant_reason": "leaked_code", "replaces_rank": 2}), 200);
     send(
         &api,
         "grants",
-        json!({"user": "choi", "grant_reason": "other", "add_unit": true, "choice": {"store": "a"}}),
+        json!({"user": "choi", "grant_reason": "other", "add_unit": true, "choice": {"store": "b"}}),
         200,
     );
     let person = api.get_as_admin("/v1/people?find=lee").expect_status(200);
@@ -86,7 +85,7 @@ fn a_campaign_sells_out_when_its_last_free_unit_goes() {
         [&last; 3]
     );
     assert_eq!(read(&api, "/live")["sold_out_units"], 2);
-    assert_eq!(read(&api, "/winners?find=park")["winners"][0]["replaced_by_rank"], 4);
+    assert_eq!(read(&api, "/winners?find=park")["winners"][0]["replaced_by_rank"], 3);
     wait_until("the last attempt is recorded", || {
         read(&api, "/opening")["last_coupon"]["after_us"].as_u64().filter(|us| *us > 50_000_000)
     });

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_with::skip_serializing_none;
 
-use crate::{Time, claims::CancelReason};
+use crate::Time;
 
 /// A field before and after a write. In the journal, a value above 8 KiB is `{"omitted_bytes":N}`.
 #[derive(Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -126,8 +126,8 @@ pub struct CampaignChange {
     /// The coupons that it concerns. A replacement lists the old one first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub coupons: Vec<ChangedCoupon>,
-    /// For `cancel`: why staff have cancelled the coupon.
-    pub cancel_reason: Option<CancelReason>,
+    /// For `cancel`: the `cancel_reason` that staff have given.
+    pub cancel_reason: Option<String>,
     /// The fields that got another value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<Difference>,

@@ -147,23 +147,14 @@ impl Campaign {
         self.is_all_taken(now).then(|| self.last_taken_at(Timestamp::NEVER))?
     }
 
-    /// The last time up to `until` at which free units became fewer. A unit that passes on to the waitlist is never free.
+    /// The last time up to `until` at which a win or a reduction took free units.
     pub(super) fn last_taken_at(&self, until: Timestamp) -> Option<Timestamp> {
-        let is_bulk =
-            |kind| matches!(kind, ChangeKind::Draw | ChangeKind::Restock { .. } | ChangeKind::Reduce { .. });
-        // A grant that adds a unit is listed as a restock.
-        let is_grant = |offset| self.granted_wins().any(|win| win.offset == offset);
-        let change = self
+        let wins = (1..=self.win_count()).rev().filter_map(|ordinal| self.winners.nth(ordinal));
+        let mut won = wins.filter(|win| !self.brings_own_unit(win.rank)).map(|win| self.won_at(&win));
+        let reduction = self
             .changes()
-            .rfind(|change| is_bulk(change.kind) && change.at <= until && !is_grant(change.offset));
-        let changed_at = change.map(|change| change.at);
-        let mut wins = (1..=self.win_count())
-            .rev()
-            .filter_map(|ordinal| self.winners.nth(ordinal))
-            .take_while(|win| Some(self.won_at(win)) > changed_at);
-        let win =
-            wins.find(|win| !win.is_promoted && !self.brings_own_unit(win.rank) && win.timestamp <= until);
-        win.map(|win| win.timestamp).or(changed_at)
+            .rfind(|change| matches!(change.kind, ChangeKind::Reduce { .. }) && change.at <= until);
+        won.find(|at| *at <= until).max(reduction.map(|change| change.at))
     }
 
     /// Whether the whole stock is won, and later rounds get no unit without a cancellation or a restock.

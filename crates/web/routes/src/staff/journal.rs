@@ -6,7 +6,7 @@ use std::{cmp::Reverse, sync::Arc};
 use axum::{Json, extract::State};
 use dibs_api::{
     Page, Time,
-    claims::{CancelReason, values_of},
+    claims::values_of,
     journal::{
         Action, Actions, CampaignChange, CampaignChanges, ChangedCoupon, Journal, JournalEntry, OfCampaign,
         Signature, WriteOutcome,
@@ -150,7 +150,7 @@ fn shown_entry(app: &RouteState, campaign: &Campaign, entry: &Journaled) -> Camp
     CampaignChange {
         rank,
         coupons: win.into_iter().chain(granted).map(coupon).collect(),
-        cancel_reason: cancellation.and_then(|cancellation| CancelReason::parse(&cancellation.reason)),
+        cancel_reason: cancellation.map(|cancellation| cancellation.reason.to_string()),
         units: entry.work.count.filter(|_| matches!(action, "make_links" | "withdraw_links")),
         changes: shown_work(entry.work.clone()).changes,
         ..CampaignChange::new(action, signature_of(entry))
