@@ -24,17 +24,17 @@ pub(crate) fn contains(now: &Value, then: &Value) -> bool {
 /// Corrects the one wrong result in the answers. Up to 0.3.0, a campaign sold out when its last winner from the waitlist paid, not
 /// when she won.
 fn corrected(server: &Server, path: &str, token: &str, mut body: Value) -> Value {
-    if path == "/v1/campaigns/expired/changes" {
+    if matches!(path, "/v1/campaigns/expired/changes" | "/v1/campaigns/paid/changes") {
         let winners = Connection::open(&server.address).request(
             "GET",
-            "/v1/campaigns/expired/winners",
+            &path.replace("changes", "winners"),
             &[("authorization", token)],
             b"",
         );
         for line in
             body["changes"].as_array_mut().unwrap().iter_mut().filter(|line| line["change"] == "sold_out")
         {
-            line["at"] = winners.json()["winners"][1]["won_at"].take();
+            line["at"] = winners.json()["winners"].as_array().unwrap().last().unwrap()["won_at"].clone();
         }
     }
     body
