@@ -13,12 +13,12 @@ pub(crate) const CODES: &str = "download_codes";
 
 /// A list has many pages, and programs poll it. So one entry stands for the reads of a key within this time, in ms.
 const LIST_ENTRY_MS: i64 = 3_600_000;
-/// Number of entries in which that one is searched.
+/// Number of recent journal entries that are searched for an earlier read by the same key.
 const SEARCHED_ENTRIES: usize = 20;
 /// Longest wait for the journal. Staff need the winners during an outage too.
 const WAIT: Duration = Duration::from_secs(2);
 
-/// Whether an entry of the journal has changed nothing.
+/// Whether an entry of the journal records a download.
 pub(crate) fn is_download(work: &Work) -> bool {
     [WINNERS, CODES].contains(&&*work.action)
 }

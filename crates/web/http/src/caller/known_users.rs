@@ -46,7 +46,7 @@ impl App {
             state.campaign(campaign).is_some_and(|campaign| campaign.latest_claim(&user).is_some())
         };
         let Some(kind) = self.link_kind(campaign).filter(|_| !has_claim()) else { return Ok(user) };
-        // On other servers, a login or a backend may know a new person by the id as it is written.
+        // Without --links-only, an unknown id stays as written, because a login or a backend may use that spelling.
         let respelt = || person_of(kind, &user).filter(|_| matches!(self.users, UserSource::Link));
         match KnownUsers::new(self, campaign, kind).find(&user).or_else(respelt) {
             Some(other) => {

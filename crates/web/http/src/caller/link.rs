@@ -46,7 +46,7 @@ impl App {
 
     /// What names the customers of a campaign's links. `None` before the first one.
     pub fn link_kind(&self, campaign: &str) -> Option<IdKind> {
-        // Claims ask too, and most servers have no links.
+        // This runs for claims, so a server without links returns before it allocates.
         let settings = Some(self.flow.settings()).filter(|settings| settings.has_link_kinds())?;
         IdKind::parse(&settings.link_kind(&self.link_scope(campaign))?)
     }
