@@ -125,6 +125,7 @@ fn the_history_has_every_file_and_one_line_for_the_pages_of_a_list() {
     let lines = || ["download_winners", "download_codes"].map(|change| history(&api, change).len());
     let steps = [
         ("codes?limit=1", [0, 0]),
+        ("codes?limit=1&after=3", [0, 1]),
         ("codes", [0, 1]),
         ("coupons", [1, 1]),
         ("coupons", [1, 1]),

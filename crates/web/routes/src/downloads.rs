@@ -27,15 +27,16 @@ pub(crate) async fn record_file(app: &RouteState, caller: &Caller, action: &str,
     record(app, caller, action, campaign, 0).await;
 }
 
-/// Records a page of a list. A page of one code is no download, because callers read it for its totals.
+/// Records a page of a list. The list's first code alone is no download, because callers read that page for its totals.
 pub(crate) async fn record_list(
     app: &RouteState,
     caller: &Caller,
     action: &str,
     campaign: &str,
     codes: usize,
+    is_first_page: bool,
 ) {
-    if codes > 1 {
+    if codes > usize::from(is_first_page) {
         record(app, caller, action, campaign, LIST_ENTRY_MS).await;
     }
 }

@@ -264,6 +264,6 @@ pub(crate) async fn of_campaign(
             coupon.use_unknown = (reading.usage == Usage::Unknown).then_some(true);
         }
     }
-    downloads::record_list(&app, &caller, downloads::WINNERS, &id, coupons.len()).await;
+    downloads::record_list(&app, &caller, downloads::WINNERS, &id, coupons.len(), page.after.is_none()).await;
     Ok(Json(CouponPage { coupons, next: (last < ranks).then_some(last) }))
 }

@@ -224,7 +224,8 @@ pub(crate) async fn list(
         (numbers.given(), numbers.removed(), unused.collect::<Vec<u32>>())
     });
     let (numbers, next) = page.take(numbers, |last| *last).map_err(Problem::invalid)?;
-    downloads::record_list(&app, &caller, downloads::CODES, id.as_str(), numbers.len()).await;
+    downloads::record_list(&app, &caller, downloads::CODES, id.as_str(), numbers.len(), page.after.is_none())
+        .await;
     let total = length.saturating_sub(removed);
     let code = |number: &u32| app.flow.codes().code_of(&id, &CodeSource::Imported, 0, *number);
     Ok(Json(CodePage {
