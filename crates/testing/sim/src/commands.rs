@@ -18,8 +18,13 @@ fn pick<T: Copy>(random: &mut Rng, all: &[T]) -> T {
     all[random.usize(..all.len())]
 }
 
-const ROUNDS: &[&str] =
-    &["{}", r#"{"every_seconds":3}"#, r#"{"every_seconds":5,"open_seconds":3,"periods":{"week":2}}"#];
+const ROUNDS: &[&str] = &[
+    "{}",
+    r#"{"every_seconds":3}"#,
+    r#"{"every_seconds":5,"open_seconds":3,"periods":{"week":2}}"#,
+    // This zone's midnight is 40 s after `BEGIN`.
+    r#"{"every_seconds":30,"midnight_zone":"Z 0:106"}"#,
+];
 const LIMITS: &[&str] = &[
     "{}",
     r#"[{"per":["store"],"max":{"a":3,"b":1}},{"per":["device"],"max":2}]"#,
