@@ -186,7 +186,9 @@ pub(super) fn audit_scratch(store: &Arc<Store>, secret: &Secret, folder: &Path) 
         return Ok(audit);
     }
     if memory::has_coupon_table(folder) {
-        report.not_compared.push("the coupon table that this folder has filled".into());
+        report
+            .not_compared
+            .push("the coupon table of your shop. `dibs audit` compares it on the running server".into());
     }
     print_report(&report);
     Ok(audit)
