@@ -29,32 +29,32 @@ pub(super) fn compare(stack: &Stack, shops: Vec<Shop>) -> anyhow::Result<()> {
         STOCK / 2
     );
     println!("| --- | --- | ---: | ---: | ---: |");
-    for mut shop in shops {
-        let (counter, table) = if shop.backend == Backend::Dibs {
-            ("Dibs", "ledger.coupons")
+    for shop in shops {
+        let shop = if shop.backend == Backend::Dibs {
+            print_row(stack, shop, "Dibs", Stack::crash_counter)?
         } else {
-            ("Redis", "public.coupons")
+            let shop = print_row(stack, shop, "Redis, without persistence", Stack::crash_counter)?;
+            stack.make_redis_durable()?;
+            print_row(stack, shop, "Redis, with `appendfsync always`", Stack::crash_counter)?
         };
-        for (victim, crash) in
-            [(counter, Stack::crash_counter as Crash), ("the application", Stack::crash_shop)]
-        {
-            let campaign = stack.open_event(&shop)?;
-            let told;
-            (shop, told) = rush(shop.address, &campaign, || crash(stack, shop))?;
-            let rows = read_owners(
-                &stack.postgres.url,
-                &format!("SELECT user_id FROM {table} WHERE campaign_id = '{campaign}'"),
-            )?;
-            let owners = BTreeSet::from_iter(rows.iter().cloned());
-            let (lost, untold) = (told.difference(&owners).count(), owners.difference(&told).count());
-            println!("| {} | {victim} | {} | {lost} | {untold} |", shop.backend.name(), rows.len());
-            ensure!(
-                shop.backend != Backend::Dibs || rows.len() == STOCK && told == owners,
-                "Dibs is not exact"
-            );
-        }
+        print_row(stack, shop, "the application", Stack::crash_shop)?;
     }
     Ok(())
+}
+
+/// Runs one event with a crash, and returns the shop after it.
+fn print_row(stack: &Stack, shop: Shop, victim: &str, crash: Crash) -> anyhow::Result<Shop> {
+    let campaign = stack.open_event(&shop)?;
+    let (shop, told) = rush(shop.address, &campaign, || crash(stack, shop))?;
+    let is_dibs = shop.backend == Backend::Dibs;
+    let table = if is_dibs { "ledger.coupons" } else { "public.coupons" };
+    let query = format!("SELECT user_id FROM {table} WHERE campaign_id = '{campaign}'");
+    let rows = read_owners(&stack.postgres.url, &query)?;
+    let owners = BTreeSet::from_iter(rows.iter().cloned());
+    let (lost, untold) = (told.difference(&owners).count(), owners.difference(&told).count());
+    println!("| {} | {victim} | {} | {lost} | {untold} |", shop.backend.name(), rows.len());
+    ensure!(!is_dibs || rows.len() == STOCK && told == owners, "Dibs is not exact");
+    Ok(shop)
 }
 
 /// Returns the shop after its crash, and the people who were told that they won.

@@ -133,13 +133,23 @@ impl Stack {
     /// Kills what counts the coupons, and starts it again.
     pub(super) fn crash_counter(&self, shop: Shop) -> anyhow::Result<Shop> {
         let Some(dibs) = shop.dibs else {
-            self.redis.signal(Signal::KILL)?;
-            self.redis.start()?;
+            self.crash_redis()?;
             return Ok(shop);
         };
         let address = dibs.address.to_string();
         dibs.kill()?;
         Ok(Shop { dibs: self.start_dibs(shop.backend, &address)?, ..shop })
+    }
+
+    /// Restarts Redis with its safest settings. Until then it stores nothing, which is its fastest.
+    pub(super) fn make_redis_durable(&self) -> anyhow::Result<()> {
+        fs::write(self.folder.path().join("redis/redis.conf"), "appendonly yes\nappendfsync always\n")?;
+        self.crash_redis()
+    }
+
+    fn crash_redis(&self) -> anyhow::Result<()> {
+        self.redis.signal(Signal::KILL)?;
+        self.redis.start().map(drop)
     }
 
     fn start_dibs(&self, backend: Backend, address: &str) -> anyhow::Result<Option<Server>> {
