@@ -108,9 +108,12 @@ STAGES = (
     Stage("programs", "cargo build --workspace --locked --bins", 30 * MINUTE),
     Stage("tests", "cargo test --workspace --locked --no-fail-fast", 40 * MINUTE, True, ("build",)),
     debug_suite("reference", "docs-tools/reference/generate.py --check", 10),
-    # These two mostly wait, and the databases leave a processor free.
+    # The databases leave a processor free for these three.
     debug_suite("docs", "docs-tools/commands/run", 15, "jq", "curl", "sqlite3", *DATABASES, is_background=True),
     debug_suite("kafka-client", "interop/run java spring-intake", 15, "java", "maven", is_background=True),
+    debug_suite(
+        "event-page", "INTEROP_LIMIT=1800 browser-tests/event-page/run", 35, *BROWSER, "nginx", is_background=True
+    ),
     Stage(
         "databases",
         "INTEROP_LIMIT=1800 interop/ledger --locked --no-fail-fast",
@@ -131,13 +134,6 @@ STAGES = (
     experiment("broker-crash", "kill-broker --rounds 3", 10, is_gate=True),
     experiment("database-failover", "failover database --quick", 10, "postgresql", is_gate=True),
     experiment("gateway", "gateway", 10, "nginx", is_gate=True),
-    debug_suite(
-        "event-page", "INTEROP_LIMIT=1800 browser-tests/event-page/run", 35, *BROWSER, "nginx", is_background=True
-    ),
-    debug_suite("console", "INTEROP_LIMIT=1800 browser-tests/console/run", 35, *BROWSER),
-    debug_suite("openapi", "interop/run openapi", 20, "venv", is_background=True),
-    debug_suite("java", f"{SHORT_JVM} clients/java/check", 20, "java", "maven", *DATABASES),
-    debug_suite("examples", f"{SHORT_JVM} examples/check", 40, *EXAMPLES),
     Stage(
         "failover",
         "KAFKA_TIER=1 " + xtask(f"failover nodes --quick --only 'partition leader' --binary {DEBUG}"),
@@ -146,6 +142,11 @@ STAGES = (
         needs=("programs", "system", "kafka-jars"),
         packages=CLUSTER,
     ),
+    # The console keeps one processor busy for as long as the next three stages take.
+    debug_suite("console", "INTEROP_LIMIT=1800 browser-tests/console/run", 35, *BROWSER, is_background=True),
+    debug_suite("openapi", "interop/run openapi", 20, "venv"),
+    debug_suite("java", f"{SHORT_JVM} clients/java/check", 20, "java", "maven", *DATABASES),
+    debug_suite("examples", f"{SHORT_JVM} examples/check", 40, *EXAMPLES),
     # The gate ends here.
     Stage("advisories", ".ci/advisories", 15 * MINUTE, needs=("cargo-deny",)),
     Stage("macos", ".ci/install macos && .ci/macos", 30 * MINUTE, needs=("system",), packages=("venv",)),
