@@ -31,19 +31,19 @@ pub(super) fn compare(stack: &Stack, shops: Vec<Shop>) -> anyhow::Result<()> {
     println!("| --- | --- | ---: | ---: | ---: |");
     for shop in shops {
         let shop = if shop.backend == Backend::Dibs {
-            print_row(stack, shop, "Dibs", Stack::crash_counter)?
+            run_with_crash(stack, shop, "Dibs", Stack::crash_counter)?
         } else {
-            let shop = print_row(stack, shop, "Redis, without persistence", Stack::crash_counter)?;
+            let shop = run_with_crash(stack, shop, "Redis, without persistence", Stack::crash_counter)?;
             stack.make_redis_durable()?;
-            print_row(stack, shop, "Redis, with `appendfsync always`", Stack::crash_counter)?
+            run_with_crash(stack, shop, "Redis, with `appendfsync always`", Stack::crash_counter)?
         };
-        print_row(stack, shop, "the application", Stack::crash_shop)?;
+        run_with_crash(stack, shop, "the application", Stack::crash_shop)?;
     }
     Ok(())
 }
 
-/// Runs one event with a crash, and returns the shop after it.
-fn print_row(stack: &Stack, shop: Shop, victim: &str, crash: Crash) -> anyhow::Result<Shop> {
+/// Runs one event, prints its row of the table, and returns the shop after the crash.
+fn run_with_crash(stack: &Stack, shop: Shop, victim: &str, crash: Crash) -> anyhow::Result<Shop> {
     let campaign = stack.open_event(&shop)?;
     let (shop, told) = rush(shop.address, &campaign, || crash(stack, shop))?;
     let is_dibs = shop.backend == Backend::Dibs;
