@@ -1,6 +1,6 @@
 //! The files of the event page, and what a shop sets for all campaigns in a file: name, logo, colour and texts.
 
-use std::{collections::BTreeMap, fs, path::Path};
+use std::{collections::BTreeMap, fs, path::Path, sync::OnceLock};
 
 use bytes::Bytes;
 use http_body_util::Full;
@@ -73,14 +73,65 @@ struct File {
     tag: String,
 }
 
+/// Media type and content.
+type Logo = (&'static str, Vec<u8>);
+
+struct Assets {
+    files: Vec<File>,
+    /// One for each language, because a page loads only its own words. They change with any file.
+    versions: [String; 2],
+}
+
+impl Assets {
+    fn new(settings: &Settings, logo: Option<Logo>) -> Assets {
+        let color = settings.color.as_deref().and_then(|color| Color::parse(color).ok());
+        let color = color.map(Color::style).unwrap_or_default();
+        let read = |&(name, media, content): &(&'static str, &'static str, &[u8])| {
+            let own_style = if name == PAGE_STYLE { &*color } else { "" };
+            let source = String::from_utf8_lossy(content)
+                .replace("export * from './dibs-client.js';", include_str!("../event/dibs-client.js"));
+            (name, media, compact(&format!("{own_style}{source}")))
+        };
+        let mut files = Vec::from_iter(FILES.iter().map(read));
+        files.push((WORDS_FILE, SCRIPT, format!("export default {}", *WORDS).into()));
+        files.extend(logo.map(|(media, content)| ("dibs-logo", media, content.into())));
+        let contents = || files.iter().map(|(_, _, content)| &**content);
+        let versions = Language::ALL.map(|language| hash(contents().chain([language.code().as_bytes()])));
+        let names = Vec::from_iter(files.iter().map(|(name, ..)| *name));
+        let for_page =
+            |name: &str, media: &str, content: &Bytes, language: Language| match std::str::from_utf8(content)
+            {
+                _ if name == WORDS_FILE => {
+                    format!("export default {{{}:{}}}", language.code(), language.words()).into()
+                }
+                Ok(text) if media == SCRIPT => {
+                    let version = &versions[language as usize];
+                    names
+                        .iter()
+                        .fold(text.to_owned(), |text, name| text.replace(name, &with_version(name, version)))
+                        .into()
+                }
+                _ => content.clone(),
+            };
+        let file = |(name, media, content): (_, _, Bytes)| File {
+            tag: tag([&*content].into_iter()),
+            name,
+            media,
+            versioned: Language::ALL.map(|language| Content::new(for_page(name, media, &content, language))),
+            content: Content::new(content),
+        };
+        Assets { files: files.into_iter().map(file).collect(), versions }
+    }
+}
+
 /// The event page of a shop.
 pub struct Shop {
     settings: Settings,
-    files: Vec<File>,
+    logo: Option<Logo>,
+    /// Prepared on first use, because many servers never show a page.
+    assets: OnceLock<Assets>,
     /// The address at which customers reach the server, without a last slash.
     public_url: Option<String>,
-    /// One for each language, because a page loads only its own words. They change with any file.
-    versions: [String; 2],
 }
 
 impl Default for Shop {
@@ -152,54 +203,23 @@ impl Shop {
         self.settings.logo.is_some().then(|| self.name("dibs-logo", language))
     }
 
-    fn new(settings: Settings, logo: Option<(&'static str, Vec<u8>)>) -> Shop {
-        let color = settings.color.as_deref().and_then(|color| Color::parse(color).ok());
-        let color = color.map(Color::style).unwrap_or_default();
-        let read = |&(name, media, content): &(&'static str, &'static str, &[u8])| {
-            let own_style = if name == PAGE_STYLE { &*color } else { "" };
-            let source = String::from_utf8_lossy(content)
-                .replace("export * from './dibs-client.js';", include_str!("../event/dibs-client.js"));
-            (name, media, compact(&format!("{own_style}{source}")))
-        };
-        let mut files = Vec::from_iter(FILES.iter().map(read));
-        files.push((WORDS_FILE, SCRIPT, format!("export default {}", *WORDS).into()));
-        files.extend(logo.map(|(media, content)| ("dibs-logo", media, content.into())));
-        let contents = || files.iter().map(|(_, _, content)| &**content);
-        let versions = Language::ALL.map(|language| hash(contents().chain([language.code().as_bytes()])));
-        let names = Vec::from_iter(files.iter().map(|(name, ..)| *name));
-        let for_page =
-            |name: &str, media: &str, content: &Bytes, language: Language| match std::str::from_utf8(content)
-            {
-                _ if name == WORDS_FILE => {
-                    format!("export default {{{}:{}}}", language.code(), language.words()).into()
-                }
-                Ok(text) if media == SCRIPT => {
-                    let version = &versions[language as usize];
-                    names
-                        .iter()
-                        .fold(text.to_owned(), |text, name| text.replace(name, &with_version(name, version)))
-                        .into()
-                }
-                _ => content.clone(),
-            };
-        let file = |(name, media, content): (_, _, Bytes)| File {
-            tag: tag([&*content].into_iter()),
-            name,
-            media,
-            versioned: Language::ALL.map(|language| Content::new(for_page(name, media, &content, language))),
-            content: Content::new(content),
-        };
-        Shop { settings, files: files.into_iter().map(file).collect(), public_url: None, versions }
+    fn new(settings: Settings, logo: Option<Logo>) -> Shop {
+        Shop { settings, logo, assets: OnceLock::new(), public_url: None }
+    }
+
+    fn assets(&self) -> &Assets {
+        self.assets.get_or_init(|| Assets::new(&self.settings, self.logo.clone()))
     }
 
     /// The name that the page uses for a file. Browsers and CDNs keep this file, because its content never changes.
     pub(crate) fn name(&self, file: &str, language: Language) -> String {
-        with_version(file, &self.versions[language as usize])
+        with_version(file, &self.assets().versions[language as usize])
     }
 
     /// Names of the scripts that the page loads.
     pub(crate) fn scripts(&self) -> impl Iterator<Item = &'static str> {
-        self.files
+        self.assets()
+            .files
             .iter()
             .filter(|file| file.media == SCRIPT && file.name != STANDALONE_CLIENT)
             .map(|file| file.name)
@@ -222,12 +242,13 @@ impl Shop {
         let version = name.split('.').find(is_version);
         let plain =
             version.map_or_else(|| name.to_owned(), |version| name.replace(&format!(".{version}"), ""));
-        let file = self.files.iter().find(|file| file.name == plain)?;
-        let (cache, content) = match self.versions.iter().position(|own| Some(own.as_str()) == version) {
-            Some(language) => (IMMUTABLE, &file.versioned[language]),
-            // After an update, a page from before can ask for its files for a minute, and gets the new ones.
-            None => ("public, max-age=60", &file.content),
-        };
+        let file = self.assets().files.iter().find(|file| file.name == plain)?;
+        let (cache, content) =
+            match self.assets().versions.iter().position(|own| Some(own.as_str()) == version) {
+                Some(language) => (IMMUTABLE, &file.versioned[language]),
+                // After an update, a page from before can ask for its files for a minute, and gets the new ones.
+                None => ("public, max-age=60", &file.content),
+            };
         Some(send(request, &file.tag, file.media, headers(cache), content))
     }
 
@@ -262,7 +283,7 @@ fn with_version(name: &str, version: &str) -> String {
     }
 }
 
-fn read_logo(path: &Path) -> Result<(&'static str, Vec<u8>), String> {
+fn read_logo(path: &Path) -> Result<Logo, String> {
     let media = match path.extension().and_then(|extension| extension.to_str()) {
         Some("svg") => IMAGE,
         Some("png") => "image/png",
