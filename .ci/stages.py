@@ -108,12 +108,10 @@ STAGES = (
     Stage("programs", "cargo build --workspace --locked --bins", 30 * MINUTE),
     Stage("tests", "cargo test --workspace --locked --no-fail-fast", 40 * MINUTE, True, ("build",)),
     debug_suite("reference", "docs-tools/reference/generate.py --check", 10),
-    # The databases leave a processor free for these three.
+    # Most of the next stages keep only one processor busy. Two that call Maven must not overlap.
+    debug_suite("console", "INTEROP_LIMIT=1800 browser-tests/console/run", 35, *BROWSER, is_background=True),
     debug_suite("docs", "docs-tools/commands/run", 15, "jq", "curl", "sqlite3", *DATABASES, is_background=True),
     debug_suite("kafka-client", "interop/run java spring-intake", 15, "java", "maven", is_background=True),
-    debug_suite(
-        "event-page", "INTEROP_LIMIT=1800 browser-tests/event-page/run", 35, *BROWSER, "nginx", is_background=True
-    ),
     Stage(
         "databases",
         "INTEROP_LIMIT=1800 interop/ledger --locked --no-fail-fast",
@@ -130,6 +128,12 @@ STAGES = (
         is_gate=True,
         is_background=True,
     ),
+    debug_suite(
+        "event-page", "INTEROP_LIMIT=1800 browser-tests/event-page/run", 35, *BROWSER, "nginx", is_background=True
+    ),
+    debug_suite("java", f"{SHORT_JVM} clients/java/check", 20, "java", "maven", *DATABASES),
+    debug_suite("examples", f"{SHORT_JVM} examples/check", 40, *EXAMPLES, is_background=True),
+    debug_suite("openapi", "interop/run openapi", 20, "venv"),
     experiment("crash", "crash --rounds 10", 10, is_gate=True),
     experiment("broker-crash", "kill-broker --rounds 3", 10, is_gate=True),
     experiment("database-failover", "failover database --quick", 10, "postgresql", is_gate=True),
@@ -142,11 +146,6 @@ STAGES = (
         needs=("programs", "system", "kafka-jars"),
         packages=CLUSTER,
     ),
-    # The console keeps one processor busy for as long as the next three stages take.
-    debug_suite("console", "INTEROP_LIMIT=1800 browser-tests/console/run", 35, *BROWSER, is_background=True),
-    debug_suite("openapi", "interop/run openapi", 20, "venv"),
-    debug_suite("java", f"{SHORT_JVM} clients/java/check", 20, "java", "maven", *DATABASES),
-    debug_suite("examples", f"{SHORT_JVM} examples/check", 40, *EXAMPLES),
     # The gate ends here.
     Stage("advisories", ".ci/advisories", 15 * MINUTE, needs=("cargo-deny",)),
     Stage("macos", ".ci/install macos && .ci/macos", 30 * MINUTE, needs=("system",), packages=("venv",)),
