@@ -18,6 +18,8 @@ import java.util.stream.Collectors;
 /** Lets concurrent claims share requests. One is in flight, and the next takes all waiting claims. So batches grow with the load. */
 final class ClaimBatcher {
     static final int MAX_CLAIMS = 256;
+    /** A batch of this size looks for no more claims, so that most of Tomcat's 200 threads can work meanwhile. */
+    private static final int ENOUGH_CLAIMS = 64;
     /** The server accepts a body of 64 KiB. */
     private static final int MAX_BYTES = 63 * 1024;
 
@@ -72,15 +74,20 @@ final class ClaimBatcher {
     private void sendUntilClosed() {
         try {
             while (!isClosed) {
-                List<Pending> claims = new ArrayList<>(List.of(queue.take()));
-                // On a busy processor, this lets runnable threads add their claims. On an idle one, it returns at once.
-                Thread.yield();
-                queue.drainTo(claims, MAX_CLAIMS - 1);
-                sendWithinSizeLimit(claims);
+                sendWithinSizeLimit(takeBatch());
             }
         } catch (InterruptedException closed) {
             Thread.currentThread().interrupt();
         }
+    }
+
+    private List<Pending> takeBatch() throws InterruptedException {
+        List<Pending> claims = new ArrayList<>(List.of(queue.take()));
+        do {
+            // On a busy processor, this lets runnable threads add their claims. On an idle one, it returns at once.
+            Thread.yield();
+        } while (queue.drainTo(claims, MAX_CLAIMS - claims.size()) > 0 && claims.size() < ENOUGH_CLAIMS);
+        return claims;
     }
 
     /** A claim that is too large leaves alone, so only it is rejected. */

@@ -5,12 +5,17 @@ import com.google.gson.JsonPrimitive;
 import java.time.Instant;
 import java.util.Optional;
 import java.util.Set;
+import org.jspecify.annotations.Nullable;
 
-/** The response to a request, or to one claim of a batch. */
-record Response(int status, JsonObject body) {
+/** The response to a request, or to one claim of a batch. {@code problem} is the name of a problem that Dibs has reported. */
+record Response(int status, JsonObject body, @Nullable String problem) {
     private static final String PROBLEM_PREFIX = "urn:dibs:problem:";
     /** The statuses with which the rules of a campaign reject a valid request. */
     private static final Set<Integer> RULE_STATUSES = Set.of(409, 410, 423, 425);
+
+    Response(int status, JsonObject body) {
+        this(status, body, problemOf(body));
+    }
 
     boolean isSuccess() {
         return status / 100 == 2;
@@ -30,11 +35,11 @@ record Response(int status, JsonObject body) {
         if (isSuccess()) {
             return flag("replayed") ? "won" : text("verdict", "ok");
         }
-        return isOfDibs() ? text("type", "").substring(PROBLEM_PREFIX.length()) : "http_" + status;
+        return isOfDibs() ? problem : "http_" + status;
     }
 
-    Optional<Response> unless(String problem) {
-        return outcome().equals(problem) ? Optional.empty() : Optional.of(this);
+    Optional<Response> unless(String name) {
+        return outcome().equals(name) ? Optional.empty() : Optional.of(this);
     }
 
     <T> T read(Class<T> type) {
@@ -81,8 +86,13 @@ record Response(int status, JsonObject body) {
         };
     }
 
+    private static @Nullable String problemOf(JsonObject body) {
+        String type = body.get("type") instanceof JsonPrimitive value ? value.getAsString() : "";
+        return type.startsWith(PROBLEM_PREFIX) ? type.substring(PROBLEM_PREFIX.length()) : null;
+    }
+
     private boolean isOfDibs() {
-        return text("type", "").startsWith(PROBLEM_PREFIX);
+        return problem != null;
     }
 
     private boolean flag(String field) {

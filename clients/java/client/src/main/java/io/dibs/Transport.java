@@ -17,7 +17,6 @@ import javax.net.ssl.SSLHandshakeException;
 import org.apache.hc.client5.http.ConnectTimeoutException;
 import org.apache.hc.client5.http.classic.methods.HttpUriRequestBase;
 import org.apache.hc.client5.http.config.ConnectionConfig;
-import org.apache.hc.client5.http.config.RequestConfig;
 import org.apache.hc.client5.http.impl.classic.CloseableHttpClient;
 import org.apache.hc.client5.http.impl.classic.HttpClients;
 import org.apache.hc.client5.http.impl.io.PoolingHttpClientConnectionManagerBuilder;
@@ -51,13 +50,12 @@ final class Transport {
         ConnectionConfig connections = ConnectionConfig.custom()
                 .setConnectTimeout(attemptTimeout.toMillis(), TimeUnit.MILLISECONDS)
                 .setSocketTimeout(Math.toIntExact(attemptTimeout.toMillis()), TimeUnit.MILLISECONDS)
+                // A firewall drops idle connections without notice.
+                .setTimeToLive(TimeValue.ofMinutes(3))
                 .setValidateAfterInactivity(TimeValue.ofSeconds(1)).build();
-        http = HttpClients.custom()
-                .setConnectionManager(PoolingHttpClientConnectionManagerBuilder.create().useSystemProperties()
-                        .setDefaultConnectionConfig(connections).setMaxConnTotal(MAX_CONNECTIONS)
-                        .setMaxConnPerRoute(MAX_CONNECTIONS).build())
-                .disableAutomaticRetries().disableRedirectHandling().disableCookieManagement().disableContentCompression()
-                .disableAuthCaching().disableConnectionState().setUserAgent("dibs-java").build();
+        // This client has no retries, redirects or cookies. It also offers no upgrade to TLS, which Envoy would reject.
+        http = HttpClients.createMinimal(PoolingHttpClientConnectionManagerBuilder.create().useSystemProperties()
+                .setDefaultConnectionConfig(connections).setMaxConnTotal(MAX_CONNECTIONS).setMaxConnPerRoute(MAX_CONNECTIONS).build());
     }
 
     int currentNode() {
@@ -102,8 +100,7 @@ final class Transport {
 
     private HttpUriRequestBase toMessage(URI url, Request request) {
         HttpUriRequestBase message = new HttpUriRequestBase(request.body() == null ? "GET" : "POST", URI.create(url + request.target()));
-        // Envoy rejects the offer to upgrade to TLS.
-        message.setConfig(RequestConfig.custom().setProtocolUpgradeEnabled(false).setAuthenticationEnabled(false).build());
+        message.setHeader("User-Agent", "dibs-java");
         String token = request.isOfOperator() ? operatorKey : key;
         if (token != null && !token.isBlank()) {
             message.setHeader("Authorization", "Bearer " + token.strip());
