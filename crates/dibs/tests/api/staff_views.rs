@@ -114,6 +114,11 @@ fn rounds_with_a_midnight_zone_give_nothing_at_the_weekend() {
 
 #[test]
 fn the_history_has_every_file_and_one_line_for_the_pages_of_a_list() {
+    check_downloads(["codes", "codes?limit=1&after=3"]);
+    check_downloads(["codes?limit=1&after=3", "codes"]);
+}
+
+fn check_downloads([first_page, second_page]: [&str; 2]) {
     let server = start(&[]);
     let api = Api::new(&server.address);
     crate::links::sheet(&api, "/v1/campaigns/c/codes", b"AB-1001\nAB-1002\nAB-1003\nAB-1004\n")
@@ -125,8 +130,8 @@ fn the_history_has_every_file_and_one_line_for_the_pages_of_a_list() {
     let lines = || ["download_winners", "download_codes"].map(|change| history(&api, change).len());
     let steps = [
         ("codes?limit=1", [0, 0]),
-        ("codes?limit=1&after=3", [0, 1]),
-        ("codes", [0, 1]),
+        (first_page, [0, 1]),
+        (second_page, [0, 1]),
         ("coupons", [1, 1]),
         ("coupons", [1, 1]),
         ("winners.xlsx", [2, 1]),

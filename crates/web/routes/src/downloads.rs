@@ -27,7 +27,8 @@ pub(crate) async fn record_file(app: &RouteState, caller: &Caller, action: &str,
     record(app, caller, action, campaign, 0).await;
 }
 
-/// Records a page of a list. The list's first code alone is no download, because callers read that page for its totals.
+/// Records a page of a list. The first code alone is no download: the editor shows it as an example.
+/// Only the response counts, so that no caller can ask to be left out of the journal.
 pub(crate) async fn record_list(
     app: &RouteState,
     caller: &Caller,
