@@ -225,7 +225,7 @@ fn announce(rush: &DemoArgs, server: &ServerProcess, has_second_node: bool) {
     if rush.crowd {
         eprintln!("{users} users claim within one second for {stock} coupons.");
     } else {
-        eprintln!("{users} users claim {} times for {stock} coupons.", rush.press);
+        eprintln!("{users} users claim {} times for {stock} coupons, and some try too early.", rush.press);
         eprintln!("The demo drops some connections on purpose, to show that retries are safe.");
     }
     if has_second_node {

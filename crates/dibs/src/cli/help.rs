@@ -4,10 +4,7 @@
 
 use std::{collections::BTreeMap, ffi::OsString};
 
-use clap::{
-    Arg, Command,
-    error::{ContextKind, ContextValue, ErrorKind},
-};
+use clap::{Arg, Command, error::ErrorKind};
 use serde::Deserialize;
 
 /// Maximum length of a description in `-h`, so that its line fits in about 100 columns.
@@ -25,19 +22,10 @@ struct Page {
 }
 
 /// If `error` is clap's plain help, returns the complete help instead. Other runs never parse `help.toml`.
-pub(super) fn complete(mut error: clap::Error, command: Command, args: &[OsString]) -> clap::Error {
+pub(super) fn complete(error: clap::Error, command: Command, args: &[OsString]) -> clap::Error {
     let is_short = match error.kind() {
         ErrorKind::DisplayHelp => args.iter().any(|arg| arg == "-h"),
         ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => true,
-        // clap would suggest --import-ms, which only has similar letters.
-        ErrorKind::UnknownArgument
-            if error.get(ContextKind::InvalidArg) == Some(&ContextValue::String("--port".into()))
-                && args.iter().any(|arg| arg == "serve") =>
-        {
-            error.insert(ContextKind::SuggestedArg, ContextValue::String("--listen ADDR:PORT".into()));
-            error.remove(ContextKind::Usage);
-            return error;
-        }
         _ => return error,
     };
     let pages = toml::from_str(include_str!("help.toml")).expect("help.toml is valid");

@@ -15,7 +15,7 @@ use dibs_server::{
 use super::{
     Command, Dibs, config_file, help,
     secret_variables::{self, chosen_commands},
-    unknown_variables,
+    serve, unknown_variables,
 };
 
 const OTHER_FOLDER: &str = "Dibs would use a data directory in the current directory";
@@ -48,6 +48,7 @@ impl EmptyVariables {
         let args = config_file::complete(&command, args)?;
         let matches = command
             .try_get_matches_from(&args)
+            .map_err(|error| serve::suggest_flag(error, &args))
             .map_err(|error| help::complete(error, self.remove_from(Dibs::command()), &args))?;
         let mut dibs = Dibs::from_arg_matches(&matches)?;
         let is_service = matches!(dibs.command, Command::Serve(_) | Command::Broker(_) | Command::Relay(_));

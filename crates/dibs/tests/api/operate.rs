@@ -226,4 +226,8 @@ fn first_steps_and_their_mistakes_lead_to_the_next_step() {
     assert!(String::from_utf8_lossy(&second.stderr).contains("see --log"), "{second:?}");
     let port = run_dibs(&["serve", "--port", "8081"]);
     assert!(String::from_utf8_lossy(&port.stderr).contains("--listen ADDR:PORT"), "{port:?}");
+    let config = other.path().join("dibs.toml");
+    fs::write(&config, "listen = 8080").unwrap();
+    let number = run_dibs(&["serve", "--config", config.to_str().unwrap()]);
+    assert!(String::from_utf8_lossy(&number.stderr).contains("such as 127.0.0.1:8080"), "{number:?}");
 }

@@ -35,11 +35,13 @@ pub struct ServerSettings {
 
     /// Address of the HTTP API. Port 0 selects a free port [default: 127.0.0.1:8080]
     #[arg(long, env = "DIBS_LISTEN", value_name = "ADDR:PORT", help_heading = "Network")]
+    #[serde(default, deserialize_with = "unquoted_text")]
     pub listen: Option<String>,
 
     /// Separate address for customers. Serves only event pages, the status of a campaign, and their own claims [default:
     /// none]
     #[arg(long, env = "DIBS_PUBLIC_LISTEN", value_name = "ADDR:PORT", help_heading = "Network")]
+    #[serde(default, deserialize_with = "unquoted_text")]
     pub public_listen: Option<String>,
 
     /// Address at which customers reach this server, such as `https://events.example.com`. Shared and personal links begin with it
@@ -58,6 +60,7 @@ pub struct ServerSettings {
 
     /// Address for Kafka clients, such as 127.0.0.1:9092. Port 0 selects a free port [default: no Kafka clients]
     #[arg(long, env = "DIBS_KAFKA_LISTEN", value_name = "HOST:PORT", help_heading = "Kafka clients")]
+    #[serde(default, deserialize_with = "unquoted_text")]
     pub kafka_listen: Option<String>,
 
     /// Broker setting for Kafka clients, named as in Apache Kafka, such as num.partitions=4. Can be repeated
