@@ -70,10 +70,10 @@ await test('a page with a picture fits a phone', async () => {
 
 await context.unroute(WORKER);
 for (const [path, searches] of [
-  ['', { idempot: /idempotency/i, '--issue-rate': /^issue$/ }],
+  ['', { idempot: /idempotency/i, '--issue-rate': /^issue$/, draw: /^draw$/i }],
   ['ko/', { 멱등: /멱등성을/, 쿠폰: /쿠폰을/, 리밸런스: /리밸런스가/ }],
 ]) {
-  await test(`the search finds the start of a word at /${path}`, async () => {
+  await test(`the search finds the start of a word, and a guide first, at /${path}`, async () => {
     const page = await visit(path);
     for (const [query, hasText] of Object.entries(searches)) {
       await page.locator('.md-search__input').fill(query);
@@ -83,6 +83,7 @@ for (const [path, searches] of [
     }
     await page.locator('.md-search-result__link').first().click();
     await page.waitForURL(/\?h=/);
+    equal(page.url().match(/\/(decisions|reference)\//), null, 'folder of the first result');
     equal(await page.locator('html').getAttribute('lang'), path ? 'ko' : 'en', 'language of the result');
     await page.finish();
   });
