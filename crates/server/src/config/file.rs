@@ -12,14 +12,8 @@ pub(super) fn read(path: &Path) -> anyhow::Result<ServerSettings> {
     parse(&text).map_err(|error| {
         let (line, column) = line_and_column(&text, error.span().map_or(0, |span| span.start));
         let setting = first_invalid_setting(&text).map(|name| format!("{name}: ")).unwrap_or_default();
-        let is_unknown = error.message().starts_with("unknown field");
-        let hint = if is_unknown {
-            " (the settings are the flags in `dibs serve --help`, with _ for -)"
-        } else {
-            ""
-        };
         anyhow!(
-            "the configuration file {} is not valid at line {line}, column {column}: {setting}{}{hint}",
+            "the configuration file {} is not valid at line {line}, column {column}: {setting}{}",
             path.display(),
             suggest_field(&without_value(error.message()))
         )
@@ -84,7 +78,6 @@ mod tests {
             ),
             ("secret = 1234567890", "secret: invalid type: integer, expected"),
             ("lisen = \"marker\"", "unknown field `lisen`"),
-            ("port = 1", "unknown field `port` (the settings are the flags"),
         ] {
             std::fs::write(&file, text).unwrap();
             let error = format!("{:#}", read(&file).unwrap_err());
