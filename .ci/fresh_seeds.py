@@ -14,7 +14,11 @@ from counts import CARGO, Counts, find_counts
 
 # The tests that read SEED, by the root of their test binary.
 SIMULATIONS = {
-    "crates/testing/sim/tests/worlds.rs": ["nothing_acknowledged_is_ever_lost", "nodes_never_contradict_each_other"],
+    "crates/testing/sim/tests/worlds.rs": [
+        "nothing_acknowledged_is_ever_lost",
+        "nodes_never_contradict_each_other",
+        "nodes_on_a_database_keep_their_promises",
+    ],
     "crates/messaging/saga/tests/integration/main.rs": ["every_saga_ends_and_the_databases_agree"],
     "crates/recovery/backup/tests/copies/main.rs": ["every_copy_is_a_prefix_of_the_true_history_or_is_refused"],
     "crates/recovery/takeover/tests/histories.rs": ["a_take_over_gives_nothing_out_twice_and_keeps_what_is_proved"],
