@@ -360,6 +360,7 @@ async fn start_broker(
     let broker =
         Broker::start_beside(store, config.kafka.clone(), data::own_topics(cluster.is_none())).await?;
     add_scram_users(&broker, &config.kafka_users)?;
+    config.sagas.iter().flat_map(Definition::command_topics).for_each(|topic| broker.add_placeholder(topic));
     let built_in = broker.in_process();
     Ok((Some(broker), ClientConfig::in_process(move || built_in.connect())))
 }

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::{
     cli::expect_exit,
     contract::{Api, Coverage},
+    producer::{Producer, message},
     server::{ADMIN_KEY, Server, run_dibs, wait_until},
 };
 
@@ -166,4 +167,42 @@ fn the_check_and_the_server_report_a_start_that_cannot_occur() {
             assert!(is_expected, "{command:?} {topic} {kind}: {message}");
         }
     }
+}
+
+#[test]
+fn a_command_topic_exists_from_the_start_and_can_be_created_until_it_is_used() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("sagas.toml");
+    let steps = "[{ name = 'a', command = 'more', compensate = 'fewer' }, { name = 'b', command = 'used' }]";
+    std::fs::write(&file, format!("[saga.bill]\nstep = {steps}")).unwrap();
+    let flags = [
+        "--kafka-listen",
+        "127.0.0.1:0",
+        "--kafka-set",
+        "num.partitions=2",
+        "--sagas",
+        file.to_str().unwrap(),
+    ];
+    drop(Server::start_in(folder.path(), &flags));
+    let mut server = Server::start_in(folder.path(), &flags);
+    let address = server.kafka_address();
+    let run = |command: String, code| {
+        let line = format!("topic {command} --json --bootstrap-server {address}");
+        let output = run_dibs(&line.split(' ').collect::<Vec<_>>());
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        output.stdout
+    };
+    let describe = |topic| {
+        serde_json::from_slice::<Value>(&run(format!("describe --topic {topic}"), 0)).unwrap()[0].take()
+    };
+    for (topic, partitions) in [("more", 3), ("fewer", 1)] {
+        assert_eq!(describe(topic)["partition_count"], 2);
+        run(format!("create --topic {topic} --partitions {partitions} --config retention.ms=60000"), 0);
+        run(format!("create --topic {topic}"), 1);
+        let created = describe(topic);
+        assert_eq!(created["partition_count"], partitions);
+        assert_eq!(created["configs"]["retention.ms"], "60000");
+    }
+    Producer::connect(&address).send("used", [message("{}")]);
+    run("create --topic used --partitions 1".into(), 1);
 }

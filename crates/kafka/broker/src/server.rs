@@ -129,6 +129,14 @@ impl Broker {
         users.alter(data, [(user, scram, Some(credential))]).map_err(|e| e.to_string())
     }
 
+    /// Creates a missing topic, so that consumers can subscribe: librdkafka notices a new topic only after five minutes.
+    /// Until its first record, a client can still create it, with other partitions and settings. Blocks on the disk.
+    pub fn add_placeholder(&self, topic: &str) {
+        if let Err(error) = self.shared.topics.add_placeholder(topic, self.shared.config().num_partitions) {
+            tracing::warn!("cannot create the topic {topic}: {error}");
+        }
+    }
+
     #[cfg(test)]
     pub(crate) fn shared(&self) -> &Arc<Shared> {
         &self.shared

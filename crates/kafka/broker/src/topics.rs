@@ -1,9 +1,10 @@
 //! Topics and partitions, on top of `dibs-log`. The rest of the broker uses the log through this module.
 
 use std::{
+    collections::BTreeSet,
     fmt, io,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicU64, Ordering::*},
     },
 };
@@ -51,6 +52,8 @@ pub struct OwnedTopic {
 pub(crate) struct Topics {
     store: Arc<Store>,
     owned: Arc<[OwnedTopic]>,
+    /// See [`crate::Broker::add_placeholder`].
+    placeholders: Mutex<BTreeSet<String>>,
     committer: Mutex<Option<Committer>>,
     /// Grows when a topic is created or deleted, or gets more partitions.
     version: AtomicU64,
@@ -76,7 +79,13 @@ impl Topics {
 
     /// Starts no threads. The caller must commit all partitions.
     pub(crate) fn uncommitted(store: Arc<Store>, owned: Vec<OwnedTopic>) -> Topics {
-        Topics { store, owned: owned.into(), committer: Mutex::new(None), version: AtomicU64::new(1) }
+        Topics {
+            store,
+            owned: owned.into(),
+            placeholders: Mutex::default(),
+            committer: Mutex::new(None),
+            version: AtomicU64::new(1),
+        }
     }
 
     /// Returns the rules for an owned topic, or `None` for any other topic.
@@ -106,13 +115,44 @@ impl Topics {
         self.get(topic)?.partition(partition)
     }
 
-    /// Creates a topic durably.
+    pub(crate) fn add_placeholder(&self, name: &str, partitions: u32) -> Result<(), ResponseError> {
+        self.check_changeable(name)?;
+        let topic = self.get(name).map_or_else(|| self.create(name, partitions, TopicConfig::new()), Ok)?;
+        // An earlier start may have created it.
+        if topic.partition_count() == partitions as usize && topic.config().is_empty() {
+            self.placeholders().insert(name.to_owned());
+        }
+        Ok(())
+    }
+
+    pub(crate) fn is_placeholder(&self, topic: &Topic) -> bool {
+        self.placeholders().contains(topic.name())
+            && topic.partitions().iter().all(|log| log.is_settled() && log.high_watermark() == 0)
+    }
+
+    fn placeholders(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.placeholders.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Creates a topic durably, in place of its placeholder if there is one.
     pub(crate) fn create(
         &self,
         name: &str,
         partitions: u32,
         own: TopicConfig,
     ) -> Result<Topic, ResponseError> {
+        let placeholder = self.get(name).filter(|topic| self.is_placeholder(topic));
+        if self.placeholders().remove(name)
+            && let Some(placeholder) = placeholder
+        {
+            // Its consumers continue if the topic keeps its id.
+            if placeholder.partition_count() <= partitions as usize {
+                self.configure(name, own)?;
+                self.add_partitions(name, partitions)?;
+                return self.get(name).ok_or(ResponseError::UnknownTopicOrPartition);
+            }
+            self.delete(name)?;
+        }
         let created = self.store.create_topic_with(name, partitions, own).map(Topic);
         self.version.fetch_add(1, AcqRel);
         created.map_err(|e| topic_error(&e))

@@ -332,6 +332,11 @@ impl Definition {
         stages
     }
 
+    /// The topics of its commands and compensations, with repetitions.
+    pub fn command_topics(&self) -> impl Iterator<Item = &str> {
+        self.steps.iter().flat_map(|step| step.compensate.iter().chain([&step.command])).map(|topic| &**topic)
+    }
+
     /// The rules for the replies to a step and to its compensation, with all that they inherit.
     pub(crate) fn reply_rules(&self, step: &Step) -> [ReplyRules; 2] {
         let execute = step.reply.clone().unwrap_or_default().or(&self.reply).or(&DEFAULT_RULES);

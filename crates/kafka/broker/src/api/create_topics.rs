@@ -96,7 +96,7 @@ fn validate(cx: &Context, topic: &CreatableTopic) -> Result<(u32, TopicConfig), 
     if is_internal(name) {
         return refuse(ResponseError::InvalidTopicException, format!("Topic {name} is internal."));
     }
-    if cx.shared.topics.get(name).is_some() {
+    if cx.shared.topics.get(name).is_some_and(|found| !cx.shared.topics.is_placeholder(&found)) {
         return refuse(ResponseError::TopicAlreadyExists, format!("Topic '{name}' already exists."));
     }
     if cx.shared.topics.owned(name).is_some() {

@@ -36,19 +36,15 @@ pub(crate) async fn prepare(cluster: &Cluster) -> Result<TopicDescription, Clien
     Ok(log)
 }
 
-/// Keeps the command topics in place, and reports a missing start topic. Returns when the log of the sagas was deleted.
+/// Reports missing command and start topics. Returns when the log of the sagas was deleted.
 pub(crate) async fn watch(
     node: Arc<Node>,
     log: TopicDescription,
     definitions: Vec<Definition>,
 ) -> ClientError {
-    let steps = definitions.iter().flat_map(|definition| &definition.steps);
-    let commands: BTreeSet<&str> =
-        steps.flat_map(|step| step.compensate.iter().chain([&step.command])).map(|topic| &**topic).collect();
-    let creating = node.health.register(TaskKind::Sagas, "command topics");
+    warn_of_missing(&node.cluster, definitions.iter().flat_map(Definition::command_topics).collect()).await;
     let finding = node.health.register(TaskKind::Sagas, "start topics");
     loop {
-        let _ = creating.track(create_missing(&node.cluster, &commands)).await;
         // At the first start, the relay needs a moment to create the topic of the coupon events.
         sleep(WATCH_INTERVAL).await;
         let _ = finding.track(find_sources(&node)).await;
@@ -70,15 +66,15 @@ pub(crate) async fn watch(
     }
 }
 
-/// A service may subscribe before the first command. librdkafka then notices a new topic only after five minutes.
-async fn create_missing(cluster: &Cluster, topics: &BTreeSet<&str>) -> Result<(), ClientError> {
-    for name in topics {
-        // Asked first, because a cluster may allow only its administrators to create topics.
-        if cluster.find_topic(name).await?.is_none() {
-            cluster.ensure_topic(&NewTopic { name: (*name).to_owned(), ..NewTopic::default() }).await?;
+/// Creating them would make a script fail that creates them after the start, with its own settings.
+async fn warn_of_missing(cluster: &Cluster, command_topics: BTreeSet<&str>) {
+    for topic in command_topics {
+        if let Ok(None) = cluster.find_topic(topic).await {
+            tracing::warn!(
+                "there is no command topic {topic}. Create it before its service starts, or the first command may wait five minutes"
+            );
         }
     }
-    Ok(())
 }
 
 async fn find_sources(node: &Node) -> Result<(), String> {
