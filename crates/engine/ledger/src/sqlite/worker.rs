@@ -34,7 +34,7 @@ impl Worker {
     pub(super) fn start(name: &str, mut db: Option<Connection>, mut connect: Connect) -> Worker {
         let (messages, mut inbox) = mpsc::channel(QUEUE);
         let work = move || {
-            lower_thread_priority();
+            let lowering = std::sync::Once::new();
             while let Some(message) = inbox.blocking_recv() {
                 match message {
                     Message::Run(job) => {
@@ -47,6 +47,8 @@ impl Worker {
                                 }
                             }
                         }
+                        // If the opening were slow on a busy machine, the server would start without checking the ledger.
+                        lowering.call_once(lower_thread_priority);
                         job(Ok(db.as_mut().expect("was opened above")));
                     }
                     Message::Close(done) => {
