@@ -56,6 +56,20 @@ fn a_grant_and_a_link_go_to_one_person_in_either_order() {
 }
 
 #[test]
+fn each_new_grant_without_a_link_is_found_in_another_spelling() {
+    let server = start(&[]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+    send(&api, "links", json!({"link_users": ["010-2000-0009"], "id_kind": "phone"}), 200);
+    for newest in 1..=3 {
+        send(&api, "grants", json!({"user": format!("010.2000.000{newest}"), "grant_reason": "other"}), 200);
+        for rank in 1..=newest {
+            assert_eq!(api.claim("c", &format!("0102000000{rank}")).expect_status(200)["rank"], rank);
+        }
+    }
+}
+
+#[test]
 fn a_campaign_sells_out_when_its_last_free_unit_goes() {
     let server = start(&[]);
     let api = Api::new(&server.address);

@@ -2,7 +2,7 @@
 
 pub mod access;
 pub(crate) mod jwt;
-pub mod known_users;
+pub(crate) mod known_users;
 pub mod link;
 pub(crate) mod origin;
 mod own_page;

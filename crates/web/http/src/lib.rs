@@ -14,6 +14,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use caller::known_users::GrantIndexes;
 pub use caller::{
     jwt::{JwtConfig, KeySource, KeyUrl, LoginHealth, Verifier},
     origin::WebOrigin,
@@ -105,6 +106,7 @@ pub struct App {
     /// The defaults of all event pages.
     pub shop: Shop,
     pictures: Pictures,
+    grant_indexes: GrantIndexes,
     /// The certificate, if a port has HTTPS.
     pub tls: Option<Tls>,
 }
@@ -137,6 +139,7 @@ impl App {
             verifications: Verifications::default(),
             shop: Shop::default(),
             pictures: Pictures::default(),
+            grant_indexes: GrantIndexes::default(),
             tls: None,
         }
     }

@@ -52,7 +52,7 @@ impl Campaign {
     }
 
     /// The granted coupons, including cancelled ones, by rank.
-    pub fn granted_wins(&self) -> impl Iterator<Item = Win<'_>> {
+    pub fn granted_wins(&self) -> impl DoubleEndedIterator<Item = Win<'_>> {
         self.grants.granted.keys().filter_map(|rank| self.winners.get(*rank))
     }
 

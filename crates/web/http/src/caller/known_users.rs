@@ -1,43 +1,58 @@
 //! Applies a campaign's kind of id, so that all spellings of a phone number or an address name one user.
 
-use std::{borrow::Cow, cell::OnceCell, collections::HashMap};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, HashMap},
+    hash::{BuildHasher, RandomState},
+    sync::Mutex,
+};
 
 use dibs_api::links::IdKind;
+use dibs_decide::Campaign;
+use dibs_model::{Offset, Rank};
 
 use super::{person::person_of, user::UserSource};
 use crate::{App, wire::problem::Problem};
 
-/// The users to whom staff have given a link or a coupon of one campaign.
-pub struct KnownUsers<'a> {
-    app: &'a App,
-    campaign: &'a str,
-    kind: IdKind,
-    /// The user id of each person with a grant. A grant from before the first link has the id as it was typed.
-    granted: OnceCell<HashMap<String, String>>,
+/// The grants of each campaign with links. A grant from before the first link has the id as it was typed.
+#[derive(Default)]
+pub(crate) struct GrantIndexes(Mutex<BTreeMap<(String, IdKind), GrantIndex>>);
+
+/// Finds a person's grant, so that a claim does not scan all of them.
+#[derive(Default)]
+struct GrantIndex {
+    /// Grants before this offset are indexed.
+    end: Offset,
+    /// By the hash of the person, so that an erased id does not stay here. An entry may be outdated.
+    ranks: HashMap<u64, Rank>,
+    hasher: RandomState,
 }
 
-impl<'a> KnownUsers<'a> {
-    /// Reads ids as this kind.
-    pub fn new(app: &'a App, campaign: &'a str, kind: IdKind) -> KnownUsers<'a> {
-        KnownUsers { app, campaign, kind, granted: OnceCell::new() }
-    }
-
-    /// The user id that this person already has. It locks the state of the partition.
-    pub fn find(&self, given: &str) -> Option<String> {
-        let granted = || self.granted.get_or_init(|| self.read_grants());
-        self.app
-            .link_holder(self.campaign, given)
-            .or_else(|| granted().get(&person_of(self.kind, given)?).cloned())
-    }
-
-    fn read_grants(&self) -> HashMap<String, String> {
-        let state = self.app.flow.partition(self.campaign).state();
-        let wins = state.campaign(self.campaign).into_iter().flat_map(|campaign| campaign.granted_wins());
-        wins.filter_map(|win| Some((person_of(self.kind, win.user)?, win.user.to_owned()))).collect()
+impl GrantIndex {
+    fn find(&mut self, campaign: &Campaign, kind: IdKind, person: &str) -> Option<String> {
+        let added: Vec<_> = campaign.granted_wins().rev().take_while(|win| win.offset >= self.end).collect();
+        for win in added.iter().rev() {
+            self.ranks
+                .extend(person_of(kind, win.user).map(|person| (self.hasher.hash_one(person), win.rank)));
+            self.end = win.offset + 1;
+        }
+        let win = campaign.win_by_rank(*self.ranks.get(&self.hasher.hash_one(person))?)?;
+        (person_of(kind, win.user)? == person).then(|| win.user.to_owned())
     }
 }
 
 impl App {
+    /// The user id under which staff have given this person a link or a coupon. It locks the state of the partition.
+    pub fn known_user(&self, campaign: &str, kind: IdKind, given: &str) -> Option<String> {
+        self.link_holder(campaign, given).or_else(|| {
+            let person = person_of(kind, given)?;
+            let state = self.flow.partition(campaign).state();
+            let found = state.campaign(campaign).filter(|found| found.granted_wins().next().is_some())?;
+            let mut indexes = self.grant_indexes.0.lock().expect("no panic while locked");
+            indexes.entry((campaign.to_owned(), kind)).or_default().find(found, kind, &person)
+        })
+    }
+
     /// Validates a user id that a body, a path or a query names. Returns the id of this user in a campaign.
     pub fn named_user<'u>(&self, campaign: &str, given: &'u str) -> Result<Cow<'u, str>, Problem> {
         let user = self.flow.user_id(campaign, given).map_err(Problem::invalid)?;
@@ -48,7 +63,7 @@ impl App {
         let Some(kind) = self.link_kind(campaign).filter(|_| !has_claim()) else { return Ok(user) };
         // Without --links-only, an unknown id stays as written, because a login or a backend may use that spelling.
         let respelt = || person_of(kind, &user).filter(|_| matches!(self.users, UserSource::Link));
-        match KnownUsers::new(self, campaign, kind).find(&user).or_else(respelt) {
+        match self.known_user(campaign, kind, &user).or_else(respelt) {
             Some(other) => {
                 Ok(self.flow.user_id(campaign, &other).map_err(Problem::invalid)?.into_owned().into())
             }

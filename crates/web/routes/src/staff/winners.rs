@@ -20,9 +20,7 @@ use dibs_model::{Rank, Timestamp, alias};
 pub(crate) use self::export::{ExportOptions, WORKBOOK, export};
 use super::live::read_wins;
 use crate::{
-    RouteState,
-    caller::known_users::KnownUsers,
-    view,
+    RouteState, view,
     wire::{
         extract::{Path, Query},
         problem::Problem,
@@ -47,7 +45,7 @@ pub(super) fn state_of(campaign: &Campaign, win: &Win<'_>, reading: Reading, now
 
 /// Replaces a search for a person by their id in the campaign. A part of an id, or a code, stays.
 fn with_user_id(app: &RouteState, id: &str, filter: WinnerFilter) -> WinnerFilter {
-    let user = app.link_kind(id).and_then(|kind| KnownUsers::new(app, id, kind).find(&filter.find));
+    let user = app.link_kind(id).and_then(|kind| app.known_user(id, kind, &filter.find));
     WinnerFilter { find: user.unwrap_or(filter.find), ..filter }
 }
 

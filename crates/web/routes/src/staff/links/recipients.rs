@@ -9,10 +9,7 @@ use dibs_sheets::{Customer, Damage};
 
 use crate::{
     RouteState,
-    caller::{
-        known_users::KnownUsers,
-        person::{evident_kind, is_filler, person_of},
-    },
+    caller::person::{evident_kind, is_filler, person_of},
     staff::campaigns::no_effect,
     wire::problem::Problem,
 };
@@ -75,7 +72,6 @@ impl Recipients {
         let mut recipients =
             Recipients { kind, scope, outcomes: Vec::new(), accepted: Vec::new(), holders: Vec::new() };
         let mut seen = HashSet::new();
-        let known = KnownUsers::new(app, campaign, kind);
         for customer in customers {
             // A format such as 000-0000-0000 does not change which phone number a cell has.
             let is_reformatted = customer.damage == Some(Damage::Reformatted) && kind != IdKind::Phone;
@@ -85,8 +81,7 @@ impl Recipients {
             ];
             let mut reasons = reasons.into_iter().flatten();
             let in_force = reasons.clone().find(|reason| !overrides.contains(*reason, customer.line));
-            let outcome = match in_force.map_or_else(|| user_of(app, campaign, kind, &known, &customer), Err)
-            {
+            let outcome = match in_force.map_or_else(|| user_of(app, campaign, kind, &customer), Err) {
                 Err(reason) => Outcome::LeftOut(reason),
                 Ok(user) if seen.contains(&user) => Outcome::Duplicate(user),
                 Ok(user) if app.has_link_ended(campaign, &user) => {
@@ -123,20 +118,14 @@ pub(super) fn doubted(customer: &Customer<'_>, reason: Doubt) -> DoubtedRow {
     DoubtedRow { line: customer.line, cell: customer.id.into(), reason }
 }
 
-fn user_of(
-    app: &RouteState,
-    campaign: &str,
-    kind: IdKind,
-    known: &KnownUsers<'_>,
-    customer: &Customer<'_>,
-) -> Result<String, Doubt> {
+fn user_of(app: &RouteState, campaign: &str, kind: IdKind, customer: &Customer<'_>) -> Result<String, Doubt> {
     if customer.id.is_empty() {
         return Err(Doubt::Empty);
     }
     if customer.damage == Some(Damage::Lost) {
         return Err(Doubt::ChangedByExcel);
     }
-    let id = known.find(customer.id).or_else(|| person_of(kind, customer.id));
+    let id = app.known_user(campaign, kind, customer.id).or_else(|| person_of(kind, customer.id));
     let id = id.filter(|id| !is_filler(id)).ok_or(Doubt::Invalid)?;
     app.flow.user_id(campaign, &id).map(String::from).or(Err(Doubt::Invalid))
 }
