@@ -92,7 +92,7 @@ STAGES = (
     ),
     Stage(
         "alerts",
-        "promtool test rules deploy/monitoring/alerts_test.yml",
+        "promtool test rules deploy/monitoring/*_test.yml",
         5 * MINUTE,
         is_gate=True,
         needs=("system",),

@@ -1,4 +1,4 @@
-# Run with: promtool test rules alerts_test.yml
+# Run with: promtool test rules *_test.yml
 rule_files: [alerts.yml]
 evaluation_interval: 15s
 tests:
@@ -253,24 +253,4 @@ tests:
         eval_time: 11m
         exp_samples:
           - labels: '{alertname="DibsTokensRefused"}'
-            value: 1
-
-  - name: Slow failures raise their alerts.
-    interval: 1m
-    input_series:
-      - series: dibs_backup_missing{job="dibs", instance="a"}
-        values: 1x3000
-      - series: dibs_erasure_due_campaigns{job="dibs", instance="a"}
-        values: 1x3000
-      - series: dibs_jwt_key_fetches_total{job="dibs", instance="a", result="failed"}
-        values: 1+2x3000
-    promql_expr_test:
-      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
-        eval_time: 49h
-        exp_samples:
-          - labels: '{alertname="DibsNoBackup", instance="a"}'
-            value: 1
-          - labels: '{alertname="DibsErasureOverdue"}'
-            value: 1
-          - labels: '{alertname="DibsKeysNotFetched", instance="a"}'
             value: 1

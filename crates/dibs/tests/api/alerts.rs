@@ -19,7 +19,10 @@ use crate::{
 };
 
 const RULES: &str = include_str!("../../../../deploy/monitoring/alerts.yml");
-const RULE_TESTS: &str = include_str!("../../../../deploy/monitoring/alerts_test.yml");
+const RULE_TESTS: &str = concat!(
+    include_str!("../../../../deploy/monitoring/alerts_test.yml"),
+    include_str!("../../../../deploy/monitoring/slow_alerts_test.yml")
+);
 const DASHBOARD: &str = include_str!("../../../../deploy/monitoring/dashboard.json");
 const FAILURE_MODEL: &str = include_str!("../../../../docs/failure-model.md");
 const SAGAS: &str = r#"
