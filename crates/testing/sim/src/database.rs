@@ -13,7 +13,12 @@ use self::{fake::Condition, fleet::Fleet};
 use crate::{Mutation, Summary, Violation, clients::Clients};
 
 pub(crate) fn run(seed: u64, mutation: Mutation) -> Result<Summary, Violation> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+    // By default, the order of tasks depends on how often the runtime has been idle, and so on the speed of its blocking threads.
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .global_queue_interval(1)
+        .enable_time()
+        .start_paused(true)
+        .build();
     let runtime = Arc::new(runtime.expect("a runtime starts"));
     let _entered = runtime.enter();
     let mut fleet = Fleet::new(runtime.clone(), seed, mutation);

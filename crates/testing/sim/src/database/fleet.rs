@@ -234,25 +234,36 @@ impl Fleet {
         self.pass_time(3_000)?;
         self.nodes().try_for_each(|node| self.start(node))?;
         self.run_until("the nodes do not become ready", |fleet| fleet.flows().all(Flow::is_ready))?;
-        self.run_until("the nodes do not report the same ledger", Fleet::is_settled)?;
+        let ends = Vec::from_iter((0..self.partitions).map(|number| self.end_of(number)));
+        self.run_until("the nodes do not report the same ledger", |fleet| {
+            (0..).zip(&ends).all(|(number, end)| fleet.is_settled(number, *end))
+        })?;
         let flows = Vec::from_iter(self.servers.iter().flatten().map(|server| &*server.process.flow));
         let checking = check::check(&mut self.clients.history, &flows, &self.ledger, true);
         self.clients.summary.rows = self.runtime.block_on(tokio::task::unconstrained(checking))?;
         Ok(())
     }
 
-    /// Whether all nodes have decided the same records, and know that the ledger has them.
-    fn is_settled(&self) -> bool {
-        (0..self.partitions).all(|number| {
-            let copies = || self.flows().map(|flow| &*flow.partitions()[number as usize]);
-            let end = copies().map(|copy| copy.log().log_end_offset()).max().unwrap_or(0);
-            let is_done = |copy: &Partition| {
-                copy.in_flight() == 0
-                    && copy.state().next_offset() == end
-                    && copy.issuance.next_offset() == end
-            };
-            copies().all(is_done) && self.flows().filter(|flow| flow.is_assigned(number)).count() == 1
-        })
+    fn copies(&self, number: u32) -> impl Iterator<Item = &Partition> {
+        self.flows().map(move |flow| &*flow.partitions()[number as usize])
+    }
+
+    fn end_of(&self, number: u32) -> Offset {
+        self.copies(number).map(|copy| copy.log().log_end_offset()).max().unwrap_or(0)
+    }
+
+    /// Whether all nodes have decided the same records, the ledger has them, and all nodes know that for those before `reported`.
+    /// A report takes two lease renewals, and short rounds append records more often.
+    fn is_settled(&self, number: u32, reported: Offset) -> bool {
+        let end = self.end_of(number);
+        let is_done = |copy: &Partition| {
+            copy.in_flight() == 0
+                && copy.state().next_offset() == end
+                && (reported..=end).contains(&copy.issuance.next_offset())
+        };
+        self.copies(number).all(is_done)
+            && self.copies(number).any(|copy| copy.issuance.next_offset() == end)
+            && self.flows().filter(|flow| flow.is_assigned(number)).count() == 1
     }
 }
 
