@@ -58,7 +58,7 @@ def properties_pass(seed: int) -> bool:
     sources = [text for file in Path("crates").glob("**/*.rs") if "proptest" in (text := file.read_text())]
     tests = re.findall(r"#\[test\]\s+fn (\w+)", "".join(sources))
     environment = {**os.environ, "CASES": "full", "PROPTEST_RNG_SEED": str(seed)}
-    command = ["cargo", "test", "--workspace", "--locked", "--", *tests]
+    command = ["cargo", "test", "--workspace", "--locked", "--no-fail-fast", "--", *tests]
     result = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     if result.returncode != 0:
         print(result.stdout, result.stderr)

@@ -53,14 +53,14 @@ pub(super) fn hold_against_claims(state: &State) {
         keys([("item", "bag")]),
         keys([("item", "mug"), ("store", "a")]),
     ] {
-        let axes = (0..)
+        let mut parts = (0..)
             .zip(spec.allotment.axes())
-            .filter_map(|(index, axis)| Some((1 << index, axis.part(Some(fixed.get(axis.name())?)).ok()?)));
-        let (bits, cell) = axes.fold((0, 0), |(bits, cell), (bit, part)| (bits | bit, cell + part));
-        let (shown, won) = (
-            campaign.left_with(now, spec.round_at(now), cell, bits).unpaused,
-            claim_all(&state, now, &fixed),
-        );
+            .filter_map(|(index, axis)| Some((1 << index, axis.part(Some(fixed.get(axis.name())?)).ok())));
+        // A value that a change has removed is not shown.
+        let shown = parts
+            .try_fold((0, 0), |(bits, cell), (bit, part)| Some((bits | bit, cell + part?)))
+            .map_or(0, |(bits, cell)| campaign.left_with(now, spec.round_at(now), cell, bits).unpaused);
+        let won = claim_all(&state, now, &fixed);
         assert!(
             shown == won || !nests && won > 0 && shown > won,
             "{fixed:?}: it shows {shown}, and gives {won}"
