@@ -109,9 +109,9 @@ STAGES = (
     Stage("tests", "cargo test --workspace --locked --no-fail-fast", 40 * MINUTE, True, ("build",)),
     debug_suite("reference", "docs-tools/reference/generate.py --check", 10),
     # Most of the next stages keep only one processor busy. Stages that call Maven must not overlap.
-    debug_suite("console", "INTEROP_LIMIT=1800 browser-tests/console/run", 35, *BROWSER, is_background=True),
+    debug_suite("console", "INTEROP_LIMIT=2700 browser-tests/console/run", 50, *BROWSER, is_background=True),
     debug_suite("docs", "docs-tools/commands/run", 15, "jq", "curl", "sqlite3", *DATABASES, is_background=True),
-    debug_suite("kafka-client", "interop/run java spring-intake", 15, "java", "maven", is_background=True),
+    debug_suite("kafka-client", "interop/run java spring-intake", 15, "java", "maven"),
     Stage(
         "databases",
         "INTEROP_LIMIT=1800 interop/ledger --locked --no-fail-fast",

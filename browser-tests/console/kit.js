@@ -79,7 +79,8 @@ export async function serve(args = [], key) {
 
 export const browser = await chromium.launch({
   executablePath: '/usr/bin/chromium-headless-shell',
-  args: ['--no-sandbox'],
+  // An emulated graphics card would only cost processor time.
+  args: ['--no-sandbox', '--disable-gpu', '--disable-software-rasterizer'],
 });
 
 export const sizes = {
