@@ -118,7 +118,7 @@ impl Topics {
     pub(crate) fn add_placeholder(&self, name: &str, partitions: u32) -> Result<(), ResponseError> {
         self.check_changeable(name)?;
         let topic = self.get(name).map_or_else(|| self.create(name, partitions, TopicConfig::new()), Ok)?;
-        // An earlier start may have created it.
+        // A placeholder of an earlier start has the default settings too.
         if topic.partition_count() == partitions as usize && topic.config().is_empty() {
             self.placeholders().insert(name.to_owned());
         }

@@ -47,7 +47,7 @@ impl Worker {
                                 }
                             }
                         }
-                        // If the opening were slow on a busy machine, the server would start without checking the ledger.
+                        // The database opens at normal priority, because the server's start waits only briefly for it.
                         lowering.call_once(lower_thread_priority);
                         job(Ok(db.as_mut().expect("was opened above")));
                     }

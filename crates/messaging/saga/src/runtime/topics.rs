@@ -66,7 +66,7 @@ pub(crate) async fn watch(
     }
 }
 
-/// Creating them would make a script fail that creates them after the start, with its own settings.
+/// Logs each missing command topic. Creating it here would break a setup script that creates it later.
 async fn warn_of_missing(cluster: &Cluster, command_topics: BTreeSet<&str>) {
     for topic in command_topics {
         if let Ok(None) = cluster.find_topic(topic).await {

@@ -252,8 +252,10 @@ impl Fleet {
         self.copies(number).map(|copy| copy.log().log_end_offset()).max().unwrap_or(0)
     }
 
-    /// Whether all nodes have decided the same records, the ledger has them, and all nodes know that for those before `reported`.
-    /// A report takes two lease renewals, and short rounds append records more often.
+    /// Whether all nodes have decided the same records, and the ledger has them.
+    ///
+    /// Each node must know the ledger's progress up to `reported`. It may never learn the latest progress, because short
+    /// rounds append records faster than leases report them.
     fn is_settled(&self, number: u32, reported: Offset) -> bool {
         let end = self.end_of(number);
         let is_done = |copy: &Partition| {

@@ -23,7 +23,7 @@ pub(crate) struct GrantIndexes(Mutex<BTreeMap<(String, IdKind), GrantIndex>>);
 struct GrantIndex {
     /// Grants before this offset are indexed.
     end: Offset,
-    /// By the hash of the person, so that an erased id does not stay here. An entry may be outdated.
+    /// Rank by the hash of the person's id, so that no erased id stays in memory. An entry may be outdated.
     ranks: HashMap<u64, Rank>,
     hasher: RandomState,
 }
