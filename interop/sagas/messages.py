@@ -5,9 +5,9 @@ import threading
 
 from confluent_kafka import Consumer, Producer
 
-config = {"bootstrap.servers": os.environ["BOOTSTRAP"], "topic.metadata.refresh.interval.ms": 5000}
+config = {"bootstrap.servers": os.environ["BOOTSTRAP"]}
 consumer = Consumer({**config, "group.id": "messages", "auto.offset.reset": "earliest", "enable.auto.commit": False,
-                     "session.timeout.ms": 6000, "heartbeat.interval.ms": 1000, "allow.auto.create.topics": True})
+                     "session.timeout.ms": 6000, "heartbeat.interval.ms": 1000})
 producer = Producer({**config, "linger.ms": 1})
 consumer.subscribe(["messages.commands"])
 

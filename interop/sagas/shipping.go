@@ -66,7 +66,7 @@ func main() {
 	client, err := kgo.NewClient(
 		kgo.SeedBrokers(os.Getenv("BOOTSTRAP")), kgo.ConsumerGroup("shipping"), kgo.ConsumeTopics("shipping.commands"),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
-		kgo.SessionTimeout(6*time.Second), kgo.HeartbeatInterval(time.Second), kgo.MetadataMaxAge(5*time.Second),
+		kgo.SessionTimeout(6*time.Second), kgo.HeartbeatInterval(time.Second),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 	)
 	if err != nil {

@@ -21,9 +21,9 @@ import time
 
 here = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(here, ".."))
-from checks import check, end
+from checks import check, end, eventually
 
-from confluent_kafka.admin import AdminClient, NewTopic
+from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
 
 SAGAS = int(os.environ.get("SAGAS", "2000"))
 SERVICES = os.environ["SERVICES"]
@@ -44,7 +44,6 @@ PORT, KAFKA = free_port(), f"127.0.0.1:{free_port()}"
 SPRING = {
     "bootstrap-servers": KAFKA, "consumer.group-id": "payments", "consumer.auto-offset-reset": "earliest",
     "consumer.properties.session.timeout.ms": 6000, "consumer.properties.heartbeat.interval.ms": 1000,
-    "consumer.properties.metadata.max.age.ms": 5000,
 }
 COMMANDS = {
     "dibs": [os.environ["DIBS"], "serve", "--data", f"{folder.name}/data", "--listen", f"127.0.0.1:{PORT}",
@@ -56,6 +55,7 @@ COMMANDS = {
     "shipping": [f"{SERVICES}/shipping"],
     "messages": [sys.executable, f"{here}/messages.py"],
 }
+TOPICS = [f"{service}.commands" for service in COMMANDS if service != "dibs"]
 processes = {}
 
 
@@ -146,11 +146,13 @@ def databases():
     return rows
 
 
-def create_topics():
-    """Creates the topics of the services. KafkaJS gives up if its topic does not exist."""
-    topics = [f"{service}.commands" for service in COMMANDS if service != "dibs"]
-    admin = AdminClient({"bootstrap.servers": KAFKA})
-    [created.result(30) for created in admin.create_topics([NewTopic(topic, 2, 1) for topic in topics]).values()]
+def assigned_partitions():
+    """How many partitions of each topic have a consumer."""
+    ids = [group.group_id for group in admin.list_consumer_groups().result(30).valid]
+    groups = [found.result(30) for found in admin.describe_consumer_groups(ids).values()] if ids else []
+    members = [member for group in groups for member in group.members]
+    counts = collections.Counter(p.topic for member in members for p in member.assignment.topic_partitions)
+    return [counts[topic] for topic in TOPICS]
 
 
 @atexit.register
@@ -164,7 +166,7 @@ random.seed(7)
 start("dibs")
 connection, kills = connect(), collections.Counter()
 call(connection, "GET", "/v1/campaigns")
-create_topics()
+admin = AdminClient({"bootstrap.servers": KAFKA})
 for name in COMMANDS:
     if name != "dibs":
         start(name)
@@ -187,6 +189,17 @@ def wait_for_all(wanted):
             earlier, deadline = states, time.monotonic() + STALL
         assert time.monotonic() < deadline, f"no progress for {STALL} s: {states}"
         time.sleep(0.5)
+
+
+@check
+def running_services_read_all_partitions_of_topics_that_a_script_creates():
+    eventually(lambda: set(assigned_partitions()) == {1}, STALL)
+    *created, extended = TOPICS
+    results = admin.create_topics([NewTopic(topic, 2, 1) for topic in created])
+    # Spring's KafkaAdmin does this with a topic that exists.
+    results |= admin.create_partitions([NewPartitions(extended, 2)])
+    [result.result(30) for result in results.values()]
+    eventually(lambda: set(assigned_partitions()) == {2})
 
 
 @check

@@ -248,6 +248,20 @@ impl GroupCoordinator {
         receiver.await.map_err(|_| ResponseError::CoordinatorNotAvailable)
     }
 
+    /// See [`GroupShard::rebalance_stale`].
+    pub(crate) fn rebalance_stale(&self, topic: &str, partitions: usize) -> Vec<String> {
+        let mut stale = Vec::new();
+        for log in self.topic.partitions() {
+            let _ = log.lock().apply(|state, fx| {
+                for group in state.machine.rebalance_stale(now(), topic, partitions, fx) {
+                    self.host.schedule_tick(state, &group);
+                    stale.push(group);
+                }
+            });
+        }
+        stale
+    }
+
     /// Removes all groups' offsets of a deleted topic.
     pub(crate) fn forget_topic(&self, topic: &str) {
         for log in self.topic.partitions() {

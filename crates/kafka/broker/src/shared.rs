@@ -1,12 +1,14 @@
 //! The state of a running broker that all connections use.
 
 use std::{
+    collections::BTreeSet,
     io,
     net::SocketAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use dibs_log::folder::CLUSTER_ID_FILE;
+use uuid::Uuid;
 
 use crate::{
     api::fetch_sessions::Sessions,
@@ -42,6 +44,7 @@ pub(crate) struct Shared {
     pub(crate) listener_addresses: Vec<SocketAddr>,
     pub(crate) transactions: Arc<TransactionCoordinator>,
     pub(crate) fetch_sessions: Mutex<Sessions>,
+    failing_fetches: Mutex<BTreeSet<Uuid>>,
     connection_limits: Mutex<ConnectionLimits>,
 }
 
@@ -49,6 +52,11 @@ impl Shared {
     /// The current settings.
     pub(crate) fn config(&self) -> Arc<BrokerConfig> {
         self.settings.current()
+    }
+
+    /// Ids of the topics whose next fetch gets a retriable error, so that the consumer reloads its metadata.
+    pub(crate) fn failing_fetches(&self) -> MutexGuard<'_, BTreeSet<Uuid>> {
+        self.failing_fetches.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn connection_limits(&self) -> MutexGuard<'_, ConnectionLimits> {
@@ -81,6 +89,7 @@ impl Shared {
             groups,
             cluster_id: read_or_create_cluster_id(&data)?,
             fetch_sessions: Mutex::new(Sessions::new(config.fetch_sessions)),
+            failing_fetches: Mutex::default(),
             connection_limits: Mutex::new(ConnectionLimits::default()),
             settings,
             settings_lock: tokio::sync::Mutex::new(()),

@@ -178,6 +178,7 @@ impl Topics {
     /// Durably adds partitions until the topic has `count`.
     pub(crate) fn add_partitions(&self, name: &str, count: u32) -> Result<(), ResponseError> {
         self.check_changeable(name)?;
+        self.placeholders().remove(name);
         let added = self.store.add_partitions(name, count);
         self.version.fetch_add(1, AcqRel);
         added.map_err(|e| topic_error(&e))

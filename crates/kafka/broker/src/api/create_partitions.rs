@@ -9,7 +9,7 @@ use kafka_protocol::{
     },
 };
 
-use super::{Context, refusal, run_blocking, text};
+use super::{Context, refusal, run_blocking, stale_consumers, text};
 use crate::security::acl::Operation;
 
 pub(crate) async fn handle(cx: Context, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
@@ -71,6 +71,10 @@ async fn add_to_topic(
     }
     cx.charge_mutations(count as usize - current, cx.version >= 3).map_err(refusal)?;
     let (topics, name) = (cx.shared.topics.clone(), topic.name().to_owned());
-    let done = run_blocking(move || topics.add_partitions(&name, count as u32)).await;
-    done.map_err(refusal)
+    let was_placeholder = topics.is_placeholder(&topic);
+    run_blocking(move || topics.add_partitions(&name, count as u32)).await.map_err(refusal)?;
+    if was_placeholder {
+        stale_consumers::refresh_in_background(&cx.shared, topic.name());
+    }
+    Ok(())
 }

@@ -10,7 +10,7 @@ use kafka_protocol::{
     },
 };
 
-use super::{Context, Refusal, configs, refusal, run_blocking, text};
+use super::{Context, Refusal, configs, refusal, run_blocking, stale_consumers, text};
 use crate::{
     config::TopicConfig,
     security::acl::Operation,
@@ -70,8 +70,12 @@ async fn create(
     }
     cx.charge_mutations(partitions as usize, cx.version >= 6).map_err(refusal)?;
     let name = topic.name.to_string();
+    let was_placeholder = cx.shared.topics.get(&name).is_some();
     let created = create_blocking(&cx.shared, &name, partitions, overrides).await;
     let created = created.map_err(|e| (e, format!("Topic '{name}' could not be created.")))?;
+    if was_placeholder {
+        stale_consumers::refresh_in_background(&cx.shared, &name);
+    }
     Ok(result.with_topic_id(created.id()))
 }
 

@@ -93,6 +93,12 @@ fn read_all(cx: &Context, request: &FetchRequest) -> ReadPass {
     for wanted in &request.topics {
         let by_id = cx.version >= 13;
         let topic = cx.find_topic(Operation::Read, &wanted.topic, by_id.then_some(wanted.topic_id));
+        let topic = match topic {
+            Ok(topic) if cx.shared.failing_fetches().remove(&topic.id()) => {
+                Err(ResponseError::NotLeaderOrFollower)
+            }
+            found => found,
+        };
         let mut partitions = Vec::with_capacity(wanted.partitions.len());
         for partition in &wanted.partitions {
             let bytes_left = max.saturating_sub(pass.bytes);

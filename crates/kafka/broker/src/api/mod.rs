@@ -28,6 +28,7 @@ mod offsets;
 mod produce;
 mod sasl;
 mod scram_credentials;
+mod stale_consumers;
 mod topic_ids;
 mod topic_partitions;
 mod txn;

@@ -455,6 +455,25 @@ impl GroupShard {
         Ok(())
     }
 
+    /// Rebalances the classic groups that have assigned another number of a topic's partitions. Returns their ids.
+    pub(crate) fn rebalance_stale(
+        &mut self,
+        now: Now,
+        topic: &str,
+        partitions: usize,
+        fx: &mut Effects,
+    ) -> Vec<String> {
+        let mut stale = Vec::new();
+        for (id, group) in &mut self.groups {
+            if let Members::Classic(classic) = &mut group.members
+                && classic.rebalance_if_stale(now, topic, partitions, fx)
+            {
+                stale.push(id.clone());
+            }
+        }
+        stale
+    }
+
     /// Removes all offsets of a deleted topic.
     pub(crate) fn forget_topic(&mut self, topic: &str, fx: &mut Effects) {
         for (id, group) in &mut self.groups {

@@ -10,6 +10,7 @@ use super::{
     classic::{ClassicGroup, State},
     config::{GroupConfig, ProtocolConfig},
     consumer::{Catalog, assign::Assignor},
+    embedded,
     messages::{Answer, Effects, JoinRequest, Now, SyncRequest},
     record::{CommittedOffset, GroupRecord},
 };
@@ -395,4 +396,43 @@ fn clients_never_get_contradicting_answers() {
         simulation.check_replay();
         1
     });
+}
+
+#[test]
+fn a_group_with_an_outdated_assignment_rebalances_under_a_member_that_reads_the_topic() {
+    let mut shard = GroupShard::new(GroupConfig { initial_delay_ms: 1, ..config() });
+    let (now, fx) = (Now { mono: 1, wall: 1 }, &mut Effects::default());
+    // Version 0, the topic, and no user data.
+    let subscription = Bytes::from_static(b"\0\0\0\0\0\x01\0\x01t\0\0\0\0");
+    let join = |member: &str, fresh_id: &str| JoinRequest {
+        group: GROUP.into(),
+        member: member.into(),
+        fresh_id: fresh_id.into(),
+        session_ms: 1000,
+        rebalance_ms: 1000,
+        protocol_type: "consumer".into(),
+        protocols: vec![("range".into(), subscription.clone())],
+        ..JoinRequest::default()
+    };
+    shard.join(now, 1, join("", "idle"), &NoTopics, fx);
+    shard.join(now, 2, join("", "reader"), &NoTopics, fx);
+    let now = Now { mono: 10, wall: 10 };
+    shard.tick(now, fx);
+    let assignments = vec![("reader".into(), embedded::assignment(0, &[(TOPIC.into(), vec![0])].into()))];
+    let sync = SyncRequest {
+        group: GROUP.into(),
+        member: "idle".into(),
+        generation: 1,
+        assignments,
+        ..SyncRequest::default()
+    };
+    shard.sync(now, 3, sync, fx);
+
+    assert!(shard.rebalance_stale(now, TOPIC, 1, fx).is_empty());
+    assert!(shard.rebalance_stale(now, "other", 3, fx).is_empty());
+    assert_eq!(shard.rebalance_stale(now, TOPIC, 3, fx), [GROUP]);
+    shard.join(now, 4, join("idle", ""), &NoTopics, fx);
+    shard.join(now, 5, join("reader", ""), &NoTopics, fx);
+    let Some((_, Answer::Join(Ok(joined)))) = fx.answers.last() else { panic!("{fx:?}") };
+    assert_eq!((joined.generation, &*joined.leader), (2, "reader"));
 }

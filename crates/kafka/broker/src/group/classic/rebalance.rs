@@ -9,6 +9,7 @@ use super::{ClassicGroup, Member, State};
 use crate::{
     group::{
         config::GroupConfig,
+        embedded::parse_assignment,
         messages::{Answer, Effects, JoinAnswer, JoinRequest, Now, Token},
     },
     record::Record,
@@ -113,6 +114,30 @@ impl ClassicGroup {
             _ => State::Joining { until: now.mono + longest },
         };
         self.since = now.wall;
+    }
+
+    /// Starts a rebalance if the members read a topic, but another number of its partitions. Returns whether it did.
+    pub(in crate::group) fn rebalance_if_stale(
+        &mut self,
+        now: Now,
+        topic: &str,
+        partitions: usize,
+        fx: &mut Effects,
+    ) -> bool {
+        if self.state != State::Stable || !self.is_subscribed(topic) {
+            return false;
+        }
+        let readers = self.members.iter().filter_map(|(id, member)| {
+            let (assigned, _) = parse_assignment(&member.assignment)?;
+            Some((*assigned.get(topic)?.iter().max()?, id))
+        });
+        let Some((_, reader)) = readers.max().filter(|(last, _)| *last != partitions as i32 - 1) else {
+            return false;
+        };
+        // A leader that does not fetch the topic would keep its old metadata.
+        self.leader = Some(reader.clone());
+        self.start_rebalance(0, now, fx);
+        true
     }
 
     pub(super) fn longest_rebalance(&self) -> u64 {

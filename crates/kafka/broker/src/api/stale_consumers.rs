@@ -1,0 +1,36 @@
+//! Updates consumers that subscribed to a placeholder before it got its partitions.
+//!
+//! In a classic group, the leader assigns the partitions that it knows, and its metadata can be five minutes old.
+//! librdkafka reloads it in a rebalance, while Java and franz-go reload it after a failed fetch.
+
+use std::{sync::Arc, time::Duration};
+
+use crate::shared::Shared;
+
+/// The default of `heartbeat.interval.ms`, within which members notice a rebalance.
+const INTERVAL: Duration = Duration::from_secs(3);
+/// One is not enough: a consumer may still be joining, or limit how often it loads metadata.
+const ATTEMPTS: usize = 20;
+
+pub(super) fn refresh_in_background(shared: &Arc<Shared>, topic: &str) {
+    // The task must not keep the store of a stopped broker open.
+    let (shared, name) = (Arc::downgrade(shared), topic.to_owned());
+    tokio::spawn(async move {
+        let mut ticks = tokio::time::interval(INTERVAL);
+        let mut stale = Vec::new();
+        for _ in 0..ATTEMPTS {
+            ticks.tick().await;
+            let Some(shared) = shared.upgrade() else { return };
+            let Some(topic) = shared.topics.get(&name) else { return };
+            stale = shared.groups.rebalance_stale(&name, topic.partition_count());
+            if !stale.is_empty() {
+                shared.failing_fetches().insert(topic.id());
+            }
+        }
+        for group in stale {
+            tracing::warn!(
+                "the group {group:?} does not read all partitions of {name}. Restart its consumers"
+            );
+        }
+    });
+}
