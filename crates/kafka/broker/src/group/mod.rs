@@ -511,6 +511,7 @@ fn remove_member(
 fn can_downgrade(config: &GroupConfig, consumer: &ConsumerGroup, without: &str) -> bool {
     config.consumer.downgrade
         && consumer.is_classic_without(without)
+        && consumer.can_name_assignments(without)
         && consumer.members().count() - 1 <= config.max_size
 }
 

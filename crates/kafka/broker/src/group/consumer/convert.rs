@@ -87,6 +87,13 @@ impl ConsumerGroup {
         Ok(consumer)
     }
 
+    /// Whether [`ConsumerGroup::to_classic`] would keep all assignments. It knows the names of subscribed topics only.
+    pub(in crate::group) fn can_name_assignments(&self, without: &str) -> bool {
+        let named: BTreeSet<_> = self.subscribed_topics.values().map(|(id, _)| id).collect();
+        let others = self.members.iter().filter(|(id, _)| *id != without);
+        others.flat_map(|(_, member)| member.current.assigned.keys()).all(|topic| named.contains(topic))
+    }
+
     /// Creates a classic group from all members but one.
     pub(in crate::group) fn to_classic(&self, without: &str, now: Now) -> ClassicGroup {
         let member = |(id, m): (&String, &Member)| {

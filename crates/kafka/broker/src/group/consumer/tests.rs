@@ -182,7 +182,7 @@ impl Simulation {
         self.check();
     }
 
-    /// Prints the steps that assign_as_leader to a failure if `SEED` selects one seed.
+    /// Prints the steps that lead to a failure if `SEED` selects one seed.
     fn print_state(&self, i: usize) {
         if !self.verbose {
             return;
@@ -555,19 +555,26 @@ fn recorded(group: &ConsumerGroup) -> String {
 
 #[test]
 fn no_partition_has_two_owners() {
-    seeds::run_each(dibs_cases::seeds(500), |seed| {
-        let mut simulation = Simulation::new(seed);
-        for _ in 0..300 {
-            simulation.step(false);
-        }
-        simulation.run_until_stable();
-        simulation.restart();
-        simulation.run_until_stable();
-        let offsets =
-            |p: i32| simulation.shard.get(GROUP).and_then(|g| g.offsets.get("t0", p)).map(|c| c.offset);
-        for (partition, offset) in &simulation.committed {
-            assert_eq!(offsets(*partition), Some(*offset), "a committed offset is lost");
-        }
-        simulation.committed.len()
-    });
+    seeds::run_each(dibs_cases::seeds(500), simulate);
+}
+
+#[test]
+fn a_change_of_protocol_keeps_the_owners_of_a_topic_without_subscribers() {
+    simulate(850_054_191);
+}
+
+/// Returns the number of committed offsets.
+fn simulate(seed: u64) -> usize {
+    let mut simulation = Simulation::new(seed);
+    for _ in 0..300 {
+        simulation.step(false);
+    }
+    simulation.run_until_stable();
+    simulation.restart();
+    simulation.run_until_stable();
+    let offsets = |p: i32| simulation.shard.get(GROUP).and_then(|g| g.offsets.get("t0", p)).map(|c| c.offset);
+    for (partition, offset) in &simulation.committed {
+        assert_eq!(offsets(*partition), Some(*offset), "a committed offset is lost");
+    }
+    simulation.committed.len()
 }
