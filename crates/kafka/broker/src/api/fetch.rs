@@ -93,12 +93,10 @@ fn read_all(cx: &Context, request: &FetchRequest) -> ReadPass {
     for wanted in &request.topics {
         let by_id = cx.version >= 13;
         let topic = cx.find_topic(Operation::Read, &wanted.topic, by_id.then_some(wanted.topic_id));
-        let topic = match topic {
-            Ok(topic) if cx.shared.failing_fetches().remove(&topic.id()) => {
-                Err(ResponseError::NotLeaderOrFollower)
-            }
-            found => found,
-        };
+        let topic = topic.and_then(|topic| {
+            let must_fail = cx.shared.failing_fetches().remove(&topic.id());
+            if must_fail { Err(ResponseError::NotLeaderOrFollower) } else { Ok(topic) }
+        });
         let mut partitions = Vec::with_capacity(wanted.partitions.len());
         for partition in &wanted.partitions {
             let bytes_left = max.saturating_sub(pass.bytes);

@@ -7,9 +7,9 @@ use std::{sync::Arc, time::Duration};
 
 use crate::shared::Shared;
 
-/// The default of `heartbeat.interval.ms`, within which members notice a rebalance.
+/// Delay between attempts. Members notice a rebalance within this time, the default of `heartbeat.interval.ms`.
 const INTERVAL: Duration = Duration::from_secs(3);
-/// One is not enough: a consumer may still be joining, or limit how often it loads metadata.
+/// Number of attempts. A consumer can miss one while it joins, or because it rate-limits metadata requests.
 const ATTEMPTS: usize = 20;
 
 pub(super) fn refresh_in_background(shared: &Arc<Shared>, topic: &str) {

@@ -455,7 +455,7 @@ impl GroupShard {
         Ok(())
     }
 
-    /// Rebalances the classic groups that have assigned another number of a topic's partitions. Returns their ids.
+    /// Rebalances the classic groups whose assignment does not match the topic's partition count. Returns their ids.
     pub(crate) fn rebalance_stale(
         &mut self,
         now: Now,

@@ -116,7 +116,7 @@ impl ClassicGroup {
         self.since = now.wall;
     }
 
-    /// Starts a rebalance if the members read a topic, but another number of its partitions. Returns whether it did.
+    /// Starts a rebalance if the assignment does not match the topic's partition count. Returns whether it did.
     pub(in crate::group) fn rebalance_if_stale(
         &mut self,
         now: Now,
