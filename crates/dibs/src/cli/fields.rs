@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, io::IsTerminal};
 
-use dibs_api::journal::Difference;
+use dibs_api::{format_plain, journal::Difference};
 use serde_json::Value;
 
 use super::{local_time::local_time, outcome::InvalidConfig};
@@ -70,25 +70,6 @@ pub(super) fn format_value(name: &str, value: &Value) -> String {
 /// Formats a value as plain text on a terminal. A pipe gets JSON, because programs parse it.
 pub(super) fn format_json(value: &Value) -> String {
     if std::io::stdout().is_terminal() { format_plain(value) } else { value.to_string() }
-}
-
-/// Formats `{"max":5,"per":["round","store"]}` as `max=5, per=(round, store)`.
-fn format_plain(value: &Value) -> String {
-    let nested = |value: &Value| match value {
-        Value::Array(_) | Value::Object(_) => format!("({})", format_plain(value)),
-        _ => format_plain(value),
-    };
-    let parts = match value {
-        Value::Null => Vec::new(),
-        Value::Array(items) => items.iter().map(nested).collect(),
-        Value::Object(fields) => {
-            fields.iter().map(|(name, value)| format!("{}={}", name.escape_debug(), nested(value))).collect()
-        }
-        // The others stay quoted, so that control characters do not reach the terminal.
-        Value::String(text) if !text.is_empty() && !text.contains(char::is_control) => return text.clone(),
-        _ => return value.to_string(),
-    };
-    if parts.is_empty() { "none".into() } else { parts.join(", ") }
 }
 
 /// An indented line for each field.

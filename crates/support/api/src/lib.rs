@@ -50,6 +50,7 @@ pub mod live;
 pub mod operations;
 mod page;
 pub mod people;
+mod plain;
 pub mod plan;
 pub mod problem;
 pub mod results;
@@ -59,4 +60,5 @@ pub mod settings;
 mod time;
 
 pub use page::Page;
+pub use plain::format_plain;
 pub use time::{Time, zone};

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_with::skip_serializing_none;
 
-use crate::Time;
+use crate::{Time, format_plain};
 
 names! {
     /// How far a saga has come.
@@ -54,7 +54,7 @@ impl Saga {
                 .map(|_| "no compensation; the outcome is unknown".into())
                 .or(self.error.clone());
         };
-        let detail = late.reply.as_ref().map(Value::to_string).or(late.reason.clone()).unwrap_or_default();
+        let detail = late.reply.as_ref().map(format_plain).or(late.reason.clone()).unwrap_or_default();
         Some(format!("no compensation; late reply: {} {detail}", late.event.name()))
     }
 }

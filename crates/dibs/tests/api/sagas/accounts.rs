@@ -194,6 +194,7 @@ fn named_sagas(shop: &Shop) -> Vec<Value> {
     let page = run_json(&["saga", "list", "--state", "needs_attention", "--json", "--url", &url]);
     let ids = page["sagas"].as_array().unwrap().iter().map(|saga| saga["id"].as_str().unwrap());
     assert!(ids.clone().take(10).all(|id| stdout(&status).contains(id)), "{status:?}");
+    assert!(!stdout(&status).contains(r#"{"parcel""#), "a late reply is raw JSON: {status:?}");
     ids.map(|id| shop.api.get(&format!("/v1/sagas/{id}")).expect_status(200)).collect()
 }
 
