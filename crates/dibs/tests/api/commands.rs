@@ -12,12 +12,12 @@ use shell::Shell;
 
 use crate::server::dibs_command;
 
-/// Returns the help for a terminal of this width. Only the syntax of a command can be wider.
+/// Returns the help for a terminal of this width.
 fn read_help(command: &[&str], flag: &str, columns: usize) -> String {
     let output = dibs_command(command).arg(flag).env("COLUMNS", columns.to_string()).output().unwrap();
     assert!(output.status.success(), "{command:?}: {output:?}");
     let help = String::from_utf8(output.stdout).unwrap();
-    for line in help.split("\n\n").filter(|part| !part.starts_with("Usage:")).flat_map(str::lines) {
+    for line in help.lines() {
         let is_one_word = !line.trim().contains(' ');
         assert!(line.chars().count() <= columns || is_one_word, "{command:?} {flag} is too wide:\n{line}");
     }
@@ -26,8 +26,8 @@ fn read_help(command: &[&str], flag: &str, columns: usize) -> String {
 
 /// The commands at and below this one that do something themselves. `dibs relay` does, although it has subcommands.
 fn listed_commands(command: &[&str]) -> Vec<String> {
-    read_help(command, "-h", 72);
-    let help = read_help(command, "--help", 72);
+    read_help(command, "-h", 80);
+    let help = read_help(command, "--help", 80);
     assert!(help.contains("\nExamples:\n  "), "add examples of {command:?} to help.toml");
     check_short_help(command);
     let section = |title| {
@@ -97,4 +97,12 @@ fn change_takes_every_flag_of_create() {
     for flag in options.lines().filter_map(|line| line.strip_prefix("      --")) {
         assert!(change.contains(&format!("\n      --{flag}")), "--{flag}");
     }
+}
+
+#[test]
+fn change_names_no_default_for_a_setting() {
+    let help = read_help(&["campaign", "change"], "--help", 110);
+    let options = help.split("\n      --").filter(|option| option.contains("[default"));
+    let names = Vec::from_iter(options.filter_map(|option| option.split_whitespace().next()));
+    assert_eq!(names, ["url", "log-format"]);
 }

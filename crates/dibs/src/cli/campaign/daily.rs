@@ -30,16 +30,7 @@ pub(super) struct DailyRounds {
 }
 
 impl DailyRounds {
-    /// Makes each of these options count as a change. Their defaults are then the campaign's values.
-    pub(super) fn adapt_to_change(command: clap::Command) -> clap::Command {
-        let ids = ["daily", "days", "from", "zone", "open_for"];
-        ids.into_iter().fold(command.mut_group("changes", |group| group.args(ids)), |command, id| {
-            command.mut_arg(id, |arg| {
-                let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
-                arg.help(help.split(" [default").next().unwrap_or_default().to_owned())
-            })
-        })
-    }
+    pub(super) const IDS: [&str; 5] = ["daily", "days", "from", "zone", "open_for"];
 
     pub(super) fn is_given(&self) -> bool {
         let DailyRounds { daily, days, from, zone, open_for } = self;

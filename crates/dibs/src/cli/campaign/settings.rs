@@ -28,10 +28,11 @@ impl<const PLACE: u8> Args for SettingArgs<PLACE> {
             let any = ArgGroup::new("changes").required(true).multiple(true);
             let command = command.args(Settings::<PLACE>::all().map(change_option));
             // The usual line would list all options of the group.
-            let command = command
-                .group(any.args(Settings::<PLACE>::all().map(Setting::name)))
-                .override_usage("dibs campaign change <ID> <OPTIONS>");
-            DailyRounds::adapt_to_change(DailyRounds::augment_args(command))
+            DailyRounds::IDS
+                .into_iter()
+                .fold(DailyRounds::augment_args(command), |command, id| command.mut_arg(id, hide_default))
+                .group(any.args(Settings::<PLACE>::all().map(Setting::name)).args(DailyRounds::IDS))
+                .override_usage("dibs campaign change <ID> <OPTIONS>")
         } else {
             DailyRounds::augment_args(command.args(Settings::<PLACE>::all().map(create_option)))
         }
@@ -92,13 +93,23 @@ fn change_option(setting: Setting) -> Arg {
         _ => "",
     };
     let limit = info.changes.summary().map(|rule| format!(" [{rule}]")).unwrap_or_default();
-    let arg = option(setting).help(format!("{}{effect}{limit}", info.help));
+    let arg = option(setting).help(format!("{}{effect}{limit}", without_default(info.help)));
     match info.kind {
         Kind::Time => arg.value_parser(parse_new_opening),
         // `--flag=false` turns it off.
-        Kind::Flag => arg.num_args(0..=1).require_equals(true).value_name("BOOL"),
+        Kind::Flag => arg.num_args(0..=1).require_equals(true).value_name("BOOL").hide_default_value(true),
         _ => arg,
     }
+}
+
+/// The defaults are those of `create`. With `change`, an omitted option keeps the campaign's value.
+fn without_default(help: &str) -> &str {
+    help.split_once(" [default").map_or(help, |(text, _)| text)
+}
+
+fn hide_default(arg: Arg) -> Arg {
+    let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+    arg.help(without_default(&help).to_owned())
 }
 
 /// Rejects past times, because a mistyped year would open the campaign irreversibly. The server validates the format.

@@ -20,6 +20,8 @@ use crate::cli::{outcome::InvalidConfig, table::format_table};
 /// `dibs group reset-offsets`
 #[derive(clap::Args)]
 #[command(group = clap::ArgGroup::new("to").required(true))]
+// clap would list all targets on one line, which it does not wrap.
+#[command(override_usage = "dibs group reset-offsets [OPTIONS] <--to-earliest|--to-latest|...>")]
 pub(crate) struct ResetOffsets {
     /// Name of a consumer group. Created if it does not exist. Can be repeated
     #[arg(long, value_name = "GROUP", required_unless_present = "all_groups")]
