@@ -67,8 +67,14 @@ await test('the front page shows Dibs, and leads to the deployment guide and the
   await keepShot(page, 'front');
   await follow(page, 'article', '예제', 'ko/examples/');
   await page.goBack();
-  await follow(page, 'article', '배포 파일(영어)', 'ko/deploy/');
+  await follow(page, 'article', '배포 파일', 'ko/deploy/');
   await page.locator(`a[href^="${REPOSITORY_FILES}/deploy/"]`).first().waitFor();
+  await page.finish();
+});
+
+await test("a link to the README's limits stays on the site", async () => {
+  const page = await visit('faq/');
+  await follow(page, 'article', 'limits of this version', '#limits');
   await page.finish();
 });
 

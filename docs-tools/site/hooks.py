@@ -35,10 +35,14 @@ def slugify(heading: str, separator: str = "-") -> str:
     return re.sub(r"[^\w\- ]", "", heading.strip().lower()).replace(" ", separator)
 
 
+def list_anchors(markdown: str) -> list[str]:
+    return [slugify(heading) for heading in re.findall(r"^#+ (.*)", markdown, re.MULTILINE)]
+
+
 def has_target(file: Path, anchor: str) -> bool:
     if not anchor:
         return file.exists()
-    return file.is_file() and anchor in map(slugify, re.findall(r"^#+ (.*)", file.read_text(), re.MULTILINE))
+    return file.is_file() and anchor in list_anchors(file.read_text())
 
 
 def find_source(page: Page) -> Path:
@@ -46,11 +50,18 @@ def find_source(page: Page) -> Path:
     return ROOT / path if ROOT / path in OUTSIDE_PAGES else DOCS / path
 
 
+def read_introduction(name: str) -> str:
+    """Returns the part of a README that the front page shows, and nothing for another file."""
+    if name not in INTRODUCTION_END:
+        return ""
+    readme = (ROOT / name).read_text()
+    return readme[: readme.index(INTRODUCTION_END[name])]
+
+
 def read_source(page: Page) -> str:
     text = find_source(page).read_text()
-    if end := INTRODUCTION_END.get(page.file.src_uri):
-        readme = (ROOT / page.file.src_uri).read_text()
-        introduction = LINK.sub(r"[\1](../\2)", readme[: readme.index(end)]).replace('src="docs/', 'src="')
+    if introduction := read_introduction(page.file.src_uri):
+        introduction = LINK.sub(r"[\1](../\2)", introduction).replace('src="docs/', 'src="')
         return introduction + text[text.index("\n## ") :]
     return text
 
@@ -64,7 +75,8 @@ def rewrite_link(link: re.Match[str], page: Page) -> str:
     target = (find_source(page).parent / path).resolve()
     if target / "README.md" in OUTSIDE_PAGES:
         target /= "README.md"
-    in_docs = DOCS / target.relative_to(ROOT) if target in OUTSIDE_PAGES else target
+    is_on_front_page = target.parent == ROOT and anchor in list_anchors(read_introduction(target.name))
+    in_docs = DOCS / target.relative_to(ROOT) if target in OUTSIDE_PAGES or is_on_front_page else target
     is_korean_site = page.url.startswith("ko/")
     is_korean_target = target.name.endswith(".ko.md")
     # A Korean page lacks the English anchors, so such a link must change the language.
