@@ -1,5 +1,7 @@
 //! Writes new values so that they keep what a campaign has stored, and the rounds that have begun.
 
+use std::ops::Range;
+
 use dibs_decide::Campaign;
 use dibs_model::{
     CampaignSpec, Rule, Setting, SpecChange, Timestamp, Zone,
@@ -98,9 +100,12 @@ fn after_begun(
         return new;
     }
     let Some(latest) = past.last().filter(|_| !given.is_empty()) else { return new };
-    let passed = match start_of_day(&new, *latest) {
+    let passed = match local_day(&new, *latest) {
         // A day that has had its round at 10:00 gets no other one at 11:00.
-        Some(day) => given.partition_point(|at| *at < day) + past.iter().filter(|at| **at >= day).count(),
+        Some(day) => {
+            let [before, until_end] = [day.start, day.end].map(|time| given.partition_point(|at| *at < time));
+            until_end.min(before + past.iter().filter(|at| day.contains(at)).count())
+        }
         None if given.iter().any(|at| *at <= now.0 && past.binary_search(at).is_err()) => return new,
         None => 0,
     };
@@ -113,10 +118,11 @@ fn after_begun(
     new
 }
 
-/// The start of the local day of a time, in ms. `None` unless the rounds are daily.
-fn start_of_day(rounds: &Map<String, Json>, at: i64) -> Option<i64> {
+/// The local day of a time, in ms. `None` unless the rounds are daily.
+fn local_day(rounds: &Map<String, Json>, at: i64) -> Option<Range<i64>> {
     let local = jiff::Timestamp::from_millisecond(at)
         .ok()?
         .to_zoned(dibs_api::zone(rounds.get("zone")?.as_str()?).ok()?);
-    Some(local.start_of_day().ok()?.timestamp().as_millisecond())
+    let start = |day: &jiff::Zoned| Some(day.start_of_day().ok()?.timestamp().as_millisecond());
+    Some(start(&local)?..start(&local.tomorrow().ok()?)?)
 }
