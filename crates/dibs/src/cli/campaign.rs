@@ -23,7 +23,7 @@ use dibs_api::{
 };
 use dibs_model::Setting;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use self::{
     accept::Accept,
@@ -312,8 +312,9 @@ fn describe(campaign: &Campaign) -> String {
 
 /// Asks before a command that opens the campaign at once.
 fn confirm_opening(campaign: &Campaign, confirm: Confirm) -> anyhow::Result<bool> {
-    confirm
-        .ask(|| Ok(format!("Open {} at once? Its conditions can then no longer change.", describe(campaign))))
+    confirm.ask(|| {
+        Ok(format!("Open {} at once? Some of its settings can then no longer change.", describe(campaign)))
+    })
 }
 
 fn create(api: &ApiClient, command: &CreateCampaign) -> anyhow::Result<()> {
@@ -324,7 +325,7 @@ fn create(api: &ApiClient, command: &CreateCampaign) -> anyhow::Result<()> {
         settings.remove(Setting::OpensAt);
     }
     if command.settings.daily.is_given() {
-        settings.set(Setting::Rounds, command.settings.daily.rounds(&Value::Null).context(InvalidConfig)?);
+        settings.set(Setting::Rounds, command.settings.daily.new_rounds().context(InvalidConfig)?.into());
     }
     if has_passed(settings.time(Setting::OpensAt)) && settings.get(Setting::Draft) != true {
         command.confirm.ask(|| Ok(format!("--opens-at is in the past. Open {} at once?", command.id)))?;
@@ -351,7 +352,7 @@ fn change(api: &ApiClient, command: &ChangeCampaign) -> anyhow::Result<()> {
     let daily = &settings.daily;
     let mut settings = settings.values.clone();
     if daily.is_given() {
-        settings.set(Setting::Rounds, daily.rounds(&fetch(api, id)?.json["rounds"]).context(InvalidConfig)?);
+        daily.add_to(&mut settings, &fetch(api, id)?.json).context(InvalidConfig)?;
     }
     if settings.get(Setting::OpensAt) == "now" {
         settings.set(Setting::OpensAt, now().to_string().into());
@@ -373,9 +374,8 @@ fn change(api: &ApiClient, command: &ChangeCampaign) -> anyhow::Result<()> {
     let campaign = (opens || ends).then(|| fetch(api, id)).transpose()?;
     if let Some(campaign) = campaign.filter(|campaign| campaign.settings.get(Setting::Draft) != true) {
         if ends {
-            confirm.ask(|| {
-                Ok(format!("--closes-at is in the past. Close {} permanently?", describe(&campaign)))
-            })?;
+            confirm
+                .ask(|| Ok(format!("--closes-at is in the past. End {} at once?", describe(&campaign))))?;
         } else {
             confirm_opening(&campaign, *confirm)?;
         }

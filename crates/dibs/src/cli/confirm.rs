@@ -11,7 +11,7 @@ use super::outcome::Refused;
 /// The option of commands that ask.
 #[derive(clap::Args, Clone, Copy)]
 pub(crate) struct Confirm {
-    /// Skip the confirmation prompt. It appears only if the input is a terminal
+    /// Skip the confirmation prompt. It appears only on a terminal, before an action that is hard to undo
     #[arg(short, long)]
     yes: bool,
     /// Whether standard input carries data, and so cannot show whether the session is interactive.

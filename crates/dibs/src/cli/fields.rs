@@ -1,6 +1,9 @@
 //! Fields of the API as people type and read them.
 
-use std::{collections::BTreeMap, io::IsTerminal};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::IsTerminal,
+};
 
 use dibs_api::{format_plain, journal::Difference};
 use serde_json::Value;
@@ -59,7 +62,8 @@ pub(super) fn format_value(name: &str, value: &Value) -> String {
         {
             local_time(time)
         }
-        Value::String(text) => text.clone(),
+        // On a terminal, `format_json` escapes control characters.
+        Value::String(text) if !std::io::stdout().is_terminal() || text.is_empty() => text.clone(),
         Value::Array(times) if name == "rounds.at" => {
             times.iter().map(|time| format_value("at", time)).collect::<Vec<_>>().join(" ")
         }
@@ -74,10 +78,21 @@ pub(super) fn format_json(value: &Value) -> String {
 
 /// An indented line for each field.
 pub(super) fn format_changes(changes: &[Difference]) -> String {
-    let line = |Difference { field, from, to }: &Difference| {
-        let [from, to] = [from, to]
-            .map(|value| if value.is_null() { "(none)".into() } else { format_value(field, value) });
-        format!("  {field}: {from} -> {to}\n")
-    };
-    changes.iter().map(line).collect()
+    changes.iter().map(|Difference { field, from, to }| format_change(field, from, to)).collect()
+}
+
+/// On a terminal, an object gets a line for each of its fields that differs.
+fn format_change(field: &str, from: &Value, to: &Value) -> String {
+    if let (Value::Object(old), Value::Object(new)) = (from, to)
+        && std::io::stdout().is_terminal()
+    {
+        return BTreeSet::from_iter(old.keys().chain(new.keys()))
+            .into_iter()
+            .filter(|name| from[name] != to[name])
+            .map(|name| format_change(&format!("{field}.{}", name.escape_debug()), &from[name], &to[name]))
+            .collect();
+    }
+    let [from, to] =
+        [from, to].map(|value| if value.is_null() { "(none)".into() } else { format_value(field, value) });
+    format!("  {field}: {from} -> {to}\n")
 }

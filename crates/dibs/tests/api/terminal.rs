@@ -121,6 +121,10 @@ fn a_terminal_shows_json_only_on_request() {
         ("campaign show c", "max=3, per=(store)"),
         ("campaign change c --label x --label y", "x, y"),
         ("campaign changes c", "-> x, y"),
+        (
+            r#"campaign change c --choices '{"store":["a","b","c"]}' --dry-run"#,
+            "choices.store: a, b -> a, b, c",
+        ),
         ("campaign winners c", "kim"),
     ] {
         let (_, screen) = run_on_terminal(&server, args, "");

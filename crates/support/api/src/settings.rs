@@ -48,6 +48,11 @@ impl<const PLACE: u8> Settings<PLACE> {
         }
     }
 
+    /// Whether a setting is present, even as `null`.
+    pub fn contains(&self, setting: Setting) -> bool {
+        self.0.contains_key(setting.name())
+    }
+
     /// `null` for a setting that is absent.
     pub fn get(&self, setting: Setting) -> &Value {
         self.0.get(setting.name()).unwrap_or(&Value::Null)

@@ -3,10 +3,19 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use jiff::{Zoned, civil::Time, tz::TimeZone};
-use serde_json::{Value, json};
+use dibs_api::settings::{IN_CHANGE, Settings};
+use dibs_model::Setting;
+use jiff::{
+    Span, Timestamp, Zoned,
+    civil::{Date, Time},
+    tz::TimeZone,
+};
+use serde_json::{Map, Value, json};
 
-use crate::cli::api_client::now;
+use crate::cli::{api_client::now, local_time::local_time};
+
+/// The field `rounds` of a campaign.
+type Rounds = Map<String, Value>;
 
 /// `--daily` and its companions.
 #[derive(clap::Args)]
@@ -15,7 +24,7 @@ pub(super) struct DailyRounds {
     /// Local times at which a round opens on each day, such as 10:00 or 17:00,19:00
     #[arg(long, value_name = "TIMES", value_delimiter = ',')]
     daily: Vec<String>,
-    /// Number of days with such rounds
+    /// Total number of days with such rounds
     #[arg(long, value_name = "N")]
     days: Option<u32>,
     /// First of these days, such as 2027-05-01 [default: today, or tomorrow if one of the times has passed]
@@ -33,49 +42,94 @@ impl DailyRounds {
     pub(super) const IDS: [&str; 5] = ["daily", "days", "from", "zone", "open_for"];
 
     pub(super) fn is_given(&self) -> bool {
-        let DailyRounds { daily, days, from, zone, open_for } = self;
-        !daily.is_empty() || days.is_some() || from.is_some() || zone.is_some() || open_for.is_some()
+        !self.given().is_empty()
     }
 
-    /// Returns the field `rounds`. If the `current` rounds are daily, they supply the options that are not given.
-    pub(super) fn rounds(&self, current: &Value) -> anyhow::Result<Value> {
-        let current = current.as_object().filter(|rounds| rounds.contains_key("daily"));
-        let mut rounds = current.cloned().unwrap_or_default();
-        // The server derives this list from the other fields.
-        rounds.remove("at");
-        let given = [
+    fn given(&self) -> Rounds {
+        let fields = [
             ("daily", json!((!self.daily.is_empty()).then_some(&self.daily))),
             ("days", json!(self.days)),
             ("from", json!(self.from)),
             ("zone", json!(self.zone)),
             ("open_seconds", json!(self.open_for.map(|time| time.as_secs()))),
         ];
-        rounds.extend(
-            given.into_iter().filter(|(_, value)| !value.is_null()).map(|(name, value)| (name.into(), value)),
-        );
-        if current.is_none() {
+        fields
+            .into_iter()
+            .filter(|(_, value)| !value.is_null())
+            .map(|(name, value)| (name.into(), value))
+            .collect()
+    }
+
+    /// Returns the rounds for a campaign that has none. Only these get a default zone and first day.
+    pub(super) fn new_rounds(&self) -> anyhow::Result<Rounds> {
+        ensure!(!self.daily.is_empty() && self.days.is_some(), "new daily rounds need --daily and --days");
+        let system = || TimeZone::system().iana_name().map(str::to_owned);
+        let zone = self
+            .zone
+            .clone()
+            .or_else(system)
+            .context("the time zone of this machine has no name. Add --zone")?;
+        let from = self.from.clone().map_or_else(|| self.next_whole_day(&zone), Ok)?;
+        let mut rounds = self.given();
+        rounds.extend([("zone".into(), zone.into()), ("from".into(), from.into())]);
+        Ok(rounds)
+    }
+
+    /// Adds the new rounds to a change of `campaign`. A closing time that came from the old rounds follows the new ones.
+    pub(super) fn add_to(&self, change: &mut Settings<IN_CHANGE>, campaign: &Value) -> anyhow::Result<()> {
+        let current = campaign["rounds"].as_object();
+        let rounds = current.map_or_else(|| self.new_rounds(), |current| self.merge(current.clone()))?;
+        if rounds.contains_key("daily") && !change.contains(Setting::ClosesAt) {
+            let closes_at = campaign["closes_at"].as_str();
             ensure!(
-                !self.daily.is_empty() && self.days.is_some(),
-                "new daily rounds need --daily and --days"
+                closes_at.map(str::parse).transpose()? == current.and_then(default_end),
+                "closes_at ({}) does not follow the rounds. Add --closes-at, to keep or to move it",
+                closes_at.map_or("never".into(), local_time)
             );
-            let system = || TimeZone::system().iana_name().map(str::to_owned);
-            let zone = self
-                .zone
-                .clone()
-                .or_else(system)
-                .context("the time zone of this machine has no name. Add --zone")?;
-            let from = self.from.clone().map_or_else(|| self.next_whole_day(&zone), Ok)?;
-            rounds.extend([("zone".into(), zone.into()), ("from".into(), from.into())]);
+            change.set(Setting::ClosesAt, json!(default_end(&rounds).map(|end| end.to_string())));
         }
-        Ok(rounds.into())
+        change.set(Setting::Rounds, rounds.into());
+        Ok(())
+    }
+
+    /// Keeps the fields that no option replaces.
+    fn merge(&self, mut rounds: Rounds) -> anyhow::Result<Rounds> {
+        rounds.extend(self.given());
+        let has_field = ["daily", "days", "from", "zone"].map(|name| rounds.contains_key(name));
+        if has_field.contains(&true) {
+            ensure!(
+                !has_field.contains(&false),
+                "the campaign stores its rounds as a list or an interval. To replace them with rounds on every day, \
+                 give all of --daily, --days, --from and --zone. For certain weekdays, use --rounds"
+            );
+            rounds.retain(|name, _| !["at", "every_seconds", "count"].contains(&name.as_str()));
+        }
+        Ok(rounds)
     }
 
     /// Today, or tomorrow if one of the times has passed. Ignores invalid times, because the server rejects them.
     fn next_whole_day(&self, zone: &str) -> anyhow::Result<String> {
         let now: Zoned =
             now().to_zoned(dibs_api::zone(zone).ok().context("--zone must be a name such as Asia/Seoul")?);
-        let has_passed =
-            |text: &String| format!("{text:0>5}").parse::<Time>().is_ok_and(|time| time <= now.time());
+        let has_passed = |text: &String| parse_time(text).is_some_and(|time| time <= now.time());
         Ok(if self.daily.iter().any(has_passed) { now.date().tomorrow()? } else { now.date() }.to_string())
     }
+}
+
+/// People write 9:00.
+fn parse_time(text: &str) -> Option<Time> {
+    format!("{text:0>5}").parse().ok()
+}
+
+/// The `closes_at` that the server gives a new campaign with these rounds. Rounds that end by themselves get none.
+fn default_end(rounds: &Rounds) -> Option<Timestamp> {
+    if rounds.contains_key("open_seconds") || rounds.contains_key("midnight_zone") {
+        return None;
+    }
+    let first =
+        rounds.get("daily")?.as_array()?.iter().filter_map(|time| parse_time(time.as_str()?)).min()?;
+    let from: Date = rounds.get("from")?.as_str()?.parse().ok()?;
+    let days = Span::new().try_days(rounds.get("days")?.as_i64()?).ok()?;
+    let zone = dibs_api::zone(rounds.get("zone")?.as_str()?).ok()?;
+    zone.to_timestamp(from.saturating_add(days).to_datetime(first)).ok()
 }

@@ -1,7 +1,8 @@
 //! The options of `dibs campaign create` and `dibs campaign change`, made from the table of settings.
 
 use clap::{
-    Arg, ArgAction, ArgGroup, ArgMatches, Args, Command, FromArgMatches, parser::ValueSource, value_parser,
+    Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, error::ErrorKind, parser::ValueSource,
+    value_parser,
 };
 use dibs_api::settings::{IN_CHANGE, IN_CREATION, Settings};
 use dibs_model::{
@@ -25,13 +26,10 @@ pub(super) struct SettingArgs<const PLACE: u8> {
 impl<const PLACE: u8> Args for SettingArgs<PLACE> {
     fn augment_args(command: Command) -> Command {
         if PLACE == IN_CHANGE {
-            let any = ArgGroup::new("changes").required(true).multiple(true);
             let command = command.args(Settings::<PLACE>::all().map(change_option));
-            // The usual line would list all options of the group.
             DailyRounds::IDS
                 .into_iter()
                 .fold(DailyRounds::augment_args(command), |command, id| command.mut_arg(id, hide_default))
-                .group(any.args(Settings::<PLACE>::all().map(Setting::name)).args(DailyRounds::IDS))
                 .override_usage("dibs campaign change <ID> <OPTIONS>")
         } else {
             DailyRounds::augment_args(command.args(Settings::<PLACE>::all().map(create_option)))
@@ -45,8 +43,16 @@ impl<const PLACE: u8> Args for SettingArgs<PLACE> {
 
 impl<const PLACE: u8> FromArgMatches for SettingArgs<PLACE> {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let fields = Settings::<PLACE>::all().filter_map(|setting| Some((setting, field(matches, setting)?)));
-        Ok(SettingArgs { values: fields.collect(), daily: DailyRounds::from_arg_matches(matches)? })
+        let mut fields = Settings::<PLACE>::all()
+            .filter_map(|setting| Some((setting, field(matches, setting)?)))
+            .peekable();
+        let daily = DailyRounds::from_arg_matches(matches)?;
+        // With a required group, clap would list all options in one line.
+        if fields.peek().is_none() && !daily.is_given() {
+            let message = "give at least one setting, such as --stock 200. --help lists them\n";
+            return Err(clap::Error::raw(ErrorKind::MissingRequiredArgument, message));
+        }
+        Ok(SettingArgs { values: fields.collect(), daily })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {

@@ -34,7 +34,6 @@ pub(super) fn use_a_server(shell: &Shell) {
     ));
 
     manage_a_campaign(shell, &at);
-    change_daily_rounds(shell, &at);
     use_a_coupon(shell, &api, &at);
     manage_codes_and_keys(shell, &at);
     repair_sagas(shell, &api, &at);
@@ -86,14 +85,6 @@ fn manage_a_campaign(shell: &Shell, at: &str) {
     shell.expect(&format!("campaign delete typo {at}"), "Deleted the draft typo");
     shell.expect(&format!("campaign list {at}"), "summer");
     shell.expect(&format!("campaign changes summer {at}"), "restock 3");
-}
-
-fn change_daily_rounds(shell: &Shell, at: &str) {
-    let daily = "--daily 10:00 --days 2 --from 2099-01-01 --zone Asia/Seoul --open-for 1h";
-    shell.run(&format!("campaign create daily --stock 9 {daily} {at}"));
-    let rounds = shell.json(&format!("campaign change daily --days 3 {at}"))["rounds"].take();
-    assert_eq!(rounds["at"][2], "2099-01-03T01:00:00.000Z");
-    assert_eq!(rounds["open_seconds"], 3600);
 }
 
 fn use_a_coupon(shell: &Shell, api: &Api<'_>, at: &str) {

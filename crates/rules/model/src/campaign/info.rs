@@ -176,10 +176,10 @@ impl Changes {
     pub fn summary(self) -> Option<&'static str> {
         Some(match self {
             Changes::UntilFirstWin | Changes::UntilFirstClaim => "until the first win",
-            Changes::ByPart => "a round or value keeps its wins",
+            Changes::ByPart => "as long as existing wins keep their round and choice",
             Changes::DownToTaken => "as long as the existing wins fit",
-            Changes::OnlyOn => "after the first win: only on",
-            Changes::OnlyHigher | Changes::OnlyLonger => "after the first win: only more",
+            Changes::OnlyOn => "until the first win; then it can only be turned on",
+            Changes::OnlyHigher | Changes::OnlyLonger => "until the first win; then it can only grow",
             Changes::UntilClosed => "until you close the campaign",
             Changes::Always => return None,
         })
