@@ -11,6 +11,7 @@ use serde_with::skip_serializing_none;
 use crate::{
     Time,
     brakes::{Recalled, StoppedPart},
+    daily::DailySchedule,
     intake::IntakeStatus,
     journal::Difference,
     schema::identifier,
@@ -65,6 +66,8 @@ pub struct Campaign {
     pub round: Option<Round>,
     /// Number of rounds that begin before `closes_at`. Only in a campaign with rounds.
     pub round_count: Option<u32>,
+    /// The schedule of the coming rounds, after a change has turned daily `rounds` into a list. Only staff see it.
+    pub daily_schedule: Option<DailySchedule>,
     /// Time from which no claim can win: `closes_at`, or the end of the last round if that is earlier. Absent if there is neither.
     pub ends_at: Option<Time>,
     /// The opening that customers wait for. Only present while the campaign is scheduled, or sold out until a later round.

@@ -38,6 +38,7 @@ mod check_name;
 pub mod claims;
 pub mod codes;
 pub mod coupons;
+pub mod daily;
 pub mod events;
 pub mod grants;
 pub mod hazards;

@@ -142,6 +142,10 @@ pub fn json_of(setting: Setting, value: campaign::Value) -> Value {
             let mut json: Value = serde_json::from_str(&text).unwrap_or_default();
             let times = match setting {
                 Setting::Rounds => {
+                    if let Value::Object(fields) = &mut json {
+                        // Clients rely on `daily` and `at` giving the same times. See `crate::daily`.
+                        fields.retain(|name, value| name != "daily" || !value.is_object());
+                    }
                     if let Some(Value::String(zone)) = json.get_mut("midnight_zone") {
                         zone.truncate(Zone::name_in(zone).len());
                     }

@@ -9,6 +9,7 @@ use dibs_api::{
     brakes::{PartState, Recalled, StoppedPart},
     campaigns::{self as api, CampaignState, DrawState, Issuing, NextOpening, Round},
     claims::values_of,
+    daily::DailySchedule,
     settings::{ShownSettings, json_of},
 };
 use dibs_decide::{Campaign, Mutability, Phase, Record, State, Stop};
@@ -115,6 +116,10 @@ fn described(
         per: values_of(&spec.allotment.keys_of_part(part)).unwrap_or_default(),
         state: if stop == Stop::Closed { PartState::Closed } else { PartState::Paused },
     };
+    let settings: ShownSettings =
+        settings.map(|(setting, value)| (setting, json_of(setting, value))).collect();
+    let shows_schedule =
+        audience == Audience::Staff && !is_lean && settings.get(Setting::Rounds)["daily"].is_null();
     api::Campaign {
         id: campaign.id().to_string(),
         state: campaign_state(campaign.display_phase_at(now)),
@@ -137,6 +142,7 @@ fn described(
             ..round
         }),
         round_count: spec.allotment.rounds().map(|_| spec.round_at(Timestamp::NEVER)),
+        daily_schedule: shows_schedule.then(|| DailySchedule::of(spec)).flatten(),
         ends_at: Time::if_ever(spec.ends_at()),
         next_opening: campaign
             .awaited_opening(now)
@@ -158,7 +164,7 @@ fn described(
         intake: None,
         partition,
         created_offset: campaign.created(),
-        settings: settings.map(|(setting, value)| (setting, json_of(setting, value))).collect(),
+        settings,
     }
 }
 

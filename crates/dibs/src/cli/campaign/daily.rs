@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use dibs_api::settings::{IN_CHANGE, Settings};
 use dibs_model::Setting;
 use jiff::{
@@ -13,6 +13,9 @@ use jiff::{
 use serde_json::{Map, Value, json};
 
 use crate::cli::{api_client::now, local_time::local_time};
+
+const USE_ROUNDS: &str =
+    "Use --rounds. It replaces all fields, so start with those of `dibs campaign show --json`";
 
 /// The field `rounds` of a campaign.
 type Rounds = Map<String, Value>;
@@ -77,12 +80,12 @@ impl DailyRounds {
 
     /// Adds the new rounds to a change of `campaign`. A closing time that came from the old rounds follows the new ones.
     pub(super) fn add_to(&self, change: &mut Settings<IN_CHANGE>, campaign: &Value) -> anyhow::Result<()> {
-        let current = campaign["rounds"].as_object();
-        let rounds = current.map_or_else(|| self.new_rounds(), |current| self.merge(current.clone()))?;
-        if rounds.contains_key("daily") && !change.contains(Setting::ClosesAt) {
+        let current = current_rounds(campaign);
+        let rounds = current.clone().map_or_else(|| self.new_rounds(), |current| self.merge(current))?;
+        if !change.contains(Setting::ClosesAt) {
             let closes_at = campaign["closes_at"].as_str();
             ensure!(
-                closes_at.map(str::parse).transpose()? == current.and_then(default_end),
+                closes_at.map(str::parse).transpose()? == current.as_ref().and_then(default_end),
                 "closes_at ({}) does not follow the rounds. Add --closes-at, to keep or to move it",
                 closes_at.map_or("never".into(), local_time)
             );
@@ -94,16 +97,17 @@ impl DailyRounds {
 
     /// Keeps the fields that no option replaces.
     fn merge(&self, mut rounds: Rounds) -> anyhow::Result<Rounds> {
+        let Some(times) = rounds.get("daily").and_then(Value::as_array) else {
+            bail!("the campaign's rounds are a list or an interval. {USE_ROUNDS}");
+        };
+        ensure!(
+            !rounds.contains_key("periods") || self.daily.is_empty() || self.daily.len() == times.len(),
+            "periods count rounds, so another number of daily times needs new periods, \
+             as a list of their first rounds. {USE_ROUNDS}"
+        );
+        // The server derives these from the other fields.
+        rounds.retain(|name, _| name != "at" && name != "count");
         rounds.extend(self.given());
-        let has_field = ["daily", "days", "from", "zone"].map(|name| rounds.contains_key(name));
-        if has_field.contains(&true) {
-            ensure!(
-                !has_field.contains(&false),
-                "the campaign stores its rounds as a list or an interval. To replace them with rounds on every day, \
-                 give all of --daily, --days, --from and --zone. For certain weekdays, use --rounds"
-            );
-            rounds.retain(|name, _| !["at", "every_seconds", "count"].contains(&name.as_str()));
-        }
         Ok(rounds)
     }
 
@@ -114,6 +118,13 @@ impl DailyRounds {
         let has_passed = |text: &String| parse_time(text).is_some_and(|time| time <= now.time());
         Ok(if self.daily.iter().any(has_passed) { now.date().tomorrow()? } else { now.date() }.to_string())
     }
+}
+
+/// The rounds of a campaign, with the daily schedule that they follow.
+fn current_rounds(campaign: &Value) -> Option<Rounds> {
+    let mut rounds = campaign["rounds"].as_object()?.clone();
+    rounds.extend(campaign["daily_schedule"].as_object().cloned().unwrap_or_default());
+    Some(rounds)
 }
 
 /// People write 9:00.

@@ -91,17 +91,63 @@ fn a_chosen_closing_time_must_be_stated_again() {
 }
 
 #[test]
-fn moved_rounds_keep_their_length_and_get_no_default_zone() {
+fn moved_rounds_keep_their_schedule() {
     let shop = Shop::start();
-    shop.create("c", "--daily 10:00 --days 2 --open-for 8h");
-    shop.win_at(10, &["c"]);
-    shop.run("change c --daily 11:00");
-    shop.run("change c --open-for 9h");
-    shop.expect_rejection("change c --daily 11:00 --days 3", "--from and --zone");
-    let extended =
-        shop.run(&format!("change c --daily 11:00 --days 3 --zone Asia/Seoul --from {}", shop.first_day));
+    shop.create("window", "--daily 10:00 --days 2 --open-for 8h");
+    shop.create("whole-day", "--daily 10:00 --days 2");
+    shop.win_at(10, &["window", "whole-day"]);
     let starts = [shop.time(0, 10), shop.time(1, 11), shop.time(2, 11)];
-    assert_eq!(extended["rounds"], json!({"at": starts, "open_seconds": 9 * 3600}));
+    for (id, rounds, end) in [
+        ("window", json!({"at": starts, "open_seconds": 8 * 3600}), shop.time(2, 19)),
+        ("whole-day", json!({"at": starts}), shop.time(3, 11)),
+    ] {
+        shop.run(&format!("change {id} --daily 11:00"));
+        let extended = shop.run(&format!("change {id} --days 3"));
+        assert_eq!((&extended["rounds"], &extended["ends_at"]), (&rounds, &json!(end)));
+        assert_eq!(shop.run(&format!("change {id} --rounds {rounds}"))["daily_schedule"]["days"], 3);
+    }
+}
+
+#[test]
+fn an_extension_after_the_end_opens_the_round_of_today() {
+    let shop = Shop::start();
+    shop.create("c", "--daily 10:00 --days 2");
+    shop.win_at(10, &["c"]);
+    shop.run("change c --daily 9:00");
+    Api::new(&shop.server.address).advance(4 * 86_400);
+    assert_eq!(shop.run("change c --days 7")["round"]["opens_at"], shop.time(4, 9));
+}
+
+#[test]
+fn moved_rounds_keep_their_weekdays_and_periods() {
+    let shop = Shop::start();
+    let weekday = shop.first_day.strftime("%a").to_string().to_lowercase();
+    let rounds = json!({"daily": ["10:00"], "zone": "Asia/Seoul", "from": shop.first_day.to_string(), "days": 8,
+        "weekdays": [weekday], "periods": {"day": 1}});
+    shop.run(&format!("create c --stock 9 --rounds {rounds}"));
+    shop.win_at(10, &["c"]);
+    let plan = shop.run("change c --daily 11:00 --dry-run")["plan"].to_string();
+    assert!(plan.contains("open_on_days_off"), "{plan}");
+    shop.run("change c --daily 11:00");
+    let starts = [shop.time(0, 10), shop.time(7, 11), shop.time(14, 11)];
+    assert_eq!(shop.run("change c --days 15")["rounds"], json!({"at": starts, "periods": {"day": 1}}));
+    shop.expect_rejection("change c --daily 11:00,18:00", "needs new periods");
+}
+
+#[test]
+fn daily_flags_do_not_replace_other_rounds() {
+    let shop = Shop::start();
+    shop.run(&format!("create c --stock 9 --rounds {}", json!({"at": [shop.time(0, 10)]})));
+    shop.expect_rejection("change c --daily 11:00 --days 3", "Use --rounds");
+}
+
+#[test]
+fn removing_the_morning_round_keeps_the_one_of_this_evening() {
+    let shop = Shop::start();
+    shop.create("c", "--daily 10:00,18:00 --days 2");
+    shop.win_at(10, &["c"]);
+    let starts = json!([shop.time(0, 10), shop.time(0, 18), shop.time(1, 18)]);
+    assert_eq!(shop.run("change c --daily 18:00")["rounds"]["at"], starts);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use dibs_api::{
     Time,
     campaigns::{CampaignStatus, DrawState, Users},
+    daily::DailySchedule,
     settings::json_of,
 };
 use std::{future::ready, sync::Arc};
@@ -304,11 +305,11 @@ fn rules(campaign: &Campaign) -> Value {
     let values = spec.values();
     let json_for =
         |setting: Setting| values.get(&setting).map_or(Value::Null, |value| json_of(setting, value.clone()));
-    let weekdays = json_for(Setting::Rounds)["weekdays"].clone();
+    let weekdays = DailySchedule::of(spec).and_then(|schedule| schedule.weekdays);
     // A correction can have moved the hour of the rounds to come.
     let daily = [1, spec.round_at(now()) + 1]
         .into_iter()
-        .find_map(|first| daily_openings(spec, first, last, weekdays.is_array()));
+        .find_map(|first| daily_openings(spec, first, last, weekdays.is_some()));
     json!({
         "opens_at": time(spec.opens_at.max(span.opens_at)), "closes_at": end(ends_at), "stock": campaign.stock(),
         "daily": daily,

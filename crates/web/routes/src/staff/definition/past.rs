@@ -49,12 +49,10 @@ pub(super) fn keep(values: &mut SettingValues, stored: &Stored, now: Timestamp) 
         {
             new.clone_from(old);
         }
-        let kept = if has_same_times(&new, &old) {
-            Json::from(old)
-        } else {
-            after_begun(new, stored, begun, now).into()
-        };
-        values.insert(Setting::Rounds, Value::json(&kept));
+        let changed = (!has_same_times(&new, &old)).then(|| after_begun(new, stored, begun, now));
+        // A schedule that only describes a plain list is no change.
+        let changed = changed.filter(|changed| old.contains_key("daily") || !has_same_times(changed, &old));
+        values.insert(Setting::Rounds, Value::json(&changed.unwrap_or(old).into()));
     }
     if begun > 0 && values.get(&Setting::Limits).is_some_and(|limits| *limits != before[&Setting::Limits]) {
         let changed = SpecChange::new(values.clone()).apply_unchecked(stored);
@@ -75,6 +73,9 @@ fn rounds(values: &SettingValues) -> Option<Map<String, Json>> {
 
 /// Whether two settings have the same list, or were written alike.
 fn has_same_times(new: &Map<String, Json>, old: &Map<String, Json>) -> bool {
+    let mut old = old.clone();
+    // `after_begun` nests a schedule that differs from the list.
+    old.extend(old.get("daily").and_then(Json::as_object).cloned().unwrap_or_default());
     let is_same_without = |names: &[&str]| {
         new.keys()
             .chain(old.keys())
@@ -94,25 +95,39 @@ fn after_begun(
         Vec::from_iter(new.get("at").and_then(Json::as_array).into_iter().flatten().filter_map(Json::as_i64));
     let past = Vec::from_iter((1..=stored.round_at(now)).map(|round| stored.round_start(round).0));
     let can_begin_late = stored.has(Rule::Replanning) && stored.draw_seconds == 0;
+    let has_ended = now >= stored.ends_at();
     // The latest round has no participants, or the campaign has ended. So the new list can open a round at once.
-    let is_idle = (begun as usize) < past.len() || now >= stored.ends_at();
+    let is_idle = (begun as usize) < past.len() || has_ended;
     if begun == 0 || can_begin_late && is_idle && given.starts_with(&past[..past.len().min(begun as usize)]) {
         return new;
     }
     let Some(latest) = past.last().filter(|_| !given.is_empty()) else { return new };
+    // A campaign of older rules keeps only the list, because an earlier release may serve it again.
+    let keeps_schedule = stored.has(Rule::ReversibleChanges);
     let passed = match local_day(&new, *latest) {
-        // A day that has had its round at 10:00 gets no other one at 11:00.
+        // A day that has had its round at 10:00 gets no other one at 11:00, unless that was planned already.
         Some(day) => {
             let [before, until_end] = [day.start, day.end].map(|time| given.partition_point(|at| *at < time));
-            until_end.min(before + past.iter().filter(|at| day.contains(at)).count())
+            let is_planned = |at: &i64| stored.round_start(stored.round_at(Timestamp(*at)).max(1)).0 == *at;
+            if keeps_schedule && given[before..until_end].iter().all(is_planned) {
+                before
+            } else {
+                until_end.min(before + past.iter().filter(|at| day.contains(at)).count())
+            }
         }
         None if given.iter().any(|at| *at <= now.0 && past.binary_search(at).is_err()) => return new,
         None => 0,
     };
+    // Without the rounds since the end, an extension would reopen the last round before it.
+    let cutoff = if keeps_schedule && can_begin_late && has_ended { stored.ends_at().0 - 1 } else { now.0 };
     let times =
-        Vec::from_iter(past.iter().chain(given.iter().skip(passed).filter(|at| **at > now.0)).copied());
+        Vec::from_iter(past.iter().chain(given.iter().skip(passed).filter(|at| **at > cutoff)).copied());
     if times != given {
-        new.retain(|name, _| name != "count" && !DAILY.contains(&name.as_str()));
+        let schedule = Map::from_iter(DAILY.iter().filter_map(|name| new.remove_entry(*name)));
+        if keeps_schedule && !schedule.is_empty() {
+            new.insert("daily".into(), schedule.into());
+        }
+        new.remove("count");
         new.insert("at".into(), times.into());
     }
     new
