@@ -166,3 +166,31 @@ fn rounds_that_have_begun_today_take_none_from_tomorrow() {
         starts
     );
 }
+
+#[test]
+fn a_new_time_that_has_passed_applies_from_tomorrow() {
+    let shop = Shop::start();
+    shop.create("c", "--daily 14:00 --days 3 --open-for 1h");
+    shop.win_at(14, &["c"]);
+    Api::new(&shop.server.address).advance(22 * 3600);
+    let mut starts = vec![shop.time(0, 14), shop.time(1, 14), shop.time(2, 10)];
+    assert_eq!(shop.run("change c --daily 10:00")["rounds"]["at"], json!(starts));
+    starts.push(shop.time(3, 10));
+    assert_eq!(shop.run("change c --days 4")["rounds"]["at"], json!(starts));
+}
+
+#[test]
+fn an_extension_between_rounds_does_not_open_at_once() {
+    let shop = Shop::start();
+    let api = Api::new(&shop.server.address);
+    let apply = |days: u32| {
+        let rounds = json!({"daily": ["10:00"], "zone": "Asia/Seoul", "from": shop.first_day.to_string(),
+            "days": days, "open_seconds": 3600});
+        api.post("/v1/campaigns/c/apply", &json!({"id": "c", "stock": 9, "rounds": rounds}))
+            .expect_status(200)
+    };
+    apply(1);
+    shop.win_at(10, &["c"]);
+    api.advance(2 * 3600);
+    assert_eq!(apply(2)["opens_now"], false);
+}

@@ -395,7 +395,10 @@ fn applied(
     let (now, is_changed) = (now(), result != ApplyResult::Unchanged);
     let is_over = |spec: &CampaignSpec| is_over(spec, now);
     let ends_now = is_over(wanted) && !earlier.is_some_and(is_over);
+    let round = wanted.round_at(now);
+    let is_between_rounds = round > 0 && wanted.round_end(round) <= now;
     let opens_now = wanted.has_begun(now)
+        && !is_between_rounds
         && !is_over(wanted)
         && !earlier.is_some_and(|spec| spec.has_begun(now) && !is_over(spec));
     Done::new(Applied {

@@ -107,12 +107,12 @@ fn after_begun(
     let passed = match local_day(&new, *latest) {
         // A day that has had its round at 10:00 gets no other one at 11:00, unless that was planned already.
         Some(day) => {
-            let [before, until_end] = [day.start, day.end].map(|time| given.partition_point(|at| *at < time));
+            let Range { start, end } = positions_in(&given, &day);
             let is_planned = |at: &i64| stored.round_start(stored.round_at(Timestamp(*at)).max(1)).0 == *at;
-            if keeps_schedule && given[before..until_end].iter().all(is_planned) {
-                before
+            if keeps_schedule && given[start..end].iter().all(is_planned) {
+                start
             } else {
-                until_end.min(before + past.iter().filter(|at| day.contains(at)).count())
+                end.min(start + positions_in(&past, &day).len())
             }
         }
         None if given.iter().any(|at| *at <= now.0 && past.binary_search(at).is_err()) => return new,
@@ -120,8 +120,11 @@ fn after_begun(
     };
     // Without the rounds since the end, an extension would reopen the last round before it.
     let cutoff = if keeps_schedule && can_begin_late && has_ended { stored.ends_at().0 - 1 } else { now.0 };
-    let times =
+    let mut times =
         Vec::from_iter(past.iter().chain(given.iter().skip(passed).filter(|at| **at > cutoff)).copied());
+    if let Some(today) = local_day(&new, now.0).filter(|_| keeps_schedule) {
+        keep_today(&mut times, &given, stored, &today);
+    }
     if times != given {
         let schedule = Map::from_iter(DAILY.iter().filter_map(|name| new.remove_entry(*name)));
         if keeps_schedule && !schedule.is_empty() {
@@ -131,6 +134,21 @@ fn after_begun(
         new.insert("at".into(), times.into());
     }
     new
+}
+
+/// Restores the stored times of today, if it would lose a round because its new time has passed.
+fn keep_today(times: &mut Vec<i64>, given: &[i64], stored: &CampaignSpec, today: &Range<i64>) {
+    let [before, last] = [today.start, today.end].map(|time| stored.round_at(Timestamp(time - 1)));
+    let planned = Vec::from_iter((before + 1..=last).map(|round| stored.round_start(round).0));
+    let kept = positions_in(times, today);
+    if kept.len() < planned.len().min(positions_in(given, today).len()) {
+        times.splice(kept, planned);
+    }
+}
+
+/// The positions of a day's times in a sorted list.
+fn positions_in(times: &[i64], day: &Range<i64>) -> Range<usize> {
+    times.partition_point(|at| *at < day.start)..times.partition_point(|at| *at < day.end)
 }
 
 /// The local day of a time, in ms. `None` unless the rounds are daily.
