@@ -197,5 +197,15 @@ await test('a limit per person and rebooking are taken back while the wins fit',
   );
 });
 
+await test('the overview names the daily time after it has moved', async () => {
+  await create(server, { id: 'moved', stock: 9, rounds: daily('12-20', 3) });
+  await advanceTo('12-20');
+  await claimIn('moved');
+  await server.api('campaigns/moved/change', { rounds: { ...daily('12-20', 3), daily: ['15:00'] } });
+  await page.goto('about:blank');
+  await page.goto(`${server.url}/console/campaigns#campaign=moved`);
+  await page.locator('p.under', { hasText: /매일 (오후 3시|15:00)/ }).waitFor();
+});
+
 await page.finish();
 await server.stop();

@@ -95,11 +95,12 @@ function Overview(t, data) {
   const rules = adjusted(c, checks.plan);
   // Rounds that are over have their numbers in the results.
   const limits = limitsAfter(rules, c.state === 'closed' ? 0 : (c.round?.number ?? 1) - 1);
+  const rounds = c.rounds && { ...c.rounds, ...c.daily_schedule };
   /** @param {string} label */
   const Label = (label) => html`<a class="tag" href="#${new URLSearchParams({ find: label })}">${label}</a>`;
   return html`
     <div>
-      <p class="under">${page.benefit && html`<b>${textOf(page.benefit)}</b><br>`}${sentence({ ...rules, limits }, page)}</p>
+      <p class="under">${page.benefit && html`<b>${textOf(page.benefit)}</b><br>`}${sentence({ ...rules, limits, rounds }, page)}</p>
       ${Figures(t, c)}
       ${shownSchedule(c).closes_at && html`<p class="period">${t.period}: ${periodText(c)}</p>`}
       ${Boolean(c.valid_from || c.valid_until || c.valid_days) && html`<p>${t.valid(rules)}</p>`}
