@@ -48,7 +48,7 @@ names! {
         CannotReturn = "cannot_return", StayExpired = "stay_expired", StockBelowLimits = "stock_below_limits", StockDiffers = "stock_differs",
         CustomersConfirm = "customers_confirm", CustomersCancel = "customers_cancel", KeyRepeatsAfterCancel = "key_repeats_after_cancel",
         KeyShared = "key_shared", RowsRejected = "rows_rejected", StockInFirstRound = "stock_in_first_round",
-        OpenOnDaysOff = "open_on_days_off", NeverErased = "never_erased",
+        OpenOnDaysOff = "open_on_days_off", PeriodsShifted = "periods_shifted", NeverErased = "never_erased",
     }
 }
 

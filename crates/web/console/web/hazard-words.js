@@ -38,6 +38,7 @@ const ko = {
     `부정 참여로 취소한 고객이 같은 정보로 다시 받을 수 있습니다${aside(facts)}. 재신청을 막아 주세요.`,
   stock_in_first_round: () => '첫 회차에 전체 수량이 모두 나갈 수 있습니다. 회차별 수량을 정해 주세요.',
   open_on_days_off: () => '회차가 쉬는 요일에도 계속 열려 있습니다. ‘자정이 지나도 다음 회차까지 열기’를 꺼 주세요.',
+  periods_shifted: () => '일정을 이렇게 바꾸면 일별·주별 한도가 초기화되는 시점이 달라집니다.',
   never_erased: () => '끝나지 않는 이벤트라 보관 기간이 지나도 고객 ID가 파기되지 않습니다. 종료 시각을 정해 주세요.',
 };
 
@@ -74,6 +75,7 @@ const en = {
     `A customer who was cancelled for abuse can win again with the same details${aside(facts)}. Turn off rebooking.`,
   stock_in_first_round: () => 'The first round can give away the whole stock. Set a quantity per round.',
   open_on_days_off: () => 'A round stays open on the days off. Turn off “Stay open past midnight”.',
+  periods_shifted: () => 'With this schedule, a limit per day or week resets at other times.',
   never_erased: () => 'The event never ends, so its customer IDs are never erased. Set a closing time.',
 };
 

@@ -14,8 +14,7 @@ use serde_json::{Map, Value, json};
 
 use crate::cli::{api_client::now, local_time::local_time};
 
-const USE_ROUNDS: &str =
-    "Use --rounds. It replaces all fields, so start with those of `dibs campaign show --json`";
+const USE_ROUNDS: &str = "Use --rounds. It replaces all fields, so start with those of `dibs campaign show --json`. With daily, omit at";
 
 /// The field `rounds` of a campaign.
 type Rounds = Map<String, Value>;

@@ -74,7 +74,9 @@ fn rejected(api: &Api<'_>, path: &str, body: &Value) -> Value {
 fn each_hazard_of_a_campaign_warns_is_rejected_and_can_be_fixed_or_accepted() {
     let shops = ["0", "1"].map(start_shop);
     let [lax, strict] = shops.each_ref().map(|(server, _)| Api::new(&server.address));
-    for (policy, hazard) in (10..).zip(hazards_of(Scope::Campaign)) {
+    // Only a change can shift periods, so that hazard has its own test.
+    let of_definitions = hazards_of(Scope::Campaign).filter(|hazard| *hazard != Hazard::PeriodsShifted);
+    for (policy, hazard) in (10..).zip(of_definitions) {
         let (id, check) = (hazard.info().name, hazard.info().check);
         let campaign = merged(safe_campaign(id, policy), &cause_of(hazard));
         // Without strict mode, a plan does not wait long for a busy table.
@@ -223,5 +225,39 @@ fn strict_mode_takes_every_recipe() {
         // A draft needs no imported codes yet.
         let draft = merged(recipe, &json!({"draft": true}));
         assert_eq!(warnings(&Api::new(&server.address), &draft), [], "{}", draft["id"]);
+    }
+}
+
+#[test]
+fn a_change_that_shifts_periods_warns_is_rejected_and_can_be_accepted() {
+    let shops = ["0", "1"].map(start_shop);
+    let [lax, strict] = shops.each_ref().map(|(server, _)| Api::new(&server.address));
+    let rounds = |times: usize, days: u32, period: Value| {
+        json!({"daily": (["11:00", "15:00", "18:00"][..times]), "zone": "Asia/Seoul", "from": "2098-01-01",
+            "days": days, "periods": {"period": period}})
+    };
+    let cases = [
+        (rounds(2, 4, json!(2)), rounds(3, 4, json!(2)), true),
+        (rounds(2, 4, json!(2)), rounds(1, 4, json!(2)), true),
+        (rounds(1, 12, json!(6)), rounds(2, 12, json!(6)), true),
+        (rounds(2, 2, json!([1, 3])), rounds(2, 4, json!([1, 3])), true),
+        (rounds(2, 2, json!([1, 3])), rounds(2, 4, json!([1, 3, 5, 7])), false),
+        (rounds(2, 4, json!(2)), rounds(3, 4, json!(3)), false),
+        (rounds(1, 5, json!(7)), rounds(1, 20, json!(7)), false),
+        (rounds(1, 20, json!(7)), rounds(1, 5, json!(7)), false),
+    ];
+    for (policy, (before, after, is_shifted)) in (10..).zip(cases) {
+        let id = format!("c{policy}");
+        let rules = json!({"rounds": before, "limits": [{"per": ["period"], "max": 5}]});
+        for api in [&lax, &strict] {
+            api.post("/v1/campaigns", &merged(safe_campaign(&id, policy), &rules)).expect_status(201);
+        }
+        let (path, mut change) = (format!("/v1/campaigns/{id}/change"), json!({"rounds": after}));
+        let plan = lax.post(&format!("{path}?dry_run=true"), &change).expect_status(200)["plan"].to_string();
+        assert_eq!(named_in(&plan).contains(&Hazard::PeriodsShifted), is_shifted, "{before} to {after}");
+        if is_shifted {
+            change["accept"] = rejected(&strict, &path, &change);
+        }
+        strict.post(&path, &change).expect_status(200);
     }
 }

@@ -3,6 +3,7 @@
 mod bounds;
 mod hazards;
 mod mistakes;
+mod periods;
 mod strict;
 mod table;
 #[cfg(test)]
@@ -114,7 +115,10 @@ pub(super) async fn prepare(
     let current = Current::read(app, id, (effect == Effect::Total).then_some(spec.stock));
     let of_table = table::find_mistakes(app, id, &spec).await;
     let is_urgent = of_table.iter().any(is_shown);
-    let found = Vec::from_iter(hazards::find(app, id, &spec).into_iter().chain(of_table).filter(is_shown));
+    let of_change = current.iter().flat_map(|current| hazards::find_in_change(&current.spec, &spec));
+    let found = Vec::from_iter(
+        hazards::find(app, id, &spec).into_iter().chain(of_change).chain(of_table).filter(is_shown),
+    );
     if effect != Effect::None {
         strict::check(app, id, (current.as_ref().map(|current| &current.spec), &spec), &found, &strictness)
             .await?;

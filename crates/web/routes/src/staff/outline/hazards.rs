@@ -8,7 +8,7 @@ use dibs_api::{
 };
 use dibs_model::{CampaignSpec, Setting, Timestamp};
 
-use super::{bounds, can_win_again, has_endless_rounds, state};
+use super::{bounds, can_win_again, has_endless_rounds, periods, state};
 use crate::{RouteState, caller::user::UserSource};
 
 /// The longest day, at the end of daylight saving time.
@@ -50,6 +50,11 @@ pub(super) fn find(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<PlanS
         found.extend(not_enforced(spec));
     }
     found
+}
+
+/// The hazards that only a comparison with the earlier definition shows.
+pub(super) fn find_in_change(before: &CampaignSpec, after: &CampaignSpec) -> Vec<PlanStatement> {
+    those_that_apply(&[(Kind::PeriodsShifted, Hazard::PeriodsShifted, periods::are_shifted(before, after))])
 }
 
 fn lacks_share_per_round(spec: &CampaignSpec) -> bool {

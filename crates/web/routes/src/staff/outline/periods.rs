@@ -1,0 +1,48 @@
+//! Periods count rounds, so a new daily schedule can move them off the days or weeks that they stood for.
+
+use dibs_api::daily::DailySchedule;
+use dibs_model::{CampaignSpec, allotment::Limit};
+use jiff::civil::Date;
+
+use super::bounds::open_rounds;
+
+/// How the periods of a limit lie on the local calendar.
+struct Layout {
+    splits_a_day: bool,
+    has_several: bool,
+    /// Days from the first to the last round of the longest period.
+    longest: i32,
+}
+
+impl Layout {
+    fn of(spec: &CampaignSpec, limit: &Limit) -> Option<Layout> {
+        let zone = dibs_api::zone(&DailySchedule::of(spec)?.zone).ok()?;
+        let period_and_date = |round| {
+            let start = jiff::Timestamp::from_millisecond(spec.round_start(round).0).ok()?;
+            Some((limit.slot(round), zone.to_datetime(start).date()))
+        };
+        let rounds: Vec<(u32, Date)> = open_rounds(spec).map(period_and_date).collect::<Option<_>>()?;
+        let periods = Vec::from_iter(
+            rounds.chunk_by(|a, b| a.0 == b.0).map(|period| period[0].1..=period[period.len() - 1].1),
+        );
+        Some(Layout {
+            splits_a_day: periods.windows(2).any(|pair| pair[0].end() == pair[1].start()),
+            has_several: periods.len() > 1,
+            longest: periods.iter().map(|days| (*days.end() - *days.start()).get_days()).max()?,
+        })
+    }
+}
+
+/// Whether a change makes a period begin within a day, or gives unchanged periods another number of days.
+pub(super) fn are_shifted(before: &CampaignSpec, after: &CampaignSpec) -> bool {
+    let is_per_period = |limit: &Limit| limit.slot(1) > 0 && limit.per().iter().all(|key| key != "round");
+    let limits = before.allotment.limits().iter().zip(after.allotment.limits());
+    limits.filter(|(old, new)| old.per() == new.per() && is_per_period(new)).any(|(old, new)| {
+        let has_same_periods = open_rounds(after).all(|round| old.slot(round) == new.slot(round));
+        let (Some(old), Some(new)) = (Layout::of(before, old), Layout::of(after, new)) else { return false };
+        // A single period can be incomplete.
+        let is_resized =
+            old.has_several && new.longest > old.longest || new.has_several && new.longest < old.longest;
+        new.splits_a_day && !old.splits_a_day || has_same_periods && is_resized
+    })
+}
