@@ -132,8 +132,8 @@ hazards! {
         "With weekdays, a round stays open until the next one begins, so Friday's lasts all weekend."
         "Add your zone to rounds, such as `\"midnight_zone\": \"Asia/Seoul\"`, or add open_seconds."
     PeriodsShifted("periods_shifted", 1, Campaign, None)
-        "Periods count rounds, so with the new schedule a limit per day or week resets at other times."
-        "List the first round of each period, such as `\"periods\": {\"day\": [1, 3, 6]}`. A dry run shows the new rounds."
+        "Periods count rounds, so with the new schedule a limit per day or week resets at other times, or not at all."
+        "List the first round of each period, such as `\"periods\": {\"day\": [1, 3, 6]}`. To see the new rounds, accept this in a dry run."
     NeverErased("never_erased", 1, Campaign, None)
         "The campaign has no end, so erase_after_days never erases its user ids."
         "Set `\"closes_at\": \"TIME\"` (--closes-at)."
