@@ -14,7 +14,7 @@ use crate::{
     error::FlowError,
     identity::Mismatch,
     issuer::{Backoff, IssueError, Issuer, IssuerStorage, Issuing},
-    other_issuer::{follow_ledger, read_ledger},
+    other_issuer::{LEDGER_POLL, follow_ledger, read_ledger},
     partition::Partition,
     snapshot,
     throttle::Throttle,
@@ -100,7 +100,7 @@ impl<L: Ledger> Issuers<L> {
                 biased;
                 _ = assigned.wait_for(|numbers| numbers.contains(&number)) => {}
                 () = finish => return,
-                () = follow_ledger(&*self.ledger, &partition) => {}
+                never = follow_ledger(&*self.ledger, &partition) => never,
             }
             partition.is_active.store(true, Ordering::Release);
             let removed = async { assigned.wait_for(|numbers| !numbers.contains(&number)).await.is_ok() };
@@ -185,7 +185,17 @@ impl<L: Ledger> Issuers<L> {
             // The start can take long, and reports a failing ledger itself.
             let _ = read_ledger(&*self.ledger, partition).await;
         }
-        self.issuer(partition).await?.run(partition, issuing).await
+        // The previous issuer can write until this one has acquired the ledger.
+        let follow = async {
+            tokio::time::sleep(LEDGER_POLL).await;
+            follow_ledger(&*self.ledger, partition).await
+        };
+        let issuer = tokio::select! {
+            biased;
+            issuer = self.issuer(partition) => issuer?,
+            never = follow, if partition.cluster.is_some() => never,
+        };
+        issuer.run(partition, issuing).await
     }
 
     /// Starts the issuer of a partition, from its snapshot if there is one.

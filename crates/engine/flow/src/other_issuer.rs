@@ -7,17 +7,17 @@ use dibs_ledger::{Ledger, LedgerError};
 use crate::partition::Partition;
 
 /// Shortest time between two reads.
-const POLL: Duration = Duration::from_secs(1);
+pub(crate) const LEDGER_POLL: Duration = Duration::from_secs(1);
 /// Campaigns that one statement reads.
 const PAGE: u32 = 200;
 
-/// Reads the ledger while it is behind the log, and while the database rejects coupons. Never returns.
-pub(crate) async fn follow_ledger<L: Ledger>(ledger: &L, partition: &Partition) {
+/// Reads the ledger while it is behind the log, and while the database rejects coupons.
+pub(crate) async fn follow_ledger<L: Ledger>(ledger: &L, partition: &Partition) -> ! {
     loop {
         let seen = partition.issuance.next_offset();
         let waiting = read_ledger(ledger, partition).await.ok();
         // A long list is read less often.
-        tokio::time::sleep(POLL + Duration::from_millis(waiting.unwrap_or(0) as u64)).await;
+        tokio::time::sleep(LEDGER_POLL + Duration::from_millis(waiting.unwrap_or(0) as u64)).await;
         if waiting == Some(0) {
             // It fails only when the node stops.
             let _ = partition.log.committed(seen).await;

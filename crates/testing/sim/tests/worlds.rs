@@ -103,6 +103,12 @@ fn nodes_on_a_database_keep_their_promises() {
     run_healthy(DATABASE);
 }
 
+/// With this seed, a partition moves to another node just before the ledger rejects all writes.
+#[test]
+fn a_node_that_cannot_acquire_the_ledger_counts_the_last_rows_of_its_predecessor() {
+    run_on_database(513_643_599, Mutation::None).unwrap_or_else(|violation| panic!("\n{violation}"));
+}
+
 #[test]
 fn each_broken_promise_of_nodes_on_a_database_is_found_out() {
     for (mutation, violation) in [
