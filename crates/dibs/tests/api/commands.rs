@@ -107,10 +107,3 @@ fn change_names_no_default_for_a_setting() {
     let names = Vec::from_iter(options.filter_map(|option| option.split_whitespace().next()));
     assert_eq!(names, ["url", "log-format"]);
 }
-
-#[test]
-fn change_without_a_setting_is_rejected_in_one_short_line() {
-    let output = dibs_command(&["campaign", "change", "summer"]).output().unwrap();
-    assert_eq!(output.status.code(), Some(2));
-    assert!(output.stderr.starts_with(b"error: give at least one setting"), "{output:?}");
-}

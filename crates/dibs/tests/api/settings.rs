@@ -107,7 +107,7 @@ fn change_moves_the_opening_removes_ends_and_labels_and_needs_an_option() {
     let ends = ["--closes-at", "never", "--valid-until", "never"];
     let campaign = run_json(&[&change[..], &ends, &["--label", "", "--note", ""]].concat());
     assert!(removable.iter().all(|setting| value_in(&campaign, *setting).is_null()), "{campaign}");
-    assert!(expect_exit(&run_dibs(&change), 2).contains("--title"));
+    assert!(expect_exit(&run_dibs(&change), 2).contains("give at least one setting"));
 }
 
 /// Runs `dibs campaign …`, checks its exit code, and returns all that it prints.
