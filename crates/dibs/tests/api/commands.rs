@@ -19,6 +19,8 @@ fn read_help(command: &[&str], flag: &str, columns: usize) -> String {
     assert!(output.status.success(), "{command:?}: {output:?}");
     let help = String::from_utf8(output.stdout).unwrap();
     for line in help.lines() {
+        // clap does not wrap the usage, so it must fit a standard terminal.
+        let columns = if line.starts_with("Usage:") { 80 } else { columns };
         let is_one_word = !line.trim().contains(' ');
         assert!(line.chars().count() <= columns || is_one_word, "{command:?} {flag} is too wide:\n{line}");
     }
@@ -27,8 +29,8 @@ fn read_help(command: &[&str], flag: &str, columns: usize) -> String {
 
 /// The commands at and below this one that do something themselves. `dibs relay` does, although it has subcommands.
 fn listed_commands(command: &[&str]) -> Vec<String> {
-    read_help(command, "-h", 80);
-    let help = read_help(command, "--help", 80);
+    read_help(command, "-h", 72);
+    let help = read_help(command, "--help", 72);
     assert!(help.contains("\nExamples:\n  "), "add examples of {command:?} to help.toml");
     check_short_help(command);
     let section = |title| {
