@@ -3,11 +3,18 @@
 //! The log keeps their schedule beside the list of times, in fields that `decide` ignores. If rounds have begun at other times,
 //! the list differs from the schedule. The whole schedule is then in the field `daily`, and responses show it outside of `rounds`.
 
-use dibs_model::{CampaignSpec, Setting, campaign};
+use std::collections::BTreeSet;
+
+use dibs_model::{CampaignSpec, Setting, campaign, limits::ROUNDS};
+use jiff::civil::{Date, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_with::skip_serializing_none;
+
+/// Longest `days` (10 years).
+const DAYS: usize = 3_660;
+const WEEKDAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 
 /// The same local times on each day.
 #[skip_serializing_none]
@@ -33,5 +40,49 @@ impl DailySchedule {
         let rounds: Value = serde_json::from_str(&text).ok()?;
         DailySchedule::deserialize(rounds.get("daily").filter(|daily| daily.is_object()).unwrap_or(&rounds))
             .ok()
+    }
+
+    /// The start of each round, and the first time of the day after `days`. A time that the clocks skip comes so much later, and
+    /// merges with a round that starts then. Of a time that occurs twice, the first counts.
+    pub fn times(&self) -> Result<Vec<i64>, String> {
+        let zone = crate::zone(&self.zone)?;
+        let from: Date = self.from.parse().map_err(|_| "from must be a date, such as 2027-05-01")?;
+        if !(1..=DAYS).contains(&self.days)
+            || !(1..=ROUNDS as usize).contains(&(self.days * self.daily.len()))
+        {
+            return Err(format!(
+                "days must be 1 to {DAYS}, and give 1 to {ROUNDS} rounds with the times of daily"
+            ));
+        }
+        // People write 9:00.
+        let time = |text: &String| format!("{text:0>5}").parse::<Time>().ok().filter(|_| text.contains(':'));
+        let mut times: Vec<Time> = self
+            .daily
+            .iter()
+            .map(time)
+            .collect::<Option<_>>()
+            .ok_or("daily must have times such as 10:00")?;
+        times.sort();
+        if !times.is_sorted_by(|a, b| a < b) {
+            return Err("daily has a time twice".into());
+        }
+        let dates = self.dates(from)?;
+        let after = from.saturating_add(jiff::Span::new().days(self.days as i64)).to_datetime(times[0]);
+        let local = dates.iter().flat_map(|day| times.iter().map(|time| day.to_datetime(*time)));
+        let starts = local.chain([after]).map(|time| zone.to_timestamp(time).map(|at| at.as_millisecond()));
+        starts.collect::<Result<BTreeSet<i64>, _>>().map(Vec::from_iter).map_err(|error| error.to_string())
+    }
+
+    /// The days that have rounds.
+    fn dates(&self, from: Date) -> Result<Vec<Date>, String> {
+        if let Some(unknown) = self.weekdays.iter().flatten().find(|day| !WEEKDAYS.contains(&day.as_str())) {
+            return Err(format!("weekdays has {unknown:?}. Use {}", WEEKDAYS.join(", ")));
+        }
+        let is_listed = |date: &Date| {
+            let name = WEEKDAYS[date.weekday().to_monday_zero_offset() as usize];
+            self.weekdays.as_ref().is_none_or(|days| days.iter().any(|day| day == name))
+        };
+        let dates = Vec::from_iter(from.series(jiff::Span::new().days(1)).take(self.days).filter(is_listed));
+        if dates.is_empty() { Err("none of the days is one of weekdays".into()) } else { Ok(dates) }
     }
 }

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use dibs_api::settings::{IN_CHANGE, Settings};
-use dibs_model::Setting;
-use jiff::{
-    Span, Timestamp, Zoned,
-    civil::{Date, Time},
-    tz::TimeZone,
+use dibs_api::{
+    daily::DailySchedule,
+    settings::{IN_CHANGE, Settings},
 };
+use dibs_model::Setting;
+use jiff::{Timestamp, Zoned, civil::Time, tz::TimeZone};
+use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use crate::cli::{api_client::now, local_time::local_time};
@@ -114,7 +114,8 @@ impl DailyRounds {
     fn next_whole_day(&self, zone: &str) -> anyhow::Result<String> {
         let now: Zoned =
             now().to_zoned(dibs_api::zone(zone).ok().context("--zone must be a name such as Asia/Seoul")?);
-        let has_passed = |text: &String| parse_time(text).is_some_and(|time| time <= now.time());
+        let has_passed =
+            |text: &String| format!("{text:0>5}").parse::<Time>().is_ok_and(|time| time <= now.time());
         Ok(if self.daily.iter().any(has_passed) { now.date().tomorrow()? } else { now.date() }.to_string())
     }
 }
@@ -126,20 +127,11 @@ fn current_rounds(campaign: &Value) -> Option<Rounds> {
     Some(rounds)
 }
 
-/// People write 9:00.
-fn parse_time(text: &str) -> Option<Time> {
-    format!("{text:0>5}").parse().ok()
-}
-
 /// The `closes_at` that the server gives a new campaign with these rounds. Rounds that end by themselves get none.
 fn default_end(rounds: &Rounds) -> Option<Timestamp> {
     if rounds.contains_key("open_seconds") || rounds.contains_key("midnight_zone") {
         return None;
     }
-    let first =
-        rounds.get("daily")?.as_array()?.iter().filter_map(|time| parse_time(time.as_str()?)).min()?;
-    let from: Date = rounds.get("from")?.as_str()?.parse().ok()?;
-    let days = Span::new().try_days(rounds.get("days")?.as_i64()?).ok()?;
-    let zone = dibs_api::zone(rounds.get("zone")?.as_str()?).ok()?;
-    zone.to_timestamp(from.saturating_add(days).to_datetime(first)).ok()
+    let end = DailySchedule::deserialize(rounds).ok()?.times().ok()?.pop()?;
+    Timestamp::from_millisecond(end).ok()
 }

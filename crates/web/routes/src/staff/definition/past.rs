@@ -50,7 +50,7 @@ pub(super) fn keep(values: &mut SettingValues, stored: &Stored, now: Timestamp) 
             new.clone_from(old);
         }
         let changed = (!has_same_times(&new, &old)).then(|| after_begun(new, stored, begun, now));
-        // A schedule that only describes a plain list is no change.
+        // If the stored list has no schedule, a request that gives the same times leaves it unchanged.
         let changed = changed.filter(|changed| old.contains_key("daily") || !has_same_times(changed, &old));
         values.insert(Setting::Rounds, Value::json(&changed.unwrap_or(old).into()));
     }

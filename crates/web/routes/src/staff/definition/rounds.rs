@@ -1,19 +1,13 @@
 //! The times of rounds as people write them. The log has a list in ms, because `decide` knows no time zones.
 
-use std::collections::BTreeSet;
-
 use dibs_api::daily::DailySchedule;
-use dibs_model::{Timestamp, Zone, limits::ROUNDS};
-use jiff::civil::{Date, Time};
+use dibs_model::{Timestamp, Zone};
 use serde::Deserialize;
 use serde_json::Value;
 
-/// Longest `days` (10 years).
-const DAYS: usize = 3_660;
 /// The fields of [`DailySchedule`]. The log keeps them beside its list.
 pub(super) const FIELDS: [&str; 5] = ["daily", "zone", "from", "days", "weekdays"];
 pub(super) const MIDNIGHT_ZONE: &str = "midnight_zone";
-const WEEKDAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 
 /// Turns `at` and `daily` into the list of the log. The model checks the rest. Also returns the end of daily rounds whose last one would
 /// stay open.
@@ -28,7 +22,7 @@ pub(super) fn for_log(mut rounds: Value) -> Result<(Value, Option<Timestamp>), S
         let daily = FIELDS.iter().filter_map(|name| Some((*name, fields.get(*name)?.clone())));
         let schedule = DailySchedule::deserialize(Value::from_iter(daily))
             .map_err(|error| format!("daily needs a list of times, zone, from and days: {error}"))?;
-        let mut times = daily_times(&schedule)?;
+        let mut times = schedule.times()?;
         let has_ends = ["open_seconds", MIDNIGHT_ZONE].iter().any(|name| fields.contains_key(*name));
         end = times.pop().map(Timestamp).filter(|_| !has_ends);
         // A response has both.
@@ -61,48 +55,4 @@ fn listed_times(at: &Value) -> Result<Vec<i64>, String> {
     const NO_LIST: &str = "at must be a list of times";
     let time = |text: &Value| dibs_api::Time::parse(text.as_str().ok_or(NO_LIST)?).map(|time| time.0);
     at.as_array().ok_or(NO_LIST)?.iter().map(time).collect()
-}
-
-/// The start of each round, and the first time of the day after `days`. A time that the clocks skip comes so much later, and
-/// merges with a round that starts then. Of a time that occurs twice, the first counts.
-fn daily_times(schedule: &DailySchedule) -> Result<Vec<i64>, String> {
-    let zone = dibs_api::zone(&schedule.zone)?;
-    let from: Date = schedule.from.parse().map_err(|_| "from must be a date, such as 2027-05-01")?;
-    if !(1..=DAYS).contains(&schedule.days)
-        || !(1..=ROUNDS as usize).contains(&(schedule.days * schedule.daily.len()))
-    {
-        return Err(format!(
-            "days must be 1 to {DAYS}, and give 1 to {ROUNDS} rounds with the times of daily"
-        ));
-    }
-    // People write 9:00.
-    let time = |text: &String| format!("{text:0>5}").parse::<Time>().ok().filter(|_| text.contains(':'));
-    let mut times: Vec<Time> = schedule
-        .daily
-        .iter()
-        .map(time)
-        .collect::<Option<_>>()
-        .ok_or("daily must have times such as 10:00")?;
-    times.sort();
-    if !times.is_sorted_by(|a, b| a < b) {
-        return Err("daily has a time twice".into());
-    }
-    let dates = dates(schedule, from)?;
-    let after = from.saturating_add(jiff::Span::new().days(schedule.days as i64)).to_datetime(times[0]);
-    let local = dates.iter().flat_map(|day| times.iter().map(|time| day.to_datetime(*time)));
-    let starts = local.chain([after]).map(|time| zone.to_timestamp(time).map(|at| at.as_millisecond()));
-    starts.collect::<Result<BTreeSet<i64>, _>>().map(Vec::from_iter).map_err(|error| error.to_string())
-}
-
-/// The days that have rounds.
-fn dates(schedule: &DailySchedule, from: Date) -> Result<Vec<Date>, String> {
-    if let Some(unknown) = schedule.weekdays.iter().flatten().find(|day| !WEEKDAYS.contains(&day.as_str())) {
-        return Err(format!("weekdays has {unknown:?}. Use {}", WEEKDAYS.join(", ")));
-    }
-    let is_listed = |date: &Date| {
-        let name = WEEKDAYS[date.weekday().to_monday_zero_offset() as usize];
-        schedule.weekdays.as_ref().is_none_or(|days| days.iter().any(|day| day == name))
-    };
-    let dates = Vec::from_iter(from.series(jiff::Span::new().days(1)).take(schedule.days).filter(is_listed));
-    if dates.is_empty() { Err("none of the days is one of weekdays".into()) } else { Ok(dates) }
 }

@@ -38,11 +38,11 @@ pub(super) fn are_shifted(before: &CampaignSpec, after: &CampaignSpec) -> bool {
     let is_per_period = |limit: &Limit| limit.slot(1) > 0 && limit.per().iter().all(|key| key != "round");
     let limits = before.allotment.limits().iter().zip(after.allotment.limits());
     limits.filter(|(old, new)| old.per() == new.per() && is_per_period(new)).any(|(old, new)| {
-        let has_same_periods = open_rounds(after).all(|round| old.slot(round) == new.slot(round));
+        let has_same_periods = || open_rounds(after).all(|round| old.slot(round) == new.slot(round));
         let (Some(old), Some(new)) = (Layout::of(before, old), Layout::of(after, new)) else { return false };
         // A single period can be incomplete.
         let is_resized =
             old.has_several && new.longest > old.longest || new.has_several && new.longest < old.longest;
-        new.splits_a_day && !old.splits_a_day || has_same_periods && is_resized
+        new.splits_a_day && !old.splits_a_day || is_resized && has_same_periods()
     })
 }
