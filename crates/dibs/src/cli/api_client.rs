@@ -204,7 +204,7 @@ impl ApiResponse {
         let round = problem.next_round.zip(problem.opens_at);
         let round = round.map(|(round, at)| format!("round {round} opens at {}", local_time(at)));
         let key_advice = (problem.kind == ProblemType::AdminKeyRequired.info().uri)
-            .then(|| "set DIBS_ADMIN_KEY or --admin-key".into());
+            .then(|| "it is missing, wrong, revoked or expired. Check DIBS_ADMIN_KEY or --admin-key".into());
         let detail =
             Vec::from_iter(limit.or(key_advice).or(problem.detail).into_iter().chain(round)).join("; ");
         let colon = if detail.is_empty() { "" } else { ": " };

@@ -38,6 +38,7 @@ fn status_succeeds_only_if_every_check_has_run_and_passed() {
     expect_exit(&without_key, 1);
     let printed = String::from_utf8([without_key.stdout, without_key.stderr].concat()).unwrap();
     assert!(printed.contains("DIBS_ADMIN_KEY"), "{printed}");
+    assert!(stderr(&run_dibs(&["key", "list", "--url", &url, "--admin-key", "typo"])).contains("wrong"));
     let viewer = shell.run(&format!("key create eye --role viewer {at}"));
     assert!(failing_sources(&["--url", &url, "--admin-key", viewer.trim()]).contains(&json!("dead_letters")));
 

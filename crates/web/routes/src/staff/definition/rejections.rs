@@ -100,6 +100,7 @@ fn advice(setting: Setting, spec: &CampaignSpec) -> &'static str {
         Setting::Require => "If limits or choice_times use a fact, keep each of its values that has claims",
         Setting::Rounds => {
             "A round that is over or has claims keeps its start, and cannot get shorter. With a draw, it cannot change at all. \
+             All rounds share open_seconds, so to end one early, close that part. \
              A period keeps its length, so list the first round of each period to change later ones. \
              A round that was stopped, restocked or reduced keeps its number"
         }
