@@ -2,6 +2,7 @@
 
 mod accept;
 mod apply;
+mod change;
 mod codes;
 mod daily;
 pub(super) mod draw_audit;
@@ -13,7 +14,7 @@ mod settings;
 mod show;
 mod winners;
 
-use std::path::PathBuf;
+use std::{io::IsTerminal, path::PathBuf};
 
 use anyhow::Context;
 use clap::Subcommand;
@@ -23,17 +24,18 @@ use dibs_api::{
 };
 use dibs_model::Setting;
 use serde::Serialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use self::{
     accept::Accept,
-    settings::{ChangedSettings, NewSettings, has_passed},
+    settings::{NewSettings, has_passed},
     show::format_campaign,
 };
 use super::{
-    api_client::{Answer, ApiClient, encode_segment, now},
+    api_client::{Answer, ApiClient, encode_segment},
     confirm::Confirm,
-    fields::{by_name, format_changes, format_fields, format_json, format_value, parse_pair},
+    differences::format_changes,
+    fields::{by_name, format_fields, format_value, parse_pair},
     local_time::local_time,
     outcome::InvalidConfig,
     output::print_body,
@@ -84,7 +86,7 @@ pub(crate) enum CampaignCommand {
         id: String,
     },
     /// Change the settings of a campaign. Some settings are fixed after its first win
-    Change(ChangeCampaign),
+    Change(change::ChangeCampaign),
     /// Add coupons to the stock of a campaign
     Restock {
         /// ID of the campaign
@@ -200,22 +202,6 @@ pub(crate) struct CreateCampaign {
     confirm: Confirm,
 }
 
-/// `dibs campaign change`
-#[derive(clap::Args)]
-pub(crate) struct ChangeCampaign {
-    /// ID of the campaign
-    id: String,
-    #[command(flatten)]
-    settings: ChangedSettings,
-    #[command(flatten)]
-    accept: Accept,
-    /// Show what would change and the resulting plan, and change nothing
-    #[arg(long)]
-    dry_run: bool,
-    #[command(flatten)]
-    confirm: Confirm,
-}
-
 pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow::Result<()> {
     let post_action = |id: &str, action: &str| {
         api.post(&format!("/v1/campaigns/{}/{action}", encode_segment(id)), None, &json!({}))
@@ -239,7 +225,7 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
         CampaignCommand::Grant(args) => return grant::run(args, api),
         CampaignCommand::Show { id } => return print_body(api, &fetch(api, id)?.json, format_campaign),
         CampaignCommand::Winners { id } => return winners::list(api, id),
-        CampaignCommand::Change(command) => return change(api, command),
+        CampaignCommand::Change(command) => return change::run(command, api),
         CampaignCommand::Restock { id, units, per, key, confirm } => {
             ask(
                 confirm,
@@ -330,7 +316,7 @@ fn create(api: &ApiClient, command: &CreateCampaign) -> anyhow::Result<()> {
     if has_passed(settings.time(Setting::OpensAt)) && settings.get(Setting::Draft) != true {
         command.confirm.ask(|| Ok(format!("--opens-at is in the past. Open {} at once?", command.id)))?;
     }
-    send_settings(
+    send_definition(
         api,
         "/v1/campaigns",
         &command.accept.beside(campaigns::CreateCampaign { id: command.id.clone(), settings }),
@@ -343,57 +329,31 @@ fn publish(api: &ApiClient, id: &str, accept: &Accept, confirm: Confirm) -> anyh
     if campaign.state == CampaignState::Draft && has_passed(campaign.settings.time(Setting::OpensAt)) {
         confirm_opening(&campaign, confirm)?;
     }
-    send_settings(api, &format!("/v1/campaigns/{}/publish", encode_segment(id)), accept)
+    send_definition(api, &format!("/v1/campaigns/{}/publish", encode_segment(id)), accept)
 }
 
-fn change(api: &ApiClient, command: &ChangeCampaign) -> anyhow::Result<()> {
-    let ChangeCampaign { id, settings, accept, dry_run, confirm } = command;
-    api.follow_test_clock();
-    let daily = &settings.daily;
-    let mut settings = settings.values.clone();
-    if daily.is_given() {
-        daily.add_to(&mut settings, &fetch(api, id)?.json).context(InvalidConfig)?;
-    }
-    if settings.get(Setting::OpensAt) == "now" {
-        settings.set(Setting::OpensAt, now().to_string().into());
-    }
-    let path = format!("/v1/campaigns/{}/change", encode_segment(id));
-    if *dry_run {
-        let answer = api
-            .post(&format!("{path}?dry_run=true"), None, &accept.beside(&settings))?
-            .read::<emergency::DryRunResponse>()?;
-        let (trial, plan) = (&answer.typed.trial, &answer.json["plan"]);
-        let people = trial.people.map_or(String::new(), |people| format!("People affected: {people}.\n"));
-        let text = format_changes(&trial.changes) + &people + &plan::format(plan);
-        return print_body(api, &json!({"trial": trial, "plan": plan}), |_| {
-            format!("{id}: nothing was changed\n{text}")
-        });
-    }
-    let [opens, ends] =
-        [Setting::OpensAt, Setting::ClosesAt].map(|setting| has_passed(settings.time(setting)));
-    let campaign = (opens || ends).then(|| fetch(api, id)).transpose()?;
-    if let Some(campaign) = campaign.filter(|campaign| campaign.settings.get(Setting::Draft) != true) {
-        if ends {
-            confirm
-                .ask(|| Ok(format!("--closes-at is in the past. End {} at once?", describe(&campaign))))?;
-        } else {
-            confirm_opening(&campaign, *confirm)?;
-        }
-    }
-    send_settings(api, &path, &accept.beside(&settings))
+/// Creates or publishes a campaign, and prints it.
+fn send_definition(api: &ApiClient, path: &str, body: &impl Serialize) -> anyhow::Result<()> {
+    let campaign = if api.dry_run {
+        api.post(path, None, body)?.into_body()?
+    } else {
+        send_settings(api, path, body)?.0.json
+    };
+    print_body(api, &campaign, format_campaign)
 }
 
-/// Creates or changes a campaign, and prints it.
-fn send_settings(api: &ApiClient, path: &str, body: &impl Serialize) -> anyhow::Result<()> {
-    if api.dry_run {
-        return print_body(api, &api.post(path, None, body)?.into_body()?, format_campaign);
-    }
+/// Sends settings, and prints the warnings about them. Returns the campaign and the response to a dry run before the write.
+fn send_settings(
+    api: &ApiClient,
+    path: &str,
+    body: &impl Serialize,
+) -> anyhow::Result<(Answer<Campaign>, Value)> {
     // Only a dry run returns the plan. If it fails, the real request reports the error.
     let dry_run = api.post(&format!("{path}?dry_run=true"), None, body)?.into_body().unwrap_or_default();
     let campaign = api.post(path, None, body)?.read::<Campaign>()?;
     plan::warn(&campaign.id, &dry_run["plan"]);
     plan::warn_of_intake(api, &campaign.id);
-    print_body(api, &campaign.json, format_campaign)
+    Ok((campaign, dry_run))
 }
 
 /// Fetches all pages of the list of campaigns.
@@ -433,19 +393,19 @@ pub(super) fn format_list(campaigns: &[Campaign]) -> String {
     format_table(&titles, &Vec::from_iter(campaigns.iter().map(row)))
 }
 
-/// Formats a change as a line: time, API key, change and number of coupons.
+/// Formats a change as a line: time, API key, change and number of coupons. On a terminal, its fields follow on their own lines.
 fn format_change(change: &CampaignChange) -> String {
     let number = change.units.or(change.imported).or(change.removed).or(change.rank.map(u64::from));
     let mut details = number.map_or(String::new(), |number| format!(" {number}"));
     details.extend(change.per.iter().flatten().map(|(name, value)| format!(", {name}={value}")));
-    if matches!(&*change.change, "change" | "page" | "recall" | "grant") {
-        details.extend(change.changes.iter().map(|Difference { field, from, to }| {
-            format!(", {field}: {} -> {}", format_json(from), format_json(to))
-        }));
-    }
+    let shows_fields = matches!(&*change.change, "change" | "page" | "recall" | "grant");
+    let fields = if shows_fields { &change.changes[..] } else { &[] };
+    let (inline, below) = if std::io::stdout().is_terminal() { (&[][..], fields) } else { (fields, &[][..]) };
+    details.extend(inline.iter().map(|Difference { field, from, to }| format!(", {field}: {from} -> {to}")));
     let Signature { at, api_key, outcome, .. } = &change.signature;
     if *outcome == Some(WriteOutcome::Unknown) {
         details += " (outcome unknown)";
     }
-    format!("{}  {:<16}  {}{details}\n", local_time(at), api_key.as_deref().unwrap_or("-"), change.change)
+    let key = api_key.as_deref().unwrap_or("-");
+    format!("{}  {key:<16}  {}{details}\n{}", local_time(at), change.change, format_changes(below))
 }

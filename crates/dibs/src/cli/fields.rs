@@ -1,11 +1,8 @@
 //! Fields of the API as people type and read them.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    io::IsTerminal,
-};
+use std::{collections::BTreeMap, io::IsTerminal};
 
-use dibs_api::{format_plain, journal::Difference};
+use dibs_api::format_plain;
 use serde_json::Value;
 
 use super::{local_time::local_time, outcome::InvalidConfig};
@@ -74,25 +71,4 @@ pub(super) fn format_value(name: &str, value: &Value) -> String {
 /// Formats a value as plain text on a terminal. A pipe gets JSON, because programs parse it.
 pub(super) fn format_json(value: &Value) -> String {
     if std::io::stdout().is_terminal() { format_plain(value) } else { value.to_string() }
-}
-
-/// An indented line for each field.
-pub(super) fn format_changes(changes: &[Difference]) -> String {
-    changes.iter().map(|Difference { field, from, to }| format_change(field, from, to)).collect()
-}
-
-/// On a terminal, an object gets a line for each of its fields that differs.
-fn format_change(field: &str, from: &Value, to: &Value) -> String {
-    if let (Value::Object(old), Value::Object(new)) = (from, to)
-        && std::io::stdout().is_terminal()
-    {
-        return BTreeSet::from_iter(old.keys().chain(new.keys()))
-            .into_iter()
-            .filter(|name| from[name] != to[name])
-            .map(|name| format_change(&format!("{field}.{}", name.escape_debug()), &from[name], &to[name]))
-            .collect();
-    }
-    let [from, to] =
-        [from, to].map(|value| if value.is_null() { "(none)".into() } else { format_value(field, value) });
-    format!("  {field}: {from} -> {to}\n")
 }

@@ -9,6 +9,7 @@ mod config_file;
 mod confirm;
 mod coupon;
 mod demo;
+mod differences;
 mod dry_run;
 mod durations;
 mod erase;

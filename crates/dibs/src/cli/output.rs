@@ -6,7 +6,7 @@ use dibs_api::journal::Trial;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{api_client::ApiClient, fields::format_changes, plan};
+use super::{api_client::ApiClient, differences::format_changes, plan};
 
 /// Prints a response as JSON with `--json`, and otherwise with `format`. Dry runs share one format.
 pub(super) fn print_body(

@@ -21,7 +21,7 @@ fn run_on_terminal(server: &Server, args: &str, answer: &str) -> (bool, String) 
     } else {
         script.args(["-q", "/dev/null", "sh", "-c", &line]);
     }
-    script.env("DIBS_URL", server.url()).current_dir(server.folder());
+    script.env("DIBS_URL", server.url()).env("TZ", "UTC").current_dir(server.folder());
     let mut child = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("script is installed");
     let mut keyboard = child.stdin.take().unwrap();
     writeln!(keyboard, "{answer}").unwrap();
@@ -130,5 +130,53 @@ fn a_terminal_shows_json_only_on_request() {
         let (_, screen) = run_on_terminal(&server, args, "");
         assert!(screen.contains(text) && !screen.contains(['{', '[']), "{args}: {screen}");
         assert!(run_on_terminal(&server, &format!("{args} --json"), "").1.contains("{\""), "{args}");
+    }
+}
+
+/// Starts a server with one reservation in the first of three daily rounds, at 10:00 UTC.
+fn start_daily_event() -> (Server, jiff::civil::Date) {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    let now = api.time_in(0).parse::<jiff::Timestamp>().unwrap();
+    let day = now.to_zoned(jiff::tz::TimeZone::UTC).date().tomorrow().unwrap();
+    let campaign = json!({"id": "c", "stock": 9, "hold_seconds": 600, "limits": [{"per": ["round"], "max": 3}],
+        "rounds": {"daily": ["10:00"], "zone": "UTC", "from": day.to_string(), "days": 3}});
+    api.post("/v1/campaigns", &campaign).expect_status(201);
+    let opening = format!("{day}T10:00:01Z").parse::<jiff::Timestamp>().unwrap();
+    api.advance(opening.as_second() - now.as_second());
+    api.claim("c", "kim").expect_status(201);
+    (server, day)
+}
+
+#[test]
+fn a_terminal_shows_only_the_rounds_that_a_change_moves() {
+    let (server, first_day) = start_daily_event();
+    let days = first_day.series(jiff::Span::new().days(1));
+    let expected =
+        Vec::from_iter((1..=3).zip(days).skip(1).map(|(round, day)| {
+            format!("  round {round} opens_at: {day}T10:00:00.000Z -> {day}T11:00:00.000Z")
+        }));
+    for args in ["change c --daily 11:00 --dry-run", "change c --daily 11:00", "changes c"] {
+        let (_, screen) = run_on_terminal(&server, &format!("campaign {args}"), "");
+        let about_rounds = screen.lines().filter(|line| line.trim_start().starts_with("round"));
+        assert_eq!(Vec::from_iter(about_rounds), expected, "{args}: {screen}");
+    }
+    assert!(run_on_terminal(&server, "campaign change c --daily 11:00", "").1.contains("c: unchanged"));
+}
+
+#[test]
+fn a_change_names_the_wins_that_keep_their_terms() {
+    let (server, _) = start_daily_event();
+    for (flags, warnings) in [
+        ("--hold-seconds 20m", [true, false]),
+        (r#"--limits '[{"per":["round"],"max":2}]'"#, [false, true]),
+        ("--title Lunch", [false, false]),
+    ] {
+        for mode in ["--dry-run", ""] {
+            let (is_done, screen) =
+                run_on_terminal(&server, &format!("campaign change c {flags} {mode}"), "");
+            let found = ["(1) keep their deadlines", "keeps its max"].map(|text| screen.contains(text));
+            assert!(is_done && found == warnings, "{flags} {mode}: {screen}");
+        }
     }
 }

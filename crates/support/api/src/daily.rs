@@ -33,6 +33,9 @@ pub struct DailySchedule {
 }
 
 impl DailySchedule {
+    /// The names of its fields in `rounds`.
+    pub const FIELDS: [&str; 5] = ["daily", "zone", "from", "days", "weekdays"];
+
     /// The schedule that the coming rounds of a campaign follow.
     pub fn of(spec: &CampaignSpec) -> Option<DailySchedule> {
         spec.allotment.rounds()?.first_listed()?;

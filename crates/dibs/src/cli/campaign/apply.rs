@@ -16,7 +16,7 @@ use super::accept::Accept;
 use crate::cli::{
     api_client::{ApiClient, encode_segment},
     confirm::Confirm,
-    fields::format_changes,
+    differences::format_changes,
     outcome::{InvalidConfig, Refused},
     output::print_body,
     plan,

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use dibs_api::daily::DailySchedule;
 use dibs_decide::Campaign;
 use dibs_model::{
     CampaignSpec, Rule, Setting, SpecChange, Timestamp, Zone,
@@ -9,7 +10,7 @@ use dibs_model::{
 };
 use serde_json::{Map, Value as Json};
 
-use super::rounds::{FIELDS as DAILY, MIDNIGHT_ZONE};
+use super::rounds::MIDNIGHT_ZONE;
 
 /// A campaign before a change.
 pub(crate) struct Stored {
@@ -81,7 +82,7 @@ fn has_same_times(new: &Map<String, Json>, old: &Map<String, Json>) -> bool {
             .chain(old.keys())
             .all(|name| names.contains(&name.as_str()) || new.get(name) == old.get(name))
     };
-    is_same_without(&DAILY) || new.contains_key("daily") && is_same_without(&["at"])
+    is_same_without(&DailySchedule::FIELDS) || new.contains_key("daily") && is_same_without(&["at"])
 }
 
 /// A list of the rounds that have begun, and then the new times that are to come.
@@ -126,7 +127,8 @@ fn after_begun(
         keep_today(&mut times, &given, stored, &today);
     }
     if times != given {
-        let schedule = Map::from_iter(DAILY.iter().filter_map(|name| new.remove_entry(*name)));
+        let schedule =
+            Map::from_iter(DailySchedule::FIELDS.iter().filter_map(|name| new.remove_entry(*name)));
         if keeps_schedule && !schedule.is_empty() {
             new.insert("daily".into(), schedule.into());
         }

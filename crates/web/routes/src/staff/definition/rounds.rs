@@ -5,8 +5,6 @@ use dibs_model::{Timestamp, Zone};
 use serde::Deserialize;
 use serde_json::Value;
 
-/// The fields of [`DailySchedule`]. The log keeps them beside its list.
-pub(super) const FIELDS: [&str; 5] = ["daily", "zone", "from", "days", "weekdays"];
 pub(super) const MIDNIGHT_ZONE: &str = "midnight_zone";
 
 /// Turns `at` and `daily` into the list of the log. The model checks the rest. Also returns the end of daily rounds whose last one would
@@ -18,8 +16,8 @@ pub(super) fn for_log(mut rounds: Value) -> Result<(Value, Option<Timestamp>), S
         *zone = zone_for_log(zone)?;
     }
     let listed = fields.get("at").map(listed_times).transpose()?;
-    let times = if FIELDS.iter().any(|name| fields.contains_key(*name)) {
-        let daily = FIELDS.iter().filter_map(|name| Some((*name, fields.get(*name)?.clone())));
+    let times = if DailySchedule::FIELDS.iter().any(|name| fields.contains_key(*name)) {
+        let daily = DailySchedule::FIELDS.iter().filter_map(|name| Some((*name, fields.get(*name)?.clone())));
         let schedule = DailySchedule::deserialize(Value::from_iter(daily))
             .map_err(|error| format!("daily needs a list of times, zone, from and days: {error}"))?;
         let mut times = schedule.times()?;
