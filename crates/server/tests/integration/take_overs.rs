@@ -385,10 +385,12 @@ impl World {
         };
         let lacking = Vec::from_iter(self.campaigns.iter().map(|(id, _)| id.as_str()).filter(lacks_win));
         for id in &lacking {
-            assert!(
-                waiting.iter().any(|campaign| campaign.id.as_str() == *id && campaign.waits),
-                "{id} does not wait"
-            );
+            let state = flow.partition(id).state();
+            let listing = state.listing(id).unwrap();
+            assert!(listing.load().awaits_settlement(), "{id} does not wait");
+            // Lists omit old campaigns. A campaign that has waited since an earlier restore can be old.
+            let is_listed = waiting.iter().any(|campaign| campaign.id.as_str() == *id && campaign.waits);
+            assert!(is_listed || listing.is_old(self.clock.now()), "{id} waits, but is not listed");
         }
         lacking.len() as u32
     }
