@@ -316,7 +316,7 @@ fn create(api: &ApiClient, command: &CreateCampaign) -> anyhow::Result<()> {
     if has_passed(settings.time(Setting::OpensAt)) && settings.get(Setting::Draft) != true {
         command.confirm.ask(|| Ok(format!("--opens-at is in the past. Open {} at once?", command.id)))?;
     }
-    send_definition(
+    create_or_publish(
         api,
         "/v1/campaigns",
         &command.accept.beside(campaigns::CreateCampaign { id: command.id.clone(), settings }),
@@ -329,11 +329,11 @@ fn publish(api: &ApiClient, id: &str, accept: &Accept, confirm: Confirm) -> anyh
     if campaign.state == CampaignState::Draft && has_passed(campaign.settings.time(Setting::OpensAt)) {
         confirm_opening(&campaign, confirm)?;
     }
-    send_definition(api, &format!("/v1/campaigns/{}/publish", encode_segment(id)), accept)
+    create_or_publish(api, &format!("/v1/campaigns/{}/publish", encode_segment(id)), accept)
 }
 
 /// Creates or publishes a campaign, and prints it.
-fn send_definition(api: &ApiClient, path: &str, body: &impl Serialize) -> anyhow::Result<()> {
+fn create_or_publish(api: &ApiClient, path: &str, body: &impl Serialize) -> anyhow::Result<()> {
     let campaign = if api.dry_run {
         api.post(path, None, body)?.into_body()?
     } else {

@@ -97,13 +97,13 @@ pub(super) fn run(command: &ChangeCampaign, api: &ApiClient) -> anyhow::Result<(
 /// Warns if a change does not apply to existing reservations, or to a round that has wins.
 fn warn_of_kept_terms(campaign: &Campaign, trial: &Trial) {
     let Campaign { id, held, won, round, .. } = campaign;
-    let changes = |setting: Setting| trial.changes.iter().any(|change| change.field == setting.name());
-    if *held > 0 && (changes(Setting::HoldSeconds) || changes(Setting::OfferSeconds)) {
+    let is_changed = |setting: Setting| trial.changes.iter().any(|change| change.field == setting.name());
+    if *held > 0 && (is_changed(Setting::HoldSeconds) || is_changed(Setting::OfferSeconds)) {
         eprintln!(
             "warning: {id}: Open reservations ({held}) keep their deadlines. Your backend can extend each of them."
         );
     }
-    if *won > 0 && round.is_some() && changes(Setting::Limits) {
+    if *won > 0 && round.is_some() && is_changed(Setting::Limits) {
         eprintln!(
             "warning: {id}: A round or period that has wins keeps its max. Change it with restock or reduce."
         );
