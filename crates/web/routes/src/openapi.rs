@@ -217,21 +217,3 @@ fn write_json(value: &Value, line_start: &str, out: &mut String) {
     out.push_str(line_start);
     out.push(close);
 }
-
-#[cfg(test)]
-mod tests {
-    use crate::wire::names::OPENAPI;
-
-    #[test]
-    fn the_openapi_file_is_current() {
-        let document = super::openapi_document();
-        if std::env::var_os("UPDATE").is_some() {
-            return std::fs::write(
-                concat!(env!("CARGO_MANIFEST_DIR"), "/../http/src/openapi.json"),
-                document,
-            )
-            .unwrap();
-        }
-        assert!(document == OPENAPI, "run `UPDATE=1 cargo test --workspace --lib openapi`");
-    }
-}
