@@ -174,7 +174,7 @@ fn fill_the_disk(served: &mut Served) {
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs prlimit")]
-fn every_alert_has_a_test_a_line_in_the_failure_model_and_metrics_that_a_server_serves() {
+fn every_alert_has_a_test_a_line_in_the_docs_and_metrics_that_a_server_serves() {
     let alerts = find_all(r"- alert: (\w+)", RULES);
     assert_eq!(alerts, find_all(r#"labels: '\{alertname="(\w+)""#, RULE_TESTS), "alerts that a test fires");
     assert_eq!(alerts, find_all(r"`(Dibs[A-Z]\w+)`", FAILURE_MODEL), "alerts in the failure model");

@@ -243,7 +243,7 @@ fn read_refused_events_without_their_table(coverage: &Coverage) {
     let server = Server::start(&[]);
     let api = Api::with_coverage(&server.address, coverage);
     api.get("/v1/refused-events").expect_status(200);
-    let ledger = rusqlite::Connection::open(server.folder().join("ledger.db")).unwrap();
+    let ledger = server.ledger();
     ledger
         .execute_batch("DROP TABLE dibs_relay_errors; CREATE TABLE dibs_relay_errors (other TEXT)")
         .unwrap();

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::{
     http::{Connection, Response},
-    server::ADMIN_KEY,
+    server::{ADMIN_KEY, wait_for_issuer},
 };
 
 pub(crate) static OPENAPI: LazyLock<Value> =
@@ -75,6 +75,13 @@ impl<'a> Api<'a> {
     #[track_caller]
     pub(crate) fn claim(&self, campaign: &str, user: &str) -> Response {
         self.post(&format!("/v1/campaigns/{campaign}/claims"), &json!({ "user": user }))
+    }
+
+    /// Returns the report of an audit, once the ledger has processed the whole log.
+    #[track_caller]
+    pub(crate) fn audit(&self) -> Value {
+        wait_for_issuer(&self.address);
+        self.post("/v1/audit", &Value::Null).expect_status(200)
     }
 
     /// Fails if `openapi.json` does not document the operation, the status, the headers or the fields of the body.

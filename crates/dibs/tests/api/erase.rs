@@ -96,7 +96,7 @@ fn an_erased_user_is_in_no_file_and_everything_else_holds() {
     assert!(alias.as_str().unwrap().starts_with("erased:"), "{alias}");
     let events = read_events(&kafka, 6);
     assert_eq!([&events[2]["key"], &events[3]["key"], &events[5]["key"]], [&alias, &json!(STAYS), &alias]);
-    assert_eq!(api.post("/v1/audit", &Value::Null).expect_status(200)["exact"], true);
+    assert_eq!(api.audit()["exact"], true);
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn a_running_server_erases_and_continues_with_its_reloaded_settings() {
     let api = Api::new(&server.address);
     assert_eq!(api.post("/v1/campaigns/c/claims", &json!({"user": STAYS})).expect_status(201)["rank"], 2);
     api.call("POST", "/v1/audit", &[], b"").expect_status(401);
-    assert_eq!(api.post("/v1/audit", &Value::Null).expect_status(200)["exact"], true);
+    assert_eq!(api.audit()["exact"], true);
     assert!(server.stop().success());
     assert!(!server.log().contains(GONE));
 }
@@ -220,9 +220,8 @@ fn the_retention_period_names_old_campaigns_that_were_never_closed() {
 #[test]
 fn a_long_pause_answers_503_and_ends_when_the_ledger_is_repaired() {
     let server = server_with_a_winner(&[]);
-    let sql = |sql| {
-        rusqlite::Connection::open(server.folder().join("ledger.db")).unwrap().execute_batch(sql).unwrap()
-    };
+    let ledger = server.ledger();
+    let sql = |sql| ledger.execute_batch(sql).unwrap();
     sql("CREATE TRIGGER no BEFORE UPDATE ON coupons BEGIN SELECT RAISE(ABORT, 'no'); END");
     assert!(erase(server.folder(), &["--user", GONE], 3).contains("not finished"));
     let api = || Api::new(&server.address);
@@ -438,7 +437,7 @@ fn the_retention_period_empties_a_waitlist() {
 #[test]
 fn a_reader_of_the_ledger_delays_only_the_removal_of_old_pages() {
     let server = server_with_a_winner(&[]);
-    let reader = rusqlite::Connection::open(server.folder().join("ledger.db")).unwrap();
+    let reader = server.ledger();
     reader.execute_batch("BEGIN").unwrap();
     assert_eq!(
         reader.query_row("SELECT user_id FROM coupons", [], |row| row.get::<_, String>(0)).unwrap(),
@@ -454,7 +453,7 @@ fn a_reader_of_the_ledger_delays_only_the_removal_of_old_pages() {
 #[test]
 fn a_server_does_not_pause_for_a_ledger_that_cannot_be_changed() {
     let server = server_with_a_winner(&[]);
-    let ledger = rusqlite::Connection::open(server.folder().join("ledger.db")).unwrap();
+    let ledger = server.ledger();
     ledger.execute_batch("ALTER TABLE windows RENAME TO away").unwrap();
     assert!(erase(server.folder(), &["--user", GONE], 3).contains("cannot be changed"));
     assert!(!server.log().contains("pausing"));

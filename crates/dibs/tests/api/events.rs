@@ -267,7 +267,7 @@ fn events_use_the_outbox_only_while_their_topic_refuses_them() {
     let (api, kafka) = (Api::new(&server.address), server.kafka_address());
     api.post("/v1/campaigns", &json!({"id": "e", "stock": 9})).expect_status(201);
     read_events(&kafka, 2);
-    let db = rusqlite::Connection::open(server.folder().join("ledger.db")).unwrap();
+    let db = server.ledger();
     let count = |table| {
         db.query_row(&format!("SELECT count(*) FROM {table}"), [], |row| row.get::<_, u32>(0)).unwrap()
     };
@@ -344,7 +344,7 @@ fn unread_events_are_reported_and_discarded_ones_are_not_stored() {
         api.post("/v1/campaigns", &json!({"id": "w", "stock": 2})).expect_status(201);
         api.claim("w", "ann").expect_status(201);
         api.post("/v1/clock/advance", &json!({"seconds": 3_600})).expect_status(200);
-        let ledger = rusqlite::Connection::open(server.folder().join("ledger.db")).unwrap();
+        let ledger = server.ledger();
         let has_rows = |table| ledger.prepare(&format!("SELECT 1 FROM {table}")).unwrap().exists([]).unwrap();
         assert_eq!(["coupons", "outbox"].map(has_rows), [true, is_stored]);
         for path in ["/v1/health", "/v1/campaigns/w/checks"] {

@@ -80,7 +80,7 @@ fn a_sponsor_a_complaint_a_leak_and_a_transfer_keep_the_stock_exact() {
     let grants = journal["entries"].as_array().unwrap().iter().filter(|entry| entry["action"] == "grant");
     let reasons = Vec::from_iter(grants.map(|entry| entry["changes"][0]["to"].as_str().unwrap()));
     assert_eq!(reasons, ["transfer", "leaked_code", "complaint", "sponsor"]);
-    let db = rusqlite::Connection::open(server.folder().join("ledger.db")).unwrap();
+    let db = server.ledger();
     let sql = "SELECT concat_ws(' ', type, payload ->> 'user', payload ->> 'grant_reason', payload ->> 'replaces_rank', \
                payload ->> 'cancelled_by') FROM outbox WHERE type IN ('issued', 'cancelled', 'sold_out') ORDER BY id";
     let events: Vec<String> =

@@ -91,7 +91,7 @@ fn check_start_without_ledger(ledger: &Path, release: impl FnOnce()) {
     wait_until("the coupon is written", || {
         (api.get("/v1/campaigns/c").expect_status(200)["issued"] == 1).then_some(())
     });
-    assert_eq!(api.post("/v1/audit", &json!({})).expect_status(200)["exact"], true);
+    assert_eq!(api.audit()["exact"], true);
     assert_eq!(server.stop().code(), Some(0));
 }
 

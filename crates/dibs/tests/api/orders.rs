@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::{
     contract::Api,
     events::read_events,
-    server::{ADMIN_KEY, Server, wait_until},
+    server::{ADMIN_KEY, Server},
 };
 
 const WIN: &str = "/v1/campaigns/seat/claims/kim";
@@ -73,14 +73,12 @@ fn the_audit_accepts_outbox_rows_of_releases_without_these_orders_but_no_other_o
     let server = Server::start(&["--events", "off"]);
     let api = Api::new(&server.address);
     undo_and_cancel(&api, &pay_for_seat(&api));
-    let db = rusqlite::Connection::open(server.folder().join("ledger.db")).unwrap();
+    let db = server.ledger();
     let with_order = "type IN ('cancelled', 'unredeemed') AND payload ->> 'order' IS NOT NULL";
-    wait_until("both events are in the outbox", || {
-        let count =
-            db.query_row(&format!("SELECT count(*) FROM outbox WHERE {with_order}"), [], |row| row.get(0));
-        (count == Ok(2)).then_some(())
-    });
-    let is_exact = || api.post("/v1/audit", &Value::Null).expect_status(200)["exact"] == true;
+    let count =
+        db.query_row(&format!("SELECT count(*) FROM outbox WHERE {with_order}"), [], |row| row.get(0));
+    assert_eq!(count, Ok(2));
+    let is_exact = || api.audit()["exact"] == true;
     assert!(is_exact());
     let rewrite =
         |payload: &str| db.execute(&format!("UPDATE outbox SET payload = {payload} WHERE {with_order}"), []);

@@ -143,12 +143,12 @@ fn the_closing_time_is_recorded() {
     assert_eq!(ends(), 0);
     api.advance(600);
     assert_eq!(ends(), 1);
-    let ledger = rusqlite::Connection::open(server.folder().join("ledger.db")).unwrap();
+    let ledger = server.ledger();
     let sql =
         "SELECT count(*) FROM outbox WHERE type = 'closed' AND json_extract(payload, '$.state') = 'closed'";
     assert_eq!(ledger.query_row(sql, [], |row| row.get::<_, u32>(0)).unwrap(), 1);
     api.post("/v1/campaigns/short/change", &json!({"closes_at": api.time_in(600)})).expect_status(200);
     api.advance(600);
     assert_eq!(ends(), 2, "an extension has its own end");
-    assert_eq!(api.post("/v1/audit", &Value::Null).expect_status(200)["exact"], true);
+    assert_eq!(api.audit()["exact"], true);
 }

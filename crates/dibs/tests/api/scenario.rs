@@ -199,15 +199,12 @@ fn audit_without_a_table(coverage: &Coverage) {
     let api = Api::with_coverage(&server.address, coverage);
     api.post("/v1/campaigns", &json!({"id": "x", "stock": 1})).expect_status(201);
     api.claim("x", "u").expect_status(201);
-    wait_until("the coupon is written", || {
-        (api.get("/v1/campaigns/x").expect_status(200)["issued"] == 1).then_some(())
-    });
-    let ledger = rusqlite::Connection::open(server.folder().join("ledger.db")).unwrap();
+    let ledger = server.ledger();
     ledger.execute_batch("ALTER TABLE coupons RENAME TO elsewhere").unwrap();
     api.post("/v1/audit", &Value::Null).expect_problem(503, "audit_failed");
     api.post("/v1/campaigns/x/proof", &Value::Null).expect_problem(503, "audit_failed");
     ledger.execute_batch("ALTER TABLE elsewhere RENAME TO coupons").unwrap();
-    assert_eq!(api.post("/v1/audit", &Value::Null).expect_status(200)["exact"], true);
+    assert_eq!(api.audit()["exact"], true);
 }
 
 fn create_campaigns(api: &Api<'_>) {

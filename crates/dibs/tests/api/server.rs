@@ -71,6 +71,17 @@ pub(crate) fn wait_until<T>(what: &str, mut probe: impl FnMut() -> Option<T>) ->
     }
 }
 
+/// Waits until a server's ledger has processed the whole log. Its threads have a low priority, so a busy machine can
+/// delay them by seconds.
+#[track_caller]
+pub(crate) fn wait_for_issuer(address: &str) {
+    let headers = [("authorization", &*format!("Bearer {ADMIN_KEY}"))];
+    wait_until("the ledger has no backlog", || {
+        let ledger = Connection::open(address).request("GET", "/v1/ledger", &headers, b"").json();
+        (ledger["records_behind"] == 0).then_some(())
+    });
+}
+
 pub(crate) struct Server {
     process: Child,
     stdout: BufReader<ChildStdout>,
@@ -153,16 +164,20 @@ impl Server {
         });
     }
 
-    /// Waits until the ledger has processed the whole log. Its threads have a low priority, so a busy machine can delay them by
-    /// seconds. A stop, and a resume after a restore, do not wait that long.
+    /// Waits until the ledger has processed the whole log. A stop, and a resume after a restore, wait for less time.
     #[track_caller]
     pub(crate) fn wait_for_ledger(&self) {
         self.wait_until_ready();
-        let headers = [("authorization", &*format!("Bearer {ADMIN_KEY}"))];
-        wait_until("the ledger has no backlog", || {
-            let ledger = Connection::open(&self.address).request("GET", "/v1/ledger", &headers, b"").json();
-            (ledger["records_behind"] == 0).then_some(())
-        });
+        wait_for_issuer(&self.address);
+    }
+
+    /// Opens the SQLite ledger in the data directory, once it has processed the whole log.
+    #[track_caller]
+    pub(crate) fn ledger(&self) -> rusqlite::Connection {
+        self.wait_for_ledger();
+        let ledger = rusqlite::Connection::open(self.folder.join("ledger.db")).unwrap();
+        ledger.busy_timeout(TIMEOUT).unwrap();
+        ledger
     }
 
     pub(crate) fn send_sighup(&self) {

@@ -59,7 +59,8 @@ const HEAD: &str =
 const ID: &str = "id INTEGER PRIMARY KEY AUTOINCREMENT,";
 
 struct Shop {
-    db: Db,
+    /// For a test that stops or blocks the issuer. All others call [`Shop::db`].
+    connection: Db,
     server: Server,
     folder: TempDir,
 }
@@ -81,7 +82,7 @@ impl Shop {
         db.busy_timeout(Duration::from_secs(60)).unwrap();
         db.execute_batch(&format!("CREATE TABLE wallet ({columns} member TEXT, sale TEXT, state TEXT, used INT, order_id INT, cancelled_at INT, used_at INT, code TEXT)")).unwrap();
         fs::write(folder.path().join("table.toml"), format!("{declarations}\n{HEAD}{settings}")).unwrap();
-        Shop { db, server: Shop::start(&folder), folder }
+        Shop { connection: db, server: Shop::start(&folder), folder }
     }
 
     fn start(folder: &TempDir) -> Server {
@@ -103,6 +104,13 @@ impl Shop {
         Api::new(&self.server.address)
     }
 
+    /// Returns the shop's database, once the issuer has written everything.
+    #[track_caller]
+    fn db(&self) -> &Db {
+        self.api().advance(0);
+        &self.connection
+    }
+
     /// Returns the code, once the table has the coupon.
     fn win(&self, sale: &str, user: &str) -> String {
         let code =
@@ -113,7 +121,7 @@ impl Shop {
 
     fn check_out(&self, shape: &Shape, sale: &str, user: &str) -> bool {
         let (set, condition) = shape.checkout;
-        self.db
+        self.db()
             .execute(
                 &format!("UPDATE wallet SET {set} WHERE sale = ? AND member = ? AND {condition}"),
                 [sale, user],
@@ -131,22 +139,21 @@ impl Shop {
     }
 
     fn run(&self, statements: &str) {
-        self.db.execute_batch(statements).unwrap();
+        self.db().execute_batch(statements).unwrap();
     }
 
     fn number(&self, query: &str) -> i64 {
-        self.db.query_row(query, [], |row| row.get(0)).unwrap()
+        self.db().query_row(query, [], |row| row.get(0)).unwrap()
     }
 
     fn audit(&self) -> Value {
         self.api().advance(0);
-        self.api().post("/v1/audit", &Value::Null).expect_status(200)
+        self.api().audit()
     }
 
     fn events(&self, kind: &str, sale: &str) -> Vec<Value> {
-        self.api().advance(0);
         let mut query = self
-            .db
+            .db()
             .prepare("SELECT payload FROM outbox WHERE type = ? AND payload ->> 'campaign' = ?")
             .unwrap();
         query
@@ -206,7 +213,7 @@ fn only_an_unused_coupon_gives_its_unit_back_in_every_table_and_in_every_way() {
             );
             assert_eq!(cancelled, [json!(["idle", way])], "{what}");
         }
-        let audit = api.post("/v1/audit", &Value::Null).expect_status(200);
+        let audit = shop.audit();
         // With `redeemed`, the settings say that only Dibs redeems.
         let counted = if shape.settings.contains("redeemed") { "differences" } else { "used_in_shop" };
         assert_eq!(
@@ -223,28 +230,27 @@ const UPHEAVALS: [fn(&mut Shop, &Shape); 8] = [
         shop.server.stop();
         // So the ledger writes the coupon as a new one, as after a take-over.
         let own = ["coupons", "campaigns", "outbox", "windows", "progress", "wallet"];
-        shop.db.execute_batch(&own.map(|table| format!("DELETE FROM {table};")).concat()).unwrap();
+        shop.connection.execute_batch(&own.map(|table| format!("DELETE FROM {table};")).concat()).unwrap();
         shop.server = Shop::start(&shop.folder);
         shop.api().advance(0);
     },
     |shop, shape| {
-        shop.db.execute_batch("UPDATE wallet SET used_at = 5").unwrap();
+        shop.db().execute_batch("UPDATE wallet SET used_at = 5").unwrap();
         shop.restart_with(&format!("{HEAD}used_at = \"claimed_at\"\n{}", shape.settings));
         // A new ledger does not recognise the row.
         let own =
             ["coupons", "campaigns", "outbox", "windows", "progress", "placed_coupons", "waiting_coupons"];
         let deletions = own.map(|table| format!("DELETE FROM {table};")).concat();
-        shop.api().advance(0);
-        shop.db.execute_batch(&format!("BEGIN IMMEDIATE; {deletions} COMMIT")).unwrap();
+        shop.db().execute_batch(&format!("BEGIN IMMEDIATE; {deletions} COMMIT")).unwrap();
         shop.api().post("/v1/campaigns", &json!({ "id": "later", "stock": 1 })).expect_status(201);
         shop.api().advance(0);
     },
     |shop, _| {
-        shop.db.execute_batch("DELETE FROM wallet").unwrap();
+        shop.db().execute_batch("DELETE FROM wallet").unwrap();
         shop.restart_with(&format!("{HEAD}{}", SHAPES[1].settings));
     },
     |shop, _| {
-        shop.db.execute_batch("DELETE FROM wallet").unwrap();
+        shop.db().execute_batch("DELETE FROM wallet").unwrap();
         shop.api().post("/v1/campaigns/c/change", &json!({ "valid_days": 9 })).expect_status(200);
     },
     |shop, shape| {
@@ -253,7 +259,7 @@ const UPHEAVALS: [fn(&mut Shop, &Shape); 8] = [
     },
     |shop, shape| shop.restart_with(&format!("{HEAD}code = \"data.policy\"\n{}", shape.settings)),
     |shop, shape| {
-        shop.db
+        shop.db()
             .execute_batch(
                 "ALTER TABLE wallet RENAME TO old; CREATE TABLE wallet AS SELECT * FROM old LIMIT 0",
             )
@@ -313,7 +319,7 @@ fn a_coupon_whose_row_has_left_does_not_cancel_the_next_row_with_its_key() {
             let next = format!(
                 "INSERT INTO wallet (member, sale, state, {column}) VALUES ('kim', 'c', 'ISSUED', {value})"
             );
-            shop.db.execute_batch(&format!("DELETE FROM wallet; {next}")).unwrap();
+            shop.db().execute_batch(&format!("DELETE FROM wallet; {next}")).unwrap();
             assert_eq!(as_customer(&shop.api(), "kim", "c/claims/me/cancel").status, 409, "{source} {value}");
             assert!(shop.check_out(&SHAPES[0], "c", "kim"));
         }
@@ -354,7 +360,7 @@ fn an_undo_leaves_the_use_that_the_shop_has_recorded() {
         let shop = Shop::open(&format!("{}\nused_at = \"redeemed_at\"", SHAPES[1].settings));
         shop.api().post("/v1/campaigns", &json!({ "id": "c", "stock": 1 })).expect_status(201);
         let code = shop.win("c", "kim");
-        shop.db.execute_batch(&format!("UPDATE wallet SET state = 'USED', used_at = {time}")).unwrap();
+        shop.db().execute_batch(&format!("UPDATE wallet SET state = 'USED', used_at = {time}")).unwrap();
         for action in ["redeem", "unredeem"] {
             shop.api()
                 .post(&format!("/v1/coupons/{code}/{action}"), &json!({ "by": "till" }))
@@ -373,7 +379,9 @@ fn the_order_of_a_redemption_reaches_the_table_the_event_and_the_search_and_an_e
     api.post("/v1/campaigns", &json!({ "id": "c", "stock": 2 })).expect_status(201);
     let path = format!("/v1/coupons/{}", shop.win("c", "kim"));
     let in_table = || {
-        shop.db.query_row("SELECT max(order_id) FROM wallet", [], |row| row.get::<_, Option<i64>>(0)).unwrap()
+        shop.db()
+            .query_row("SELECT max(order_id) FROM wallet", [], |row| row.get::<_, Option<i64>>(0))
+            .unwrap()
     };
     api.post(&format!("{path}/redeem"), &json!({ "by": "web", "order": 1001 })).expect_status(200);
     assert_eq!((&shop.events("redeemed", "c")[0]["order"], in_table()), (&json!("1001"), Some(1001)));
@@ -385,7 +393,7 @@ fn the_order_of_a_redemption_reaches_the_table_the_event_and_the_search_and_an_e
     let erasure = api.post("/v1/erasures", &json!({ "user": "kim" }));
     assert_eq!(crate::writes::erasure_result(&shop.server, &erasure)["state"], "done");
     assert_eq!(shop.events("redeemed", "c")[0]["order"], "erased");
-    assert_eq!(api.post("/v1/audit", &Value::Null).expect_status(200)["named"], json!([]));
+    assert_eq!(api.audit()["named"], json!([]));
 }
 
 #[test]
@@ -395,10 +403,9 @@ fn a_row_that_was_there_before_the_win_is_no_coupon() {
     {
         let mut shop = Shop::open(shape.settings);
         shop.api().post("/v1/campaigns", &json!({ "id": "c", "stock": 1 })).expect_status(201);
-        shop.api().advance(0);
         // The lock leaves a backlog, so the issuer writes the win together with records from before the start.
         let row = "INSERT INTO wallet (member, sale, state, used) VALUES ('kim', 'c', 'ISSUED', 0)";
-        shop.db.execute_batch(&format!("BEGIN IMMEDIATE; {row}")).unwrap();
+        shop.db().execute_batch(&format!("BEGIN IMMEDIATE; {row}")).unwrap();
         shop.api().post("/v1/campaigns", &json!({ "id": "other", "stock": 1 })).expect_status(201);
         let restart_if = |shop: &mut Shop, when| {
             if restart == when {
@@ -409,7 +416,7 @@ fn a_row_that_was_there_before_the_win_is_no_coupon() {
         restart_if(&mut shop, "before");
         let code = as_customer(&shop.api(), "kim", "c/claims").expect_status(201)["code"].take();
         restart_if(&mut shop, "after");
-        shop.db.execute_batch("COMMIT").unwrap();
+        shop.connection.execute_batch("COMMIT").unwrap();
         shop.api().advance(0);
         let coupon = shop.api().get_as_admin(&format!("/v1/coupons/{}", code.as_str().unwrap())).json();
         assert_eq!(coupon["issuance"]["refused"], true, "{}, restart: {restart}", shape.settings);
@@ -432,14 +439,11 @@ fn a_rewrite_keeps_an_order_that_the_log_does_not_know() {
     api.post("/v1/campaigns", &json!({ "id": "c", "stock": 1, "valid_days": 1 })).expect_status(201);
     api.post(&format!("/v1/coupons/{}/redeem", shop.win("c", "kim")), &json!({ "by": "web" }))
         .expect_status(200);
-    api.advance(0);
-    shop.db.execute_batch("UPDATE wallet SET order_id = 5").unwrap();
+    shop.db().execute_batch("UPDATE wallet SET order_id = 5").unwrap();
     api.post("/v1/campaigns/c/change", &json!({ "valid_days": 2 })).expect_status(200);
     let is_rewritten = "SELECT valid_until - claimed_at > 100000000 FROM coupons";
-    wait_until("the rewrite", || {
-        shop.db.query_row(is_rewritten, [], |row| row.get::<_, bool>(0)).unwrap().then_some(())
-    });
-    assert_eq!(shop.db.query_row("SELECT order_id FROM wallet", [], |row| row.get(0)), Ok(5));
+    assert_eq!(shop.number(is_rewritten), 1);
+    assert_eq!(shop.db().query_row("SELECT order_id FROM wallet", [], |row| row.get(0)), Ok(5));
 }
 
 /// Causes the answers of a table that is away, and those of a campaign that keeps customers from cancelling.
@@ -465,7 +469,7 @@ pub(crate) fn check_answers(coverage: &Coverage) {
     api.post("/v1/campaigns/c/redemptions/stop", &Value::Null).expect_problem(409, "no_effect");
     api.post(&format!("{kim}/redeem"), &json!({ "by": "web" })).expect_problem(409, "checkout_in_shop");
 
-    shop.db.execute_batch("ALTER TABLE wallet RENAME used TO spent").unwrap();
+    shop.db().execute_batch("ALTER TABLE wallet RENAME used TO spent").unwrap();
     assert!(check(&api, "coupon_table")["value"]["error"].as_str().unwrap().contains("no column used"));
     api.post(&format!("{kim}/cancel?dry_run=true"), &Value::Null).expect_problem(503, "ledger_unavailable");
     std::thread::scope(|scope| {
@@ -484,7 +488,7 @@ pub(crate) fn check_answers(coverage: &Coverage) {
     let api = shop.api();
     as_customer(&api, "park", "c/claims").expect_status(201);
     as_customer(&api, "choi", "c/claims").expect_problem(409, "sold_out");
-    shop.db
+    shop.connection
         .execute_batch(
             "UPDATE wallet SET spent = 1 WHERE member = 'lee'; ALTER TABLE wallet RENAME spent TO used",
         )
@@ -501,7 +505,7 @@ fn check_pending_withdrawals(coverage: &Coverage) {
     let api = Api::with_coverage(&shop.server.address, coverage);
     api.post("/v1/campaigns", &json!({ "id": "c", "stock": 2 })).expect_status(201);
     let [kim, lee] = ["kim", "lee"].map(|user| shop.win("c", user));
-    shop.db.execute_batch("ALTER TABLE wallet RENAME used TO spent").unwrap();
+    shop.db().execute_batch("ALTER TABLE wallet RENAME used TO spent").unwrap();
     let refuses = |user: &str, code: &str, status, problem| {
         for (path, body) in [
             (format!("/v1/campaigns/c/claims/{user}/confirm"), Value::Null),

@@ -36,12 +36,9 @@ impl Api<'_> {
     }
 }
 
-fn open_ledger(server: &Server) -> rusqlite::Connection {
-    rusqlite::Connection::open(server.folder().join("ledger.db")).unwrap()
-}
-
+/// Reads the ledger at once, because these tests check that the clock has waited for it.
 fn select(server: &Server, sql: &str) -> Vec<String> {
-    let ledger = open_ledger(server);
+    let ledger = rusqlite::Connection::open(server.folder().join("ledger.db")).unwrap();
     let mut statement = ledger.prepare(sql).unwrap();
     statement.query_map([], |row| row.get(0)).unwrap().map(Result::unwrap).collect()
 }
@@ -81,7 +78,7 @@ pub(crate) fn check_answers(coverage: &Coverage) {
     for body in wrong {
         advance(body).expect_problem(422, "invalid_request");
     }
-    open_ledger(&server).execute_batch("ALTER TABLE waiting_coupons RENAME TO elsewhere").unwrap();
+    server.ledger().execute_batch("ALTER TABLE waiting_coupons RENAME TO elsewhere").unwrap();
     let problem = advance(json!({"seconds": DAY})).expect_problem(503, "not_finished");
     let detail = problem["detail"].as_str().unwrap();
     assert!(detail.contains("the ledger") && detail.contains(r#"{"to":"2090-01-02T00:0"#), "{detail}");
@@ -153,7 +150,7 @@ fn pass_four_days(step: i64) -> (Vec<String>, Vec<String>) {
     let events = "SELECT aggregateid || ' ' || type || ' ' || coalesce(payload ->> 'user', payload ->> 'round', '') FROM outbox ORDER BY 1";
     let coupons = "SELECT campaign_id || ' ' || user_id || ' ' || status FROM coupons ORDER BY 1";
     let found = (select(&server, events), select(&server, coupons));
-    assert_eq!(api.post("/v1/audit", &Value::Null).expect_status(200)["exact"], true);
+    assert_eq!(api.audit()["exact"], true);
     found
 }
 

@@ -119,7 +119,7 @@ fn dibs_works_in_the_pool_of_the_shop_and_leaves_nothing_in_its_sessions() {
     shop.wait_for(rows, "1 issued, 2 redeemed");
     shop.wait_for("SELECT count(*) FROM pooled.outbox", "0");
     assert_eq!(shop.query_sessions(SESSIONS - 1, LEFT), Vec::<TextRow>::new(), "beside the relay");
-    assert_eq!(api.post("/v1/audit", &Value::Null).expect_status(200)["exact"], true);
+    assert_eq!(api.audit()["exact"], true);
     assert!(second.stop().success());
 
     run(&["erase", "--data", text(&copy), "--ledger", &ledger, "--user", "1"]);

@@ -92,6 +92,6 @@ impl History {
                 "{shown}"
             );
         }
-        assert_eq!(self.any_node().post("/v1/audit", &Value::Null).expect_status(200)["exact"], true);
+        assert_eq!(self.any_node().audit()["exact"], true);
     }
 }

@@ -87,10 +87,12 @@ fn the_shops_changes_survive_the_migration_of_an_earlier_ledger_and_new_settings
         let mut shop = with_two_coupons(shape, "keep");
         extend_kim(&shop);
         shop.server.stop();
-        shop.run("ALTER TABLE placed_coupons DROP COLUMN written; UPDATE schema_version SET version = 5");
+        let downgrade =
+            "ALTER TABLE placed_coupons DROP COLUMN written; UPDATE schema_version SET version = 5";
+        shop.connection.execute_batch(downgrade).unwrap();
         if shape == 1 {
             // That release listed only coupons that the shop could use by itself.
-            shop.run("DELETE FROM placed_coupons");
+            shop.connection.execute_batch("DELETE FROM placed_coupons").unwrap();
         }
         let settings = std::fs::read_to_string(shop.folder.path().join("table.toml")).unwrap();
         std::fs::write(shop.folder.path().join("table.toml"), settings + "\nused = \"version\"").unwrap();

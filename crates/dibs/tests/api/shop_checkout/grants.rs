@@ -106,7 +106,9 @@ fn a_cancel_that_meets_a_pending_replacement_is_rejected() {
     let shop = with_codes_as_key();
     let (api, address) = (shop.api(), &shop.server.address);
     let code = shop.win("c", "1");
-    let position = || shop.number("SELECT sum(next_offset) FROM progress");
+    let db = shop.db();
+    let position =
+        || db.query_row("SELECT sum(next_offset) FROM progress", [], |row| row.get::<_, i64>(0)).unwrap();
     let before = position();
     // Only a withdrawal uses this table. Its transaction fails until the table is back.
     shop.run("ALTER TABLE withdrawn_coupons RENAME TO away");
@@ -121,7 +123,7 @@ fn a_cancel_that_meets_a_pending_replacement_is_rejected() {
         let before = position();
         let cancel = scope.spawn(|| Api::new(address).post("/v1/campaigns/c/claims/1/cancel", &Value::Null));
         wait_until("the log has the cancel", || (position() > before).then_some(()));
-        shop.run("ALTER TABLE away RENAME TO withdrawn_coupons");
+        db.execute_batch("ALTER TABLE away RENAME TO withdrawn_coupons").unwrap();
         let response = cancel.join().unwrap();
         // On a busy machine, the request can stop waiting first.
         if response.status != 503 {

@@ -133,12 +133,12 @@ impl History {
     /// Updates a row as the shop's application does. Returns whether it has met the condition.
     fn update(&self, user: &str, set: &str, condition: &str) -> bool {
         let statement = format!("UPDATE wallet SET {set}, turn = turn + 1 WHERE member = ? AND {condition}");
-        !set.is_empty() && self.shop.db.execute(&statement, [user]).unwrap() == 1
+        !set.is_empty() && self.shop.db().execute(&statement, [user]).unwrap() == 1
     }
 
     fn select(&self, user: &str, value: &str, condition: &str) -> Option<i64> {
         let query = format!("SELECT {value} FROM wallet WHERE member = ? AND {condition}");
-        self.shop.db.query_row(&query, [user], |row| row.get(0)).optional().unwrap()
+        self.shop.db().query_row(&query, [user], |row| row.get(0)).optional().unwrap()
     }
 
     fn post_to_coupon(&self, user: &str, action: &str, body: &Value) -> u16 {
@@ -183,7 +183,7 @@ impl History {
     }
 
     fn delete(&mut self, user: &str) {
-        self.shop.db.execute("DELETE FROM wallet WHERE member = ?", [user]).unwrap();
+        self.shop.db().execute("DELETE FROM wallet WHERE member = ?", [user]).unwrap();
         self.deleted.insert(user.into());
     }
 

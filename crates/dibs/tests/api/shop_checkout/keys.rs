@@ -17,7 +17,7 @@ pub(super) fn table_check(shop: &Shop, id: &str) -> Value {
 fn lacks_rows(shop: &Shop, id: &str) -> bool {
     shop.api().advance(600);
     let query = "SELECT count(*) > 0 FROM waiting_coupons WHERE campaign_id = ?";
-    shop.db.query_row(query, [id], |row| row.get(0)).unwrap()
+    shop.db().query_row(query, [id], |row| row.get(0)).unwrap()
 }
 
 /// A shop whose table tells campaigns apart by their `data` alone.
