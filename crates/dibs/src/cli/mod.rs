@@ -44,7 +44,7 @@ mod take_over;
 mod unknown_variables;
 mod variables;
 
-use std::process::ExitCode;
+use std::{ffi::OsStr, process::ExitCode};
 
 use clap::{CommandFactory, Parser, Subcommand};
 
@@ -229,7 +229,25 @@ enum Command {
 
 /// Returns all commands, with the rules that they share.
 fn command_tree() -> clap::Command {
-    durations::accept_units(dry_run::add_flags(Dibs::command()))
+    command_tree_for(None)
+}
+
+/// Like [`command_tree`], but if `first_argument` names a command, the others are empty. Parsing copies the tree several times,
+/// which would take most of a short command's time.
+fn command_tree_for(first_argument: Option<&OsStr>) -> clap::Command {
+    let mut root = Dibs::command();
+    if let Some(chosen) =
+        first_argument.filter(|name| root.get_subcommands().any(|command| command.get_name() == *name))
+    {
+        root = root.mut_subcommands(|command| {
+            if command.get_name() == chosen {
+                command
+            } else {
+                clap::Command::new(command.get_name().to_owned())
+            }
+        });
+    }
+    durations::accept_units(dry_run::add_flags(root))
 }
 
 /// Parses the command line. Invalid arguments end the process with exit code 2.

@@ -6,7 +6,10 @@ use clap::{ArgMatches, Command};
 use dibs_client::similar::closest;
 use dibs_setting_file::VARIABLE_PREFIX;
 
-use super::secret_variables::{chosen_commands, derived_name};
+use super::{
+    command_tree,
+    secret_variables::{chosen_commands, derived_name},
+};
 
 const PREFIX: &str = "DIBS_";
 
@@ -14,9 +17,15 @@ const PREFIX: &str = "DIBS_";
 ///
 /// A service reports every unknown variable. Other commands share a shell with scripts that have `DIBS_…` variables of their
 /// own, so they report only misspellings of those that they read.
-pub(super) fn warnings(root: &Command, matches: &ArgMatches, is_service: bool) -> Vec<String> {
+pub(super) fn warnings(matches: &ArgMatches, is_service: bool) -> Vec<String> {
     let names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     let given: BTreeSet<String> = names.filter(|name| name.starts_with(PREFIX)).collect();
+    if given.is_empty() {
+        return Vec::new();
+    }
+
+    // A variable of any command is known.
+    let root = &command_tree();
     let known = all_names(root);
     let chosen = || chosen_commands(root, matches).map(|(command, _)| command);
     let own = BTreeSet::from_iter(chosen().flat_map(names_of));

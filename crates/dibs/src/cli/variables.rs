@@ -13,7 +13,7 @@ use dibs_server::{
 };
 
 use super::{
-    Command, Dibs, command_tree, config_file, dry_run, help,
+    Command, Dibs, command_tree, command_tree_for, config_file, dry_run, help,
     secret_variables::{self, chosen_commands},
     serve, unknown_variables,
 };
@@ -38,7 +38,7 @@ impl EmptyVariables {
 
     /// Parses a command line as if these variables were not set.
     pub(super) fn parse(&self, args: &[impl AsRef<OsStr>]) -> Result<Dibs, clap::Error> {
-        let root = command_tree();
+        let root = command_tree_for(args.get(1).map(AsRef::as_ref));
         let command = self.remove_from(root.clone());
         let args = secret_variables::complete(
             &root,
@@ -53,7 +53,7 @@ impl EmptyVariables {
         let mut dibs = Dibs::from_arg_matches(&matches)?;
         dry_run::apply(&matches, &mut dibs.command);
         let is_service = matches!(dibs.command, Command::Serve(_) | Command::Broker(_) | Command::Relay(_));
-        dibs.warnings = unknown_variables::warnings(&root, &matches, is_service);
+        dibs.warnings = unknown_variables::warnings(&matches, is_service);
         if self.0.is_empty() {
             return Ok(dibs);
         }
