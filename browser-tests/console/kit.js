@@ -113,28 +113,67 @@ function serveEventFile(route) {
   return route.fulfill({ path: join(WEB, '../event', name.replace(/\.\w{16}\./, '.')) });
 }
 
-// Opens a tab of a person who has never been here. Every error in its console fails the test that closes it.
-export async function open(url, { size = 'desk', lang = 'ko', theme = 'light', context, ignore = /^$/ } = {}) {
-  context ??= await browser.newContext({
-    viewport: sizes[size],
-    locale: lang,
-    colorScheme: theme,
-    timezoneId: 'Asia/Seoul',
-    reducedMotion: 'reduce',
-  });
+// The tabs that tests have finished with, by language. A new tab costs a new process of the browser.
+const spareTabs = { ko: [], en: [] };
+
+async function newTab(context) {
   if (WEB) await context.route(/\/console\/[\w./-]*(\?.*)?$/, serveFromFolder);
   if (WEB) await context.route(/\/dibs(-[a-z]+)?(\.\w{16})?\.(js|css)$/, serveEventFile);
-  const page = await context.newPage(),
-    errors = [];
+  const page = await context.newPage();
   page.setDefaultTimeout(60_000);
+  return page;
+}
+
+// Returns a browser context that no other test uses.
+export const newVisitor = ({ size = 'desk', lang = 'ko' } = {}) =>
+  browser.newContext({ viewport: sizes[size], locale: lang, timezoneId: 'Asia/Seoul', reducedMotion: 'reduce' });
+
+// Returns a tab without cookies and stored data.
+async function takeTab(size, lang, theme) {
+  const page = spareTabs[lang].pop() ?? (await newTab(await newVisitor({ size, lang })));
+  await page.setViewportSize(sizes[size]);
+  await page.emulateMedia({ colorScheme: theme });
+  return page;
+}
+
+// Removes all traces of a test from its tab. `origins` are the sites that it has visited.
+async function clearTab(page, origins) {
+  for (const event of ['console', 'pageerror', 'framenavigated', 'request']) page.removeAllListeners(event);
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
+
+  // Only a page of a site can clear its session storage. An empty one does not fill it again.
+  await page.route('**/empty-page', (route) => route.fulfill({ contentType: 'text/html', body: '' }));
+  for (const origin of origins) {
+    await page.goto(`${origin}/empty-page`);
+    await page.evaluate(() => [localStorage, sessionStorage].forEach((storage) => storage.clear()));
+  }
+  await page.unrouteAll();
+
+  await page.context().clearCookies();
+  await page.context().clearPermissions();
+}
+
+// Opens a page for a person who has never been here. Every error in its console fails the test that finishes it.
+// The next test reuses the tab, so a test that changes its clock or adds a script to it must bring a `context`.
+export async function open(url, { size = 'desk', lang = 'ko', theme = 'light', context, ignore = /^$/ } = {}) {
+  const page = await (context ? newTab(context) : takeTab(size, lang, theme));
+  const errors = [];
+  const origins = new Set();
   page.on('pageerror', (error) => errors.push(String(error)));
   page.on('console', (message) => {
     const text = `${message.text()} ${message.location().url}`;
     if (message.type() === 'error' && !ignore.test(text)) errors.push(text);
   });
+  page.on('framenavigated', (frame) => frame.url().startsWith('http') && origins.add(new URL(frame.url()).origin));
   await page.goto(url);
+
   page.finish = async () => {
-    await page.close();
+    if (context) {
+      await page.close();
+    } else {
+      await clearTab(page, origins);
+      spareTabs[lang].push(page);
+    }
     equal(errors, [], 'errors in the console of the browser');
   };
   return page;

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-import { equal, inspect, open, serve, test } from './kit.js';
+import { equal, inspect, newVisitor, open, serve, test } from './kit.js';
 import { claim, create, endingCoupon, heading, KEY, lacks, press, see, signIn, until } from './staff-kit.js';
 
 const server = await serve([], KEY);
@@ -160,7 +160,7 @@ await test('a till that was second, or comes after the last allowed use, redeems
 
 await test('a double tap does not hide a refusal, and the last success does not follow it', async () => {
   const [earlier, code] = [await win(), await win()];
-  const page = await openTill();
+  const page = await openTill({ context: await newVisitor({ size: 'phone' }) });
   await scan(page, earlier, '사용 가능');
   await press(page, '사용 처리');
   await heading(page, '처리 완료');

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { clientScript, look } from './customer-kit.js';
-import { equal, open, serve, test } from './kit.js';
+import { equal, newVisitor, open, serve, test } from './kit.js';
 import { startNginx } from './nginx.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'dibs-countdown-'));
@@ -36,7 +36,7 @@ await test('behind a cache, a clock is never early, and late by at most its roun
 
 // Opens a page and counts its lookups. Each status is as old as a cache can make it.
 async function visit(campaign) {
-  const page = await open('about:blank', { ignore: /Failed to load resource/ });
+  const page = await open('about:blank', { context: await newVisitor(), ignore: /Failed to load resource/ });
   page.lookups = 0;
   page.on('request', (request) => (page.lookups += Number(request.url().endsWith('/claims/me'))));
   await page.route('**/status', async (route) => {
