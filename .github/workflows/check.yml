@@ -46,8 +46,28 @@ jobs:
         run: |
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
           .ci/bootstrap
+      - name: Restore libraries and tools
+        id: cache
+        # The nightly run and a release prove that a clean clone works.
+        if: env.STAGES == '' && github.ref_type != 'tag'
+        uses: actions/cache@v5
+        with:
+          key: check-${{ hashFiles('Cargo.*', 'rust-toolchain.toml', '.cargo/*', '.ci/install', '.ci/linters/*', '**/pom.xml') }}
+          path: |
+            /usr/local/cargo/registry
+            target/debug
+            target/linters
+            target/cargo-deny
+            ~/.m2/repository
+            ~/.npm
+            ~/.cache/pip
       - name: Run the stages
         run: .ci/run ${STAGES:+"$STAGES"}
+      - name: Keep our own code out of the cache
+        if: steps.cache.outcome == 'success'
+        run: |
+          cargo clean --workspace
+          rm -rf target/debug/incremental ~/.m2/repository/io/dibs
       - uses: actions/upload-artifact@v7
         if: failure()
         with:
