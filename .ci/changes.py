@@ -33,8 +33,12 @@ CRATES = {
 }
 # Patterns of other paths, and their stages. Every pattern that matches counts.
 PATHS = {
-    # Rust tests check the links and the snippets of all pages.
-    "*.md docs/*": "tests docs site",
+    "*.md docs/*": "repository docs site",
+    # Rust code reads these files.
+    "docs/api.md docs/events.md docs/failure-model.md docs/reference/api.md": "page-tests",
+    "docs/saga*.md docs/from-redis-and-kafka*.md": "page-tests",
+    "docs/relay.md docs/database-log*.md": "databases",
+    "docs/events/*": "tests reference",
     "docs-tools/site/* browser-tests/site/*": "site",
     ".ci/last-release": "upgrade mariadb-upgrade rollback released-clients",
     ".ci/released-clients": "released-clients",
@@ -76,4 +80,8 @@ def stages_for(path: str) -> set[str] | None:
     for crates, stages in CRATES.items():
         if crate_of(path) in crates.split():
             found += [RUST, stages]
-    return {"lint", *" ".join(found).split()} if found else None
+    if not found:
+        return None
+    selected = {"lint", *" ".join(found).split()}
+    # The rule of a folder selects the Rust tests for its code, and not for its README.
+    return selected - set(RUST.split()) if path.endswith(".md") else selected

@@ -29,6 +29,10 @@ FAILED_TEST = re.compile(
 REPORTED_TESTS = 5
 VERSION_WIDTH = 14
 PASSED_BEFORE = "ok, not run again"
+# The niceness of the ledger's threads in Dibs.
+LOWEST_PRIORITY = 19
+# A build that no edit follows is faster without Cargo's incremental compilation.
+SINGLE_BUILD = {"CARGO_INCREMENTAL": "0", "CARGO_PROFILE_DEV_CODEGEN_UNITS": "4"}
 
 
 @dataclass(frozen=True)
@@ -45,6 +49,8 @@ class Stage:
     packages: tuple[str, ...] = ()
     # Later stages start while this one runs.
     is_background: bool = False
+    # The stage whose tests include all of this one. Such a part runs only if that stage does not.
+    part_of: str | None = None
 
     def waits_for(self, earlier: "Stage") -> bool:
         return earlier.name in self.needs or not earlier.is_background
@@ -196,7 +202,7 @@ def select(table: Sequence[Stage], names: set[str]) -> list[Stage]:
     for stage in reversed(table):
         if stage.name in selected:
             selected.update(stage.needs)
-    return [stage for stage in table if stage.name in selected]
+    return [stage for stage in table if stage.name in selected and stage.part_of not in selected]
 
 
 def main(table: Sequence[Stage], logs: Path) -> int:
@@ -226,6 +232,7 @@ def main(table: Sequence[Stage], logs: Path) -> int:
     if unknown := [name for name in arguments.stages if name not in known]:
         parser.error(f"there is no stage {', '.join(unknown)}. The stages are: {', '.join(known)}")
     gate = [stage.name for stage in select(table, {stage.name for stage in table if stage.is_gate})]
+    parts = [stage.name for stage in table if stage.part_of in gate]
     if arguments.changed:
         try:
             wanted = {name for path in changed_files(arguments.changed) for name in stages_for(path) or gate}
@@ -233,7 +240,7 @@ def main(table: Sequence[Stage], logs: Path) -> int:
             parser.error(error.stderr.decode().strip())
         if not wanted:
             parser.error(f"no file has changed since {arguments.changed}. Name an earlier commit, such as HEAD~1")
-        if not arguments.all and (long_stages := wanted - set(gate)):
+        if not arguments.all and (long_stages := wanted - {*gate, *parts}):
             print(f"With --all, these stages would run too: {' '.join(sorted(long_stages))}")
             wanted -= long_stages
         arguments.stages += wanted
@@ -241,14 +248,21 @@ def main(table: Sequence[Stage], logs: Path) -> int:
     if arguments.list:
         passes = Passes(logs)
         for stage in table:
-            name, kind = stage.name.ljust(max(map(len, known))), "gate " if stage.name in gate else "--all"
+            name = stage.name.ljust(max(map(len, known)))
+            kind = "gate " if stage.name in gate else "part " if stage.part_of else "--all"
             print(f"{name}  {kind}  {passes.describe(stage.name):{VERSION_WIDTH}}  {stage.command}")
         return 0
+    if not arguments.stages:
+        os.environ.update(SINGLE_BUILD | os.environ)
     started_at = time.monotonic()
     if arguments.all:
-        run = Run([replace(stage, is_background=False) for stage in table], logs)
+        # Here the threads of Dibs keep their different priorities, so that a priority inversion can show.
+        stages = select(table, {stage.name for stage in table})
+        run = Run([replace(stage, is_background=False) for stage in stages], logs)
         run.keep_current_passes()
     else:
+        # These stages overlap. At a higher priority, one stage would starve the ledger's threads in another.
+        os.setpriority(os.PRIO_PROCESS, 0, LOWEST_PRIORITY)
         run = Run(select(table, set(arguments.stages or gate)), logs)
     run.execute()
     run.report(time.monotonic() - started_at)

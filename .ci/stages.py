@@ -109,6 +109,14 @@ STAGES = (
     # What experiments and suites need.
     Stage("programs", "cargo build --workspace --locked --bins", 30 * MINUTE),
     Stage("tests", "cargo test --workspace --locked --no-fail-fast", 40 * MINUTE, True, ("build",)),
+    Stage("repository", "cargo test --workspace --locked --test repository", 30 * MINUTE, part_of="tests"),
+    # The tests that compare a page of the manual with the program.
+    Stage(
+        "page-tests",
+        "cargo test --workspace --locked --test api -- the_docs sagas::accounts sagas::starts",
+        30 * MINUTE,
+        part_of="tests",
+    ),
     debug_suite("reference", "docs-tools/reference/generate.py --check", 10),
     # Most of the next stages keep only one processor busy. Stages that call Maven must not overlap.
     debug_suite("console", "INTEROP_LIMIT=2700 browser-tests/console/run", 50, *BROWSER, is_background=True),
@@ -125,7 +133,7 @@ STAGES = (
     # Clippy uses the time in which the next stages wait. It locks the target folder, so they must not call cargo.
     Stage(
         "clippy",
-        "nice -n 19 cargo clippy --workspace --all-targets --test servers --locked -- -D warnings",
+        "cargo clippy --workspace --all-targets --test servers --locked -- -D warnings",
         40 * MINUTE,
         is_gate=True,
         is_background=True,

@@ -257,3 +257,32 @@ def test_changed_runs_the_stages_of_the_changed_files(run, commit, tmp_path):
     assert started(run(table, "--changed", base, "--all")[1]) == ["lint", "tests", "crash", "fuzz"]
     (tmp_path / "without-a-rule").touch()
     assert started(run(table, "--changed")[1]) == ["lint", "tests", "crash", "console"]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "names"),
+    [([], ["tests"]), (["--all"], ["tests"]), (["links"], ["links"]), (["links", "tests"], ["tests"])],
+)
+def test_a_part_runs_only_without_its_whole_stage(run, arguments, names):
+    table = [gate("tests", "true"), Stage("links", "true", 60, part_of="tests")]
+    assert started(run(table, *arguments)[1]) == names
+
+
+def test_a_changed_page_runs_only_a_part_of_the_tests(run, commit, tmp_path):
+    commit()
+    (tmp_path / "README.md").touch()
+    table = [gate("tests", "true"), Stage("repository", "true", 60, part_of="tests")]
+    assert started(run(table, "--changed")[1]) == ["repository"]
+
+
+@pytest.mark.parametrize(("arguments", "niceness"), [([], 19), (["--all"], os.nice(0))])
+def test_only_stages_that_overlap_have_the_priority_of_the_ledger(run, tmp_path, arguments, niceness):
+    run([gate("priority", "nice")], *arguments)
+    assert int((tmp_path / "logs/priority.log").read_text()) == niceness
+
+
+@pytest.mark.parametrize(("arguments", "value"), [([], "0"), (["build"], "")])
+def test_only_a_whole_run_turns_incremental_builds_off(run, tmp_path, monkeypatch, arguments, value):
+    monkeypatch.delenv("CARGO_INCREMENTAL", raising=False)
+    run([gate("build", 'echo "${CARGO_INCREMENTAL:-}"')], *arguments)
+    assert (tmp_path / "logs/build.log").read_text().strip() == value

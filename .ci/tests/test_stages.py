@@ -4,7 +4,7 @@ import re
 import subprocess
 from pathlib import Path
 
-from changes import CRATES, PATHS, RUST, crate_of
+from changes import CRATES, PATHS, RUST, crate_of, stages_for
 
 from stages import STAGES
 
@@ -47,3 +47,22 @@ def test_every_crate_has_its_stages():
 
 def test_changes_select_only_stages_that_exist():
     assert set(" ".join([RUST, *CRATES.values(), *PATHS.values()]).split()) - set(NAMES) == set()
+
+
+def test_no_page_selects_all_rust_tests():
+    pages = subprocess.check_output(["git", "ls-files", "*.md"], cwd=ROOT, text=True).split()
+    assert "examples/README.md" in pages
+    assert [page for page in pages if "repository" not in stages_for(page) or "tests" in stages_for(page)] == []
+
+
+def test_a_page_selects_the_rust_tests_that_read_it():
+    (command,) = [stage.command for stage in STAGES if stage.name == "page-tests"]
+    readers = 0
+    for source in ROOT.glob("crates/**/*.rs"):
+        for page in re.findall(r'"(?:(?:\.\./)+docs/)?([\w./-]+\.md)"', source.read_text()):
+            if (ROOT / "docs" / page).exists():
+                readers += 1
+                stage = "databases" if "servers" in source.parts else "page-tests"
+                assert stage in stages_for(f"docs/{page}"), f"{source} reads {page}"
+                assert stage == "databases" or "the_docs" in source.read_text() or f"::{source.stem}" in command, source
+    assert readers > 0
