@@ -8,6 +8,7 @@
 
 mod describe;
 pub mod draw;
+mod late_event;
 pub mod limits;
 mod outbox;
 mod replay;
@@ -17,7 +18,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use dibs_decide::State;
 use dibs_ledger::{
-    Campaign, Counts, Coupon, CouponStatus, Ledger, LedgerError, Waiting, Window, window_start,
+    Campaign, Counts, Coupon, CouponStatus, Ledger, LedgerError, UncancelledRows, Waiting, Window,
+    window_start,
 };
 use dibs_log::Store;
 use dibs_model::{Offset, Rank};
@@ -155,6 +157,7 @@ pub enum AuditError {
 /// comparison began.
 pub async fn audit<L: Ledger>(store: &Arc<Store>, ledger: &L, codes: &Codes) -> Result<Audit, AuditError> {
     let mut audit = Audit::default();
+    let mut uncancelled_rows = UncancelledRows::default();
     for place in places(store) {
         let number = place.number;
         let mut tables = SmallTables::read(ledger, number).await?;
@@ -180,16 +183,18 @@ pub async fn audit<L: Ledger>(store: &Arc<Store>, ledger: &L, codes: &Codes) -> 
             };
             outbox.compare(&events, ledger, &mut audit).await?;
         }
-        outbox.finish(&replay.state, ledger, &mut audit).await?;
+        outbox.finish(&replay, ledger, &mut audit).await?;
         audit.records += replay.records;
         audit.not_yet_issued += replay.not_yet_issued;
         audit.campaigns += replay.state.campaign_count() as u64;
         audit.granted +=
             replay.state.campaigns().iter().map(|listing| listing.load().grant_count()).sum::<u64>();
-        let sums = compare_coupons(&replay, &mut tables.waiting, ledger, &mut audit).await?;
+        let sums =
+            compare_coupons(&replay, &mut tables.waiting, ledger, &mut uncancelled_rows, &mut audit).await?;
         tables.waiting.report(&mut audit);
         tables.compare(&replay, &sums, &mut audit);
     }
+    uncancelled_rows.into_differences().for_each(|what| audit.differ(what));
     Ok(audit)
 }
 
@@ -344,11 +349,12 @@ impl Sums {
 ///
 /// Reads the rows in the order of their claims. This also finds rows whose campaign does not exist.
 ///
-/// Removes the cancelled coupons without a row from `waiting`. No customer misses such a row, and it may never fit the table.
+/// Removes the cancelled coupons without a row from `waiting`. No customer misses such a row, and release 0.5.0 has left them there.
 async fn compare_coupons<L: Ledger>(
     replay: &Replay,
     waiting: &mut WaitingCoupons,
     ledger: &L,
+    uncancelled_rows: &mut UncancelledRows,
     audit: &mut Audit,
 ) -> Result<Sums, AuditError> {
     let (state, number) = (&replay.state, replay.place.number);
@@ -403,6 +409,7 @@ async fn compare_coupons<L: Ledger>(
         }
         let table = ledger.compare_table(in_table).await?;
         skipped += table.skipped;
+        uncancelled_rows.merge(table.uncancelled_rows);
         audit.add_work_of_shop(table.used_in_shop, table.shop_changes);
         if !table.differences.is_empty() && ledger.next_offset(number).await?.unwrap_or(0) > replay.reached {
             newer += table.differences.len();

@@ -3,11 +3,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use dibs_decide::State;
 use dibs_ledger::{EventKind, Ledger, OutboxRow, Renumbering, event_id};
 use dibs_model::Offset;
 
-use super::{Audit, AuditError, PAGE, describe};
+use super::{Audit, AuditError, PAGE, describe, late_event::LateEvent, replay::Replay};
 
 /// The outbox of one partition, read page by page.
 pub(super) struct Outbox {
@@ -21,12 +20,14 @@ pub(super) struct Outbox {
     was_read: bool,
     /// Rows that no event has matched so far. The event of a recovered win comes after events with higher ids.
     unmatched: BTreeMap<Box<str>, OutboxRow>,
+    /// The events that seem to be written late, each with the difference to report otherwise.
+    late: Vec<(LateEvent, String)>,
 }
 
 impl Outbox {
     pub(super) fn new(partition: u32, reached: Offset) -> Outbox {
         let (page, unmatched) = (VecDeque::new(), BTreeMap::new());
-        Outbox { partition, reached, after: "".into(), page, was_read: false, unmatched }
+        Outbox { partition, reached, after: "".into(), page, was_read: false, unmatched, late: Vec::new() }
     }
 
     /// Compares the next events of the log.
@@ -45,21 +46,33 @@ impl Outbox {
             };
             let row = row.without_trace();
             if let Some(what) = describe::event(event, &row)
-                && event.without_later_order() != Some(row)
+                && event.without_later_order().as_ref() != Some(&row)
             {
-                audit.differ(format!("outbox: {}: {what}", describe::name(event)));
+                let difference = format!("outbox: {}: {what}", describe::name(event));
+                match LateEvent::of(event, &row) {
+                    Some(late) => self.late.push((late, difference)),
+                    None => audit.differ(difference),
+                }
             }
         }
         Ok(())
     }
 
-    /// Reports the rows that belong to no event of the log. `state` has the records that the ledger had reached.
+    /// Reports the rows that belong to no event of the log. `replay` has the records that the ledger had reached.
     pub(super) async fn finish<L: Ledger>(
         mut self,
-        state: &State,
+        replay: &Replay,
         ledger: &L,
         audit: &mut Audit,
     ) -> Result<(), AuditError> {
+        let state = &replay.state;
+        for (late, difference) in std::mem::take(&mut self.late) {
+            let coupon = state.campaign(&late.campaign).and_then(|campaign| replay.row(campaign, late.rank));
+            if !coupon.is_some_and(|coupon| late.is_covered_by(&coupon)) {
+                audit.differ(difference);
+            }
+        }
+
         let end = Renumbering { era: state.era(), issued: None }.offset(self.reached, EventKind::Created);
         let end = event_id(self.partition, end, EventKind::Created, 0);
         self.read_while(ledger, |id| *id < *end).await?;

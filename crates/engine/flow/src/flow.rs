@@ -5,7 +5,7 @@ mod codes;
 use std::{
     collections::{BTreeSet, HashSet},
     sync::{
-        Arc, Mutex,
+        Arc, Mutex, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     thread::JoinHandle,
@@ -45,6 +45,7 @@ use crate::{
     throttle::{IssueLimit, Throttle},
     topics::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC, create_topic, partition_of, places},
     transit::Publish,
+    user_column::UserColumn,
 };
 
 /// Maximum number of unwritten records for which a stop waits. The rate limits lower it to one transaction.
@@ -82,6 +83,8 @@ pub struct Flow {
     publish: Option<Publish>,
     sharing: Option<Arc<Sharing>>,
     health: Health,
+    /// Set if claims must fit the shop's table.
+    pub(crate) user_column: OnceLock<UserColumn>,
 }
 
 impl Flow {
@@ -203,6 +206,7 @@ impl Flow {
             stores_events: config.stores_events,
             publish: None,
             sharing: None,
+            user_column: OnceLock::new(),
         })
     }
 

@@ -7,6 +7,7 @@
 //! Example: issuer A stalls with epoch 3, and issuer B acquires epoch 4 and writes ranks 61 to 70.
 //! When A resumes, the ledger rejects its transaction, so those coupons are not issued twice.
 
+mod cancellations;
 mod events;
 mod reminders;
 mod rush;
@@ -15,7 +16,12 @@ mod tail;
 mod waiting;
 mod withdrawals;
 
-use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::ControlFlow,
+    sync::Arc,
+    time::Duration,
+};
 
 use dibs_coupon::Codes;
 use dibs_decide::{Event, State};
@@ -27,7 +33,7 @@ use dibs_log::{
     PartitionLog, Store,
     records::{CHUNK_BYTES, Entry, Isolation, RecordError, RecordReader},
 };
-use dibs_model::{Command, Offset, Setting};
+use dibs_model::{CampaignSpec, Command, Offset};
 use futures_util::future::OptionFuture;
 use tokio::{sync::watch, time::Instant};
 
@@ -41,7 +47,7 @@ use crate::{
     identity::{Mismatch, identity_of},
     issuance::Issuance,
     partition::Partition,
-    records::is_barrier,
+    records::{is_barrier, is_claim},
     remote::RemoteLog,
     rows::{event_of, ledger_changes, renumbering, repeat_of},
     salt::without_salt,
@@ -137,6 +143,8 @@ pub struct Issuer<L> {
     repeats: BTreeMap<Offset, dibs_ledger::Repeat>,
     backlog: Backlog,
     postponed: Postponed,
+    /// See [`Issuer::find_cancelled_ahead`].
+    cancelled_ahead: BTreeSet<Offset>,
     /// See [`LedgerBatch::known_end`].
     known_end: Offset,
     /// Only for a shared ledger.
@@ -303,6 +311,7 @@ impl<L: Ledger> Issuer<L> {
         } = self;
         let (mut changes, mut events) = (Vec::new(), Vec::new());
         reader.pass(|entry| {
+            let spec_before = spec_before_change(state, entry);
             let verdict = place.apply(state, entry, &mut events);
             // What comes before the lease is in the ledger already.
             if entry.offset >= lease.next_offset {
@@ -326,7 +335,10 @@ impl<L: Ledger> Issuer<L> {
                         renumberings.insert(entry.offset, renumbering);
                     }
                     let campaign = state.at(index);
-                    if event == Event::Campaign && campaign.win_count() > 0 && changes_coupons(entry) {
+                    if event == Event::Campaign
+                        && campaign.win_count() > 0
+                        && spec_before.as_ref().is_some_and(|before| changes_rows(before, campaign.spec()))
+                    {
                         let all = Waiting::all(campaign.id().as_str().into(), "the campaign was changed");
                         changes.push((entry.offset, Change::Waits(all)));
                     }
@@ -407,14 +419,8 @@ impl<L: Ledger> Issuer<L> {
             tail,
             ..empty_batch(self.lease)
         };
-        let is_refused = |campaign: &Arc<str>, rank| self.backlog.is_refused(campaign, rank);
-        if batch
-            .changes
-            .iter()
-            .filter_map(|(_, change)| change.coupon())
-            .any(|(id, rank)| is_refused(id, rank))
-        {
-            self.backlog.defer(&mut batch.changes, None, |_, id, rank| is_refused(id, rank));
+        self.mark_cancelled_ahead(&mut batch);
+        if self.defer_changes_of_waiting(&mut batch) {
             self.keeping.iter_mut().for_each(|keeping| keeping.outbox_is_empty = false);
         } else if !events.is_empty() {
             self.bypass_outbox(&mut batch)?;
@@ -603,12 +609,17 @@ fn plain_event((_, change): &(Offset, Change)) -> Option<&OutboxRow> {
     }
 }
 
-/// Whether a record changes what the coupons of its campaign carry.
-fn changes_coupons(entry: &Entry<'_>) -> bool {
-    let Some(Ok(Command::Change { change, .. })) = entry.value.map(Command::decode) else { return false };
-    [Setting::ValidUntil, Setting::ValidDays, Setting::ChoiceTimes, Setting::Data]
-        .into_iter()
-        .any(|setting| change.has(setting))
+/// The definition that a campaign has before a record, if that record is a `change`.
+fn spec_before_change(state: &State, entry: &Entry<'_>) -> Option<CampaignSpec> {
+    if is_claim(entry) || !matches!(Command::decode(entry.value?), Ok(Command::Change { .. })) {
+        return None;
+    }
+    Some(state.campaign(str::from_utf8(entry.key?).ok()?)?.spec().clone())
+}
+
+/// Whether a change of a campaign outdates the rows of its coupons.
+fn changes_rows(before: &CampaignSpec, after: &CampaignSpec) -> bool {
+    after.moves_expiries_of(before) || after.data != before.data
 }
 
 /// A batch without changes that keeps the ledger's position.

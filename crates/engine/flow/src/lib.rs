@@ -48,6 +48,7 @@ pub mod tail;
 mod throttle;
 mod topics;
 mod transit;
+mod user_column;
 mod versions;
 
 pub use append_queue::{Answer, CommandError};

@@ -16,6 +16,11 @@ use crate::{
 /// How the value of nearly every record begins: that of a claim.
 const CLAIM: &[u8] = br#"{"type":"claim","#;
 
+/// Whether a record is a claim as Dibs encodes it. This is much faster than decoding it.
+pub(crate) fn is_claim(entry: &Entry<'_>) -> bool {
+    entry.value.is_some_and(|value| value.starts_with(CLAIM))
+}
+
 /// How the values begin that concern every partition.
 const OF_PARTITION: [&[u8]; 3] =
     [br#"{"type":"restore","#, br#"{"type":"checkout","#, br#"{"type":"outage","#];
@@ -66,7 +71,7 @@ impl Place {
     ) -> Verdict {
         // Claims skip the partition check for speed. In the wrong partition, their campaign is unknown anyway.
         let value = entry.value.filter(|v| {
-            v.starts_with(CLAIM)
+            is_claim(entry)
                 || self.has(entry.key) && !is_reserved(entry)
                 || OF_PARTITION.iter().any(|start| v.starts_with(start))
         });

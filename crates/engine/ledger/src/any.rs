@@ -78,6 +78,11 @@ impl AnyLedger {
         self.coupon_table()?.misfit(data)
     }
 
+    /// Why the shop's table cannot hold the id of this user. `None` also until the database is open. Never asks the database.
+    pub fn user_misfit(&self, user: &str) -> Option<String> {
+        self.coupon_table()?.user_misfit(user)
+    }
+
     /// Whether the shop's table has a row with one of these keys. Without an index on them, the database reads the whole table.
     pub fn has_rows(&self, keys: CampaignKeys) -> LedgerFuture<'_, bool> {
         match &self.0 {
@@ -184,6 +189,10 @@ impl Ledger for AnyLedger {
 
     fn waiting(&self, partition: Partition) -> LedgerFuture<'_, Vec<Waiting>> {
         self.ledger().waiting(partition)
+    }
+
+    fn has_coupon_table(&self) -> bool {
+        self.ledger().has_coupon_table()
     }
 
     fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison> {

@@ -1,6 +1,9 @@
 //! Changes of coupons and campaigns, and the batches in which they are written.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use crate::tail::{TailChange, Track};
 use dibs_model::{Offset, Partition, Rank, Timestamp};
@@ -53,6 +56,8 @@ pub struct LedgerBatch {
     pub rewind: Option<Rewind>,
     /// Offsets of the claims whose winners have an earlier coupon of the same campaign.
     pub repeats: BTreeMap<Offset, Repeat>,
+    /// Offsets of the claims whose coupons a record after this batch cancels. They get no new row in the shop's table.
+    pub cancelled_later: BTreeSet<Offset>,
     /// An earlier ledger may have written the records below this offset. For a later one, a row that the shop's table has for a new coupon
     /// is that of another win.
     pub known_end: Offset,

@@ -20,6 +20,7 @@ mod sequence;
 mod settings;
 mod source;
 mod statuses;
+mod uncancelled;
 mod usage;
 mod written;
 
@@ -28,6 +29,7 @@ pub use key::{CampaignKeys, TableKey};
 pub(crate) use layout::{TableLayout, catalog_query};
 pub(crate) use rows::{Before, Lookup, ROWS_PER_STATEMENT, Updates};
 pub use settings::{Checkout, CouponTable};
+pub use uncancelled::UncancelledRows;
 pub(crate) use usage::{Judged, LISTS};
 pub use usage::{Usage, Withdrawal};
 pub(crate) use written::PLACED;

@@ -81,6 +81,11 @@ pub trait Ledger: Send + Sync + 'static {
     /// Returns all coupons of a partition that wait.
     fn waiting(&self, partition: Partition) -> LedgerFuture<'_, Vec<Waiting>>;
 
+    /// Whether it writes the shop's table too. This is known once a partition is acquired.
+    fn has_coupon_table(&self) -> bool {
+        false
+    }
+
     /// Reads the rows of coupons in the shop's table, and compares them with the coupons. Finds nothing if there is no such table.
     fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison>;
 

@@ -298,6 +298,10 @@ impl Ledger for RemoteLedger {
         self.read(sql.param(bound(partition.into())), Columns::waiting)
     }
 
+    fn has_coupon_table(&self) -> bool {
+        self.coupon_table().is_some()
+    }
+
     fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison> {
         let core = self.core.clone();
         self.run(Box::pin(async move { core.compare_table(coupons).await }))

@@ -325,6 +325,10 @@ impl Ledger for SqliteLedger {
         self.read(move |db| read::waiting(db, partition))
     }
 
+    fn has_coupon_table(&self) -> bool {
+        self.coupon_table().is_some()
+    }
+
     fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison> {
         Box::pin(async move {
             self.ready().await?;

@@ -70,8 +70,9 @@ fn a_refused_coupon_fails_the_audit_only_until_it_is_cancelled() {
     assert_eq!(shop.audit()["exact"], false);
     as_customer(&shop.api(), "hong", "c/claims/me/cancel").expect_status(200);
     let audit = shop.audit();
-    assert!(
-        audit["exact"] == true && audit["not_compared"].to_string().contains("never accepted"),
+    assert_eq!(
+        json!([audit["exact"], audit["rows"], audit["not_compared"]]),
+        json!([true, 1, []]),
         "{audit}"
     );
 }

@@ -179,3 +179,18 @@ fn a_creation_reports_what_the_table_cannot_hold() {
     shop.win("new", "kim");
     assert_eq!(["new", "old"].map(|id| table_check(&shop, id)["warning"] == true), [false, true]);
 }
+
+#[test]
+fn the_checks_test_the_data_of_a_campaign_against_constraints() {
+    for kind in ["INT", "DECIMAL(5, 2)", "REAL"] {
+        let shop = Shop::open_with(
+            &format!("percent {kind} CHECK (percent BETWEEN 1 AND 90),"),
+            "percent = 'data.percent'",
+        );
+        for (id, percent, is_ok) in [("fits", 10, true), ("breaks", 1_000, false)] {
+            shop.create(&json!({"id": id, "stock": 1, "data": {"percent": percent}}));
+            let check = table_check(&shop, id);
+            assert_eq!(check["ok"], is_ok, "{kind}: {check}");
+        }
+    }
+}

@@ -222,14 +222,22 @@ impl Reading {
             return Ok(None);
         }
         let Some((user, body)) = request()? else { return Ok(None) };
+        let key = idempotency_key(partition, record);
+        let params = self.params_of(&user, form, body.json())?;
+        if let Some(misfit) = self.flow.user_misfit(campaign.as_str(), &user) {
+            let claim = Claim { user: &user, key: &key, params: params.as_deref() };
+            if self.flow.partition(campaign.as_str()).verdict_of_retry(campaign.as_str(), claim).is_none() {
+                return Err(misfit);
+            }
+        }
         Ok(Some(TopicClaim {
             partition,
             offset: record.offset,
             timestamp: record.timestamp,
             submitted_us: 0,
             counts_before,
-            key: idempotency_key(partition, record),
-            params: self.params_of(&user, form, body.json())?,
+            key,
+            params,
             user,
         }))
     }

@@ -1,6 +1,10 @@
 //! How an issuer takes a partition over.
 
-use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::ControlFlow,
+    sync::Arc,
+};
 
 use dibs_coupon::Codes;
 use dibs_decide::State;
@@ -19,7 +23,7 @@ use crate::{
     dead_letter::DeadLetters,
     identity::{CompareError, Origin, compare_unnamed, identity_of},
     remote::{RemoteLog, end_offset},
-    snapshot::initial_state,
+    snapshot::{initial_state, state_up_to},
     tail::last_piece,
     throttle::Throttle,
     topics::{CLAIMS_TOPIC, Place},
@@ -54,6 +58,12 @@ impl<L: Ledger> Issuer<L> {
             ))
         });
         let task = storage.as_ref().map(|storage| storage.task.clone()).unwrap_or_default();
+        let state_to_look_ahead = (ledger.has_coupon_table() && lease.next_offset < log.high_watermark())
+            .then(|| {
+                storage.as_ref().map_or_else(initial_state, |IssuerStorage { store, clock, .. }| {
+                    state_up_to(store, &log, lease.next_offset, clock.now())
+                })
+            });
         let keeping = match storage {
             Some(storage) => Some(Keeping::open(storage, &place, &log, lease.next_offset).await?),
             None => None,
@@ -82,7 +92,11 @@ impl<L: Ledger> Issuer<L> {
             repeats: BTreeMap::new(),
             backlog,
             postponed: BTreeMap::new(),
+            cancelled_ahead: BTreeSet::new(),
         };
+        if let Some(state) = state_to_look_ahead {
+            issuer.cancelled_ahead = issuer.find_cancelled_ahead(state)?;
+        }
         if let Some(records) = in_transit {
             issuer.recover_events(records).await?;
         }

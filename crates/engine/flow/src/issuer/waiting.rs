@@ -148,6 +148,45 @@ impl Backlog {
 }
 
 impl<L: Ledger> Issuer<L> {
+    /// Takes the changes of waiting coupons out of a batch, and keeps their events. Returns false if there are none.
+    ///
+    /// A coupon that the batch cancels needs no row in the shop's table any more. So it gets its ledger row, and stops waiting.
+    pub(super) fn defer_changes_of_waiting(&self, batch: &mut LedgerBatch) -> bool {
+        let mut has_waiting = false;
+        let mut cancelled = Vec::new();
+        for (_, change) in &batch.changes {
+            if let Some((id, rank)) = change.coupon()
+                && self.backlog.is_refused(id, rank)
+            {
+                has_waiting = true;
+                if matches!(change, Change::Cancelled { .. }) {
+                    cancelled.push((id.clone(), rank));
+                }
+            }
+        }
+        if !has_waiting {
+            return false;
+        }
+
+        self.backlog.defer(&mut batch.changes, None, |_, id, rank| self.backlog.is_refused(id, rank));
+        let deferred = batch.changes.len();
+        for (id, rank) in cancelled {
+            self.end_wait(id, rank, batch);
+        }
+        // The ledger requires offsets in order, and within the batch.
+        for (offset, _) in &mut batch.changes[deferred..] {
+            *offset = batch.to - 1;
+        }
+        true
+    }
+
+    /// Adds the present state of a waiting coupon to a batch, and ends its wait.
+    fn end_wait(&self, id: Arc<str>, rank: Rank, batch: &mut LedgerBatch) {
+        // A failover can remove a coupon.
+        let offset = self.state.campaign(&id).and_then(|campaign| self.rewrite(campaign, rank, batch));
+        batch.changes.push((offset.unwrap_or(0), Change::WaitEnded { campaign: id, rank }));
+    }
+
     /// Lets the coupons of a rejected record wait. Returns false if it has none. `refusals` counts those of the batch.
     pub(super) fn defer_refused(
         &self,
@@ -193,10 +232,7 @@ impl<L: Ledger> Issuer<L> {
                     self.backlog.retry_at = Instant::now() + RETRY;
                     continue;
                 }
-                // A failover can remove a coupon.
-                let offset =
-                    self.state.campaign(&id).and_then(|campaign| self.rewrite(campaign, rank, &mut batch));
-                batch.changes.push((offset.unwrap_or(0), Change::WaitEnded { campaign: id, rank }));
+                self.end_wait(id, rank, &mut batch);
             }
         } else if let Some((id, after)) = self.backlog.outdated.first_key_value() {
             reached = self.rewrite_next(id, *after, limit, &mut batch).map(|rank| (id.clone(), rank));

@@ -17,6 +17,11 @@ pub(super) type Cell = Option<String>;
 /// The fields of a campaign's `data`.
 pub(super) type Members = BTreeMap<String, Json>;
 
+/// Parses the `data` of a coupon's campaign.
+pub(super) fn members_of(coupon: &Coupon) -> Members {
+    coupon.data.as_deref().and_then(|data| serde_json::from_str(data).ok()).unwrap_or_default()
+}
+
 /// Stands for "never" in a column that cannot be NULL.
 const LAST_DAY: DateTime = DateTime::constant(9999, 12, 31, 0, 0, 0, 0);
 /// The same for a `TIMESTAMP` of MySQL, which ends on the next day.
@@ -129,21 +134,26 @@ impl Column {
     /// Converts a string to a value of this column. A numeric column rejects `007`, which would collide with the user id `7`.
     pub(super) fn convert(&self, text: String) -> Result<String, String> {
         let is_user = self.source == Source::User;
-        let is_uuid =
-            || text.len() == 36 && text.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f' | b'-'));
-        let needed = match (self.kind, &*text) {
-            (Kind::Int | Kind::Bool, "true") if !is_user => return Ok("1".into()),
-            (Kind::Int | Kind::Bool, "false") if !is_user => return Ok("0".into()),
-            (Kind::Bool, "0" | "1") | (Kind::Text, _) => return Ok(text),
-            (Kind::Int | Kind::Decimal, _) if is_integer(&text) => return Ok(text),
-            (Kind::Decimal, _) if !is_user && text.contains('.') => return Ok(without_zeros(&text).into()),
-            (Kind::Uuid | Kind::BinaryUuid, _) if is_uuid() => return Ok(text),
-            (Kind::Int | Kind::Decimal, _) => "a number without leading zeros",
-            (Kind::Bool, _) => "true or false",
-            (Kind::Uuid | Kind::BinaryUuid, _) => "a UUID in lower case",
-            (Kind::Instant | Kind::LocalTime | Kind::Date, _) => "a time",
-        };
-        Err(format!("the column {} needs {needed}", self.name))
+        match (self.kind, &*text) {
+            (Kind::Int | Kind::Bool, "true") if !is_user => Ok("1".into()),
+            (Kind::Int | Kind::Bool, "false") if !is_user => Ok("0".into()),
+            (Kind::Bool, "0" | "1") | (Kind::Text, _) => Ok(text),
+            (Kind::Int | Kind::Decimal, _) if is_integer(&text) => Ok(text),
+            (Kind::Decimal, _) if !is_user && text.contains('.') => Ok(without_zeros(&text).into()),
+            (Kind::Uuid | Kind::BinaryUuid, _) if is_uuid(&text) => Ok(text),
+            _ => Err(format!("the column {} needs {}", self.name, self.describe_values())),
+        }
+    }
+
+    /// What [`Column::convert`] accepts, for a message.
+    pub(super) fn describe_values(&self) -> &'static str {
+        match self.kind {
+            Kind::Text => "a string that is short enough",
+            Kind::Int | Kind::Decimal => "a number without leading zeros",
+            Kind::Bool => "true or false",
+            Kind::Uuid | Kind::BinaryUuid => "a UUID in lower case",
+            Kind::Instant | Kind::LocalTime | Kind::Date => "a time",
+        }
     }
 
     /// Rejects a converted value that the database would round, cut or reject for its size. SQLite ignores declared sizes.
@@ -300,6 +310,12 @@ impl Column {
 
 fn with_hyphens(uuid: &str) -> String {
     [&uuid[..8], &uuid[8..12], &uuid[12..16], &uuid[16..20], &uuid[20..]].join("-")
+}
+
+/// Whether a string has the form in which databases return a UUID.
+fn is_uuid(text: &str) -> bool {
+    let is_hex = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f' | b'-');
+    text.bytes().all(is_hex) && text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
 }
 
 fn is_integer(text: &str) -> bool {

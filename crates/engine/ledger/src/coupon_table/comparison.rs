@@ -9,6 +9,7 @@ use super::{
     placement::Placement,
     rows::{Before, Lookup, Update},
     source::Source,
+    uncancelled::UncancelledRows,
     usage::Usage,
 };
 use crate::rows::{Coupon, CouponStatus};
@@ -26,6 +27,8 @@ pub struct TableComparison {
     pub shop_changes: Vec<String>,
     /// A description of each coupon whose row was never written, is out of date, or contradicts its state.
     pub differences: Vec<String>,
+    /// Only for a table that cannot show a cancellation.
+    pub uncancelled_rows: UncancelledRows,
 }
 
 /// What the shop's table says about a coupon. The default is that of a coupon which has yet to get its row.
@@ -86,6 +89,8 @@ impl TableLayout {
                     rows.push((Update::of(coupon, was), cells));
                     positions.push(position);
                 }
+                // A cancelled coupon needs no row.
+                Err(_) if coupon.status == CouponStatus::Cancelled => {}
                 Err(problem) => {
                     result.readings[position].is_kept = true;
                     result.differences.push(self.describe(&coupon, &problem));
@@ -111,18 +116,28 @@ impl TableLayout {
         let has_had_row = update.placement != Placement::Absent;
         let without_row =
             if has_had_row { Reading::UNKNOWN } else { Reading { is_kept: true, ..Reading::default() } };
+        let is_cancelled = coupon.status == CouponStatus::Cancelled;
+        let rows = if update.placement == Placement::Never { &[] } else { rows };
         let (list, what, reading) = match rows {
             [] if matches!(update.placement, Placement::Here(_) | Placement::Unrecorded) => {
                 (&mut result.shop_changes, "the row was deleted".into(), Reading::UNKNOWN)
             }
+            [] if is_cancelled => return without_row,
             [] => (&mut result.differences, format!("no row for {}", coupon.user), without_row),
             [stored] if self.is_replaced(update, cells, stored) => {
                 (&mut result.shop_changes, "another row has taken its key".into(), Reading::UNKNOWN)
+            }
+            [stored] if is_cancelled && self.has_cancellation_obstacle => {
+                self.note_uncancelled_row(update, cells, stored, &mut result.uncancelled_rows);
+                return without_row;
             }
             [stored] => {
                 self.compare_columns(update, cells, stored, result);
                 if !self.is_row_of(update, cells, stored) {
                     return without_row;
+                }
+                if self.has_cancellation_obstacle {
+                    result.uncancelled_rows.add_valid(&cells[..self.key.len()]);
                 }
                 return Reading {
                     usage: self.usage(stored),
@@ -140,6 +155,29 @@ impl TableLayout {
         };
         list.push(self.describe(coupon, &what));
         reading
+    }
+
+    /// Notes the row of a cancelled coupon, if the shop can use it or has used it.
+    fn note_uncancelled_row(
+        &self,
+        update: &Update,
+        cells: &[Cell],
+        stored: &[Cell],
+        rows: &mut UncancelledRows,
+    ) {
+        let has_had_row = update.placement != Placement::Absent || self.proves_win(update, cells, stored);
+        if !has_had_row || !self.is_row_of(update, cells, stored) {
+            return;
+        }
+        let user = &update.coupon.user;
+        let what = match self.usage(stored) {
+            Usage::Unused => format!(
+                "the coupon is cancelled, but {user} can still use its row. Delete that row while it is unused"
+            ),
+            Usage::Used => format!("the coupon is cancelled, but {user} has used its row"),
+            Usage::Expired | Usage::Cancelled | Usage::Unknown => return,
+        };
+        rows.add_cancelled(&cells[..self.key.len()], self.describe(&update.coupon, &what));
     }
 
     fn compare_columns(

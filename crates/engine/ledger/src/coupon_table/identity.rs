@@ -12,7 +12,34 @@ use super::{
     written::digest,
 };
 
+/// What to do about a coupon whose key is taken. Removing the other row is no option, because the shop may have used it.
+pub(super) const KEY_ADVICE: &str =
+    "Cancel the waiting coupon. To give it a row instead, see \"Change the key\" in docs/ledger.md";
+
 impl TableLayout {
+    /// Returns the row of a coupon among the `rows` that have its key. The error says why Dibs must not write to them.
+    pub(super) fn own_row<'r>(
+        &self,
+        update: &Update,
+        cells: &[Cell],
+        rows: &'r [Vec<Cell>],
+    ) -> Result<&'r Vec<Cell>, String> {
+        let [stored] = rows else { return Err("several rows have the key of this coupon".into()) };
+        if let Some(Column { name, .. }) = self.column_of_another_win(update, cells, stored) {
+            return Err(format!(
+                "another coupon already has a row with this key ({name} differs). {KEY_ADVICE}"
+            ));
+        }
+
+        let needs_proof = update.is_first_write || update.is_new && self.lacks_code(cells, stored);
+        // Two campaigns can have imported the same code.
+        let is_of_other_campaign = update.is_first_write && self.has_other_data(cells, stored);
+        if is_of_other_campaign || needs_proof && !self.proves_win(update, cells, stored) {
+            return Err(format!("a row had the key of this coupon before it was won. {KEY_ADVICE}"));
+        }
+        Ok(stored)
+    }
+
     /// The digest of a row's generated id.
     pub(super) fn id_of(&self, stored: &[Cell]) -> Option<String> {
         stored.get(self.columns.len())?.as_deref().map(|id| digest(Some(id)))
@@ -64,14 +91,14 @@ impl TableLayout {
     }
 
     /// Whether a row lacks the code of its coupon. Only an older mapping or a late import leaves a row of Dibs like that.
-    pub(super) fn lacks_code(&self, cells: &[Cell], stored: &[Cell]) -> bool {
+    fn lacks_code(&self, cells: &[Cell], stored: &[Cell]) -> bool {
         let mut columns = self.columns.iter().zip(cells.iter().zip(stored));
         columns.any(|(column, (cell, stored))| {
             column.source == Source::Code && cell.is_some() && stored.is_none()
         })
     }
 
-    pub(super) fn has_other_data(&self, cells: &[Cell], stored: &[Cell]) -> bool {
+    fn has_other_data(&self, cells: &[Cell], stored: &[Cell]) -> bool {
         let mut columns = self.columns.iter().zip(cells.iter().zip(stored));
         columns.any(|(column, (cell, stored))| matches!(column.source, Source::Member(_)) && cell != stored)
     }

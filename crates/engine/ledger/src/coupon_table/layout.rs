@@ -29,6 +29,8 @@ pub(crate) struct TableLayout {
     pub(super) key: TableKey,
     /// See [`CouponTable::can_cancel`].
     pub(super) can_cancel: bool,
+    /// Whether [`CouponTable::cancellation_obstacle`] applies.
+    pub(super) has_cancellation_obstacle: bool,
     /// See [`CouponTable::skips`].
     pub(super) skips_without_data: bool,
     /// Changes with the settings. Never 0.
@@ -246,6 +248,7 @@ impl TableLayout {
             quoted,
             id: found.iter().find_map(|column| column.id(&columns, dialect)),
             can_cancel: settings.can_cancel(),
+            has_cancellation_obstacle: settings.cancellation_obstacle().is_some(),
             skips_without_data: settings.skip_without_data,
             shop_statuses: settings.shop_statuses.clone(),
             columns,

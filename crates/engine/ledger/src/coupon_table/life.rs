@@ -7,7 +7,7 @@ use dibs_model::Timestamp;
 use dibs_sql::{Dialect, TextRow, TransientCause};
 
 use super::{
-    column::{Column, Kind, Members},
+    column::{Column, Kind, Members, members_of},
     layout::{NO_TABLE, TableLayout},
     settings::CouponTable,
     source::Source,
@@ -24,6 +24,11 @@ pub(crate) struct Question {
 }
 
 impl Column {
+    /// Whether its type and its size allow a value.
+    pub(super) fn can_store(&self, text: &str) -> bool {
+        self.convert(text.to_owned()).is_ok_and(|value| self.overflow(&value).is_none())
+    }
+
     /// Why the type cannot store a value.
     fn overflow(&self, value: &str) -> Option<String> {
         let Column { name, type_name, .. } = self;
@@ -64,6 +69,26 @@ impl Column {
             Source::RedeemedBy | Source::Order => value.is_none(),
             _ => self.source.is_time(),
         }
+    }
+
+    /// Whether the definition of a campaign gives it its value.
+    fn is_of_campaign(&self) -> bool {
+        use Source::{Campaign, Choice, Quantity};
+        self.source.is_of_data() || matches!(self.source, Campaign | Choice(_) | Quantity)
+    }
+
+    /// A value in a query, with the type that it has in this column.
+    fn typed_literal(&self, cell: Option<&str>) -> String {
+        let literal = self.literal(cell);
+        let needs_cast = match self.dialect {
+            Dialect::Postgres => self.kind != Kind::Text || self.type_name.starts_with("json"),
+            // SQLite stores a number by the column's affinity, and sorts every string after all numbers.
+            Dialect::Sqlite => {
+                !self.type_name.is_empty() && cell.is_some_and(|text| text.parse::<f64>().is_ok())
+            }
+            Dialect::Mysql | Dialect::MariaDb => false,
+        };
+        if needs_cast { format!("CAST({literal} AS {})", self.type_name) } else { literal }
     }
 }
 
@@ -113,8 +138,7 @@ impl TableLayout {
     /// Why a column cannot store a value of the settings, or one of this coupon. The user is left out.
     pub(crate) fn overflow(&self, coupon: Option<&Coupon>) -> Option<String> {
         let coupon = coupon.filter(|coupon| self.takes(coupon));
-        let data: Members =
-            coupon.and_then(|coupon| serde_json::from_str(coupon.data.as_deref()?).ok()).unwrap_or_default();
+        let data = coupon.map(members_of).unwrap_or_default();
         let problem = |(index, column): (usize, &Column)| {
             let mut values: Vec<_> =
                 column.source.constants().into_iter().map(|value| column.convert(value.clone())).collect();
@@ -153,50 +177,56 @@ impl TableLayout {
         }
     }
 
-    /// `constraints` is the result of the [`TableLayout::constraints_query`].
-    pub(crate) fn questions(&self, constraints: &[TextRow]) -> Vec<Question> {
+    /// `constraints` is the result of the [`TableLayout::constraints_query`]. `coupon` supplies the values of one campaign.
+    pub(crate) fn questions(&self, constraints: &[TextRow], coupon: Option<&Coupon>) -> Vec<Question> {
         let clauses: Vec<&str> =
             constraints.iter().filter_map(|row| row.last()?.as_deref()).flat_map(check_clauses).collect();
         let sequences = self.columns.iter().filter_map(Column::sequence_question);
         let mut questions: Vec<_> = sequences.map(|(query, problem)| Question { query, problem }).collect();
+
+        let table = self.dialect().quote(&self.name);
+        let coupon = coupon.filter(|coupon| self.takes(coupon));
         for status in [CouponStatus::Issued, CouponStatus::Redeemed, CouponStatus::Cancelled] {
-            let row = self.selected_row(&sample(status));
+            let state = status.name();
             let way_out = if status == CouponStatus::Issued {
                 String::new()
             } else {
-                format!(", or leave {} out", status.name())
+                format!(", or leave {state} out")
             };
-            questions.extend(clauses.iter().map(|clause| Question {
-                query: format!("SELECT 1 FROM (SELECT {row}) AS {} WHERE NOT {clause}", self.dialect().quote(&self.name)),
-                problem: format!(
-                    "the constraint CHECK {clause} rejects every coupon that is {}. Change it, or map other values in [columns]{way_out}",
-                    status.name()
-                ),
-            }));
+            let mut cases = vec![(
+                self.selected_row(&sample(status), None),
+                format!("every coupon that is {state}. Change it, or map other values in [columns]{way_out}"),
+            )];
+            if coupon.is_some() {
+                let rejected = "the values of this campaign, such as its data".to_owned();
+                cases.push((self.selected_row(&sample(status), coupon), rejected));
+            }
+            for (row, rejected) in cases {
+                questions.extend(clauses.iter().map(|clause| Question {
+                    query: format!("SELECT 1 FROM (SELECT {row}) AS {table} WHERE NOT {clause}"),
+                    problem: format!("the constraint CHECK {clause} rejects {rejected}"),
+                }));
+            }
         }
         questions
     }
 
-    /// The values that a constraint can judge, with the names of their columns.
-    fn selected_row(&self, coupon: &Coupon) -> String {
-        let value = |column: &Column| {
-            let cell = column
-                .cell(coupon, &Members::new())
-                .ok()
-                .filter(|cell| column.is_certain(cell.as_deref()))?;
-            let literal = column.literal(cell.as_deref());
-            Some(match column.dialect {
-                Dialect::Postgres if column.kind != Kind::Text => {
-                    format!("CAST({literal} AS {}) AS {}", column.type_name, column.quoted())
-                }
-                _ => format!("{literal} AS {}", column.quoted()),
-            })
-        };
-        ["1 AS dibs_sample".to_owned()]
-            .into_iter()
-            .chain(self.columns.iter().filter_map(value))
-            .collect::<Vec<_>>()
-            .join(", ")
+    /// The values that a constraint can judge, with the names of their columns. `of_campaign` adds those of its campaign.
+    fn selected_row(&self, sample: &Coupon, of_campaign: Option<&Coupon>) -> String {
+        let mut values = vec!["1 AS dibs_sample".to_owned()];
+        for column in &self.columns {
+            let cell = match of_campaign {
+                Some(coupon) if column.is_of_campaign() => column.cell(coupon, &members_of(coupon)).ok(),
+                _ => column
+                    .cell(sample, &Members::new())
+                    .ok()
+                    .filter(|cell| column.is_certain(cell.as_deref())),
+            };
+            if let Some(cell) = cell {
+                values.push(format!("{} AS {}", column.typed_literal(cell.as_deref()), column.quoted()));
+            }
+        }
+        values.join(", ")
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 /// The JSON in the column `written` of `placed_coupons`. All values are digests.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Written {
     /// The table and the names of its key.
     pub(super) place: String,
@@ -23,11 +23,20 @@ pub(super) struct Written {
     pub(super) skipped_expiry: Option<String>,
 }
 
+impl Written {
+    /// The record of a coupon that was cancelled before it had a row. Release 0.5.0 reads it as a row in another table.
+    pub(super) fn without_row() -> Written {
+        Written::default()
+    }
+}
+
 /// What `placed_coupons` says about a coupon.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum Placement {
     /// It has got no row, as far as this ledger knows. Earlier releases listed only coupons that the shop could use by itself.
     Absent,
+    /// It was cancelled before it had a row. Any row with its key belongs to another coupon.
+    Never,
     /// It has got a row from an earlier release.
     Unrecorded,
     /// It has got a row in another table, or one that may lack the values of the present key.

@@ -15,7 +15,8 @@ use dibs_model::{
 use dibs_sql::{Dialect, TextRow};
 
 use super::{
-    column::{Cell, Column, Kind, Members},
+    column::{Cell, Column, Kind, Members, members_of},
+    identity::KEY_ADVICE,
     layout::TableLayout,
     placement::Placement,
     source::{Source, scalar_text},
@@ -56,16 +57,22 @@ pub(super) struct Update {
     /// Set by [`Lookup::set_placements`].
     pub(super) placement: Placement,
     pub(super) is_rewrite: bool,
+    /// Whether the log has cancelled the coupon, in this batch or in a later record. It then gets no new row.
+    ///
+    /// Example: the table rejects the row of rank 7. Staff cancel that win, and rank 9 gets its unit.
+    /// If rank 7 got its row after the table's repair, the shop would accept both coupons.
+    pub(super) is_cancelled: bool,
     /// Whether this ledger has not written its row before.
-    is_new: bool,
+    pub(super) is_new: bool,
     /// Whether no other ledger can have written the row either.
-    is_first_write: bool,
+    pub(super) is_first_write: bool,
     repeat: Option<Repeat>,
 }
 
 impl Update {
     pub(super) fn of(coupon: Coupon, was: Before) -> Update {
         Update {
+            is_cancelled: coupon.status == CouponStatus::Cancelled,
             coupon,
             was,
             placement: Placement::Absent,
@@ -151,6 +158,8 @@ impl Updates {
             was: earlier.map(|update| update.was).or(was).unwrap_or(Before::unused(&coupon)),
             placement: Placement::Absent,
             is_rewrite: matches!(change, Change::Rewritten { .. }) || earlier.is_some_and(|u| u.is_rewrite),
+            is_cancelled: coupon.status == CouponStatus::Cancelled
+                || batch.cancelled_later.contains(&coupon.offset),
             repeat: batch.repeats.get(&coupon.offset).copied(),
             coupon,
         };
@@ -163,6 +172,8 @@ pub(crate) struct Lookup<'a> {
     pub(super) layout: &'a TableLayout,
     /// Each with the values of all columns.
     pub(super) rows: Vec<(Update, Vec<Cell>)>,
+    /// The cancelled coupons that [`Lookup::keep_writable`] has found without a row.
+    pub(super) without_row: Vec<Coupon>,
 }
 
 /// The statements that write some coupons.
@@ -179,28 +190,53 @@ impl TableLayout {
     /// Prepares to write updates.
     pub(crate) fn lookups(&self, updates: Updates) -> Result<Vec<Lookup<'_>>, Poison> {
         let has_user_key = self.key.has(&Source::User);
-        let is_per_user = self.key.is_per_user();
-        let (mut rows, mut keys) = (Vec::new(), BTreeSet::new());
+        let mut rows = Vec::new();
+        let mut keys = BTreeSet::new();
         for update in updates.0.into_values() {
             if has_user_key && is_alias(&update.coupon.user) {
                 continue;
             }
             if !self.takes(&update.coupon) {
                 // A coupon that an earlier release has issued without a row stays issued.
-                if update.is_first_write && !self.skips_without_data {
+                if update.is_first_write && !update.is_cancelled && !self.skips_without_data {
                     return Err(
                         self.refusal("the campaign has no data. Add it, or set skip_without_data = true")
                     );
                 }
                 continue;
             }
-            let cells = self.cells(&update.coupon).map_err(|problem| self.refusal(&problem))?;
-            if is_per_user && self.repeats_key(&update) || !keys.insert(cells[..self.key.len()].to_vec()) {
-                return Err(self.refusal("another coupon has the same key. Add rank or code to the key"));
+            let cells = match self.cells(&update.coupon) {
+                Ok(cells) => cells,
+                Err(_) if update.is_cancelled => continue,
+                Err(problem) => return Err(self.refusal(&problem)),
+            };
+
+            // A cancelled coupon leaves its key to the earlier one, and `keep_writable` drops it.
+            let has_key_conflict = if self.repeats_key(&update) {
+                !update.is_cancelled
+            } else {
+                !keys.insert(cells[..self.key.len()].to_vec())
+            };
+            if has_key_conflict {
+                return Err(self.refusal(&format!("another coupon has the same key. {KEY_ADVICE}")));
             }
             rows.push((update, cells));
         }
         Ok(self.split(rows))
+    }
+
+    /// Why no coupon of this user can have a row, and what to send instead.
+    pub(crate) fn user_misfit(&self, user: &str) -> Option<String> {
+        let mut columns = self.columns.iter().filter(|column| column.source == Source::User);
+        let column = columns.find(|column| !column.can_store(user))?;
+        Some(format!(
+            "the user id does not fit the column {}.{}, which is {}. Send the id that your table has for this member: {}. If you \
+             have widened the column, restart Dibs",
+            self.name,
+            column.name,
+            column.type_name,
+            column.describe_values()
+        ))
     }
 
     /// Why no coupon with this `data` can have a row.
@@ -221,14 +257,17 @@ impl TableLayout {
         let mut rows = rows.into_iter().peekable();
         let next = || {
             rows.peek()?;
-            Some(Lookup { layout: self, rows: rows.by_ref().take(ROWS_PER_STATEMENT).collect() })
+            Some(Lookup::new(self, rows.by_ref().take(ROWS_PER_STATEMENT).collect()))
         };
         std::iter::from_fn(next).collect()
     }
 
     /// Whether an earlier coupon of the user can have the same key.
-    fn repeats_key(&self, update: &Update) -> bool {
+    pub(super) fn repeats_key(&self, update: &Update) -> bool {
         let Some(repeat) = update.repeat else { return false };
+        if !self.key.is_per_user() {
+            return false;
+        }
         let mut choices = update.coupon.terms.iter().flat_map(|terms| terms.choice.names());
         let has_choice = choices.all(|name| self.key.has(&Source::Choice(name.to_string())));
         match (self.key.has(&Source::Round), has_choice) {
@@ -245,8 +284,7 @@ impl TableLayout {
     }
 
     pub(super) fn cells(&self, coupon: &Coupon) -> Result<Vec<Cell>, String> {
-        let data: Members =
-            coupon.data.as_deref().and_then(|data| serde_json::from_str(data).ok()).unwrap_or_default();
+        let data = members_of(coupon);
         let cell = |(index, column): (usize, &Column)| {
             if is_erased_in(column, coupon) {
                 return Ok(None);
@@ -291,7 +329,11 @@ impl TableLayout {
     }
 }
 
-impl Lookup<'_> {
+impl<'a> Lookup<'a> {
+    pub(super) fn new(layout: &'a TableLayout, rows: Vec<(Update, Vec<Cell>)>) -> Lookup<'a> {
+        Lookup { layout, rows, without_row: Vec::new() }
+    }
+
     /// Selects the rows of these coupons, and perhaps some others.
     pub(crate) fn query(&self) -> String {
         let rows: Vec<&[Cell]> = self.rows.iter().map(|(_, cells)| &cells[..]).collect();
@@ -311,20 +353,10 @@ impl Lookup<'_> {
                     written.extend((0..cells.len()).map(|index| (row, index)));
                     continue;
                 }
-                Some([stored]) => stored,
-                Some(_) => return Err(layout.refusal("several rows have the key of this coupon")),
+                Some(rows) => {
+                    layout.own_row(update, cells, rows).map_err(|problem| layout.refusal(&problem))?
+                }
             };
-            if let Some(Column { name, .. }) = layout.column_of_another_win(update, cells, stored) {
-                return Err(layout.refusal(&format!(
-                    "another coupon already has a row with this key ({name} differs). Remove that row, or add code and campaign to the key"
-                )));
-            }
-            let needs_proof = update.is_first_write || update.is_new && layout.lacks_code(cells, stored);
-            // Two campaigns can have imported the same code.
-            let is_of_other_campaign = update.is_first_write && layout.has_other_data(cells, stored);
-            if is_of_other_campaign || needs_proof && !layout.proves_win(update, cells, stored) {
-                return Err(layout.refusal("a row had the key of this coupon before it was won. Remove that row, or add code and campaign to the key"));
-            }
             let (is_of_shop, before) = (layout.has_state_of_shop(update, stored), written.len());
             let is_written = |index: &usize| {
                 let column = &layout.columns[*index];

@@ -158,7 +158,7 @@ impl TableLayout {
 
     /// Whether a column is the expiry of a row that the shop has marked as expired. A later date would not make it usable.
     pub(super) fn is_frozen_expiry(&self, column: &Column, row: &[Cell]) -> bool {
-        column.source == Source::ValidUntil && self.has_uses_of_its_own() && self.usage(row) == Usage::Expired
+        column.source == Source::ValidUntil && self.usage(row) == Usage::Expired
     }
 
     /// Whether a row has a state that only the shop can have written. Overwriting it could let the coupon be spent twice.
@@ -194,7 +194,7 @@ impl TableLayout {
             Some((Update::of(coupon.clone(), Before::unused(coupon)), self.cells(coupon).ok()?))
         };
         let rows = coupons.iter().filter(is_findable).filter_map(row).collect();
-        Withdrawing { layout: self, coupons, lookup: Lookup { layout: self, rows }, tables }
+        Withdrawing { layout: self, coupons, lookup: Lookup::new(self, rows), tables }
     }
 
     /// Whether a row can be cancelled, or is cancelled already. `is_withdrawn` tells whether Dibs has done that before.
@@ -279,6 +279,6 @@ impl<'a> Withdrawing<'a> {
             .collect();
         let record =
             withdrawn.add(layout.dialect(), &self.tables[1], rows.iter().map(|(update, _)| &update.coupon));
-        Judged { outcomes, unused: (!rows.is_empty()).then_some((Lookup { layout, rows }, found)), record }
+        Judged { outcomes, unused: (!rows.is_empty()).then_some((Lookup::new(layout, rows), found)), record }
     }
 }

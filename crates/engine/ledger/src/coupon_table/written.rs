@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use dibs_sql::TextRow;
+use dibs_sql::{Dialect, TextRow};
 use twox_hash::XxHash3_64;
 
 use super::{
@@ -110,24 +110,45 @@ impl Lookup<'_> {
                 .map(Some);
             let Some(record) = by_win.get(&win[..]) else { continue };
             *placement = match record.as_deref().and_then(|text| serde_json::from_str::<Written>(text).ok()) {
+                Some(written) if written == Written::without_row() => Placement::Never,
                 Some(written) if written.place == place || self.layout.has_written_key(&written, cells) => {
                     Placement::Here(written)
                 }
-                Some(Written { is_movable, .. }) => Placement::Elsewhere { is_movable },
+                // With another key in the same table, a new row would stand beside the old one.
+                Some(Written { is_movable, table, .. }) => Placement::Elsewhere {
+                    is_movable: is_movable && table != digest(Some(&self.layout.name)),
+                },
                 None => Placement::Unrecorded,
             };
         }
     }
 
-    /// Leaves out the coupons whose rows have left the table. `found` and `placed` are the results of the two queries.
-    pub(crate) fn leave_out_deleted(&mut self, found: &[TextRow], placed: &[TextRow]) {
+    /// Leaves out the coupons whose rows have left the table, and the cancelled ones without a row. `found` and `placed` are the
+    /// results of the two queries.
+    pub(crate) fn keep_writable(&mut self, found: &[TextRow], placed: &[TextRow]) {
         self.set_placements(placed);
-        let (layout, found) = (self.layout, self.by_key(found));
-        self.rows.retain(|(update, cells)| match found.get(&cells[..layout.key.len()]).map(Vec::as_slice) {
-            None => update.placement.needs_row(),
-            Some([stored]) => !layout.is_replaced(update, cells, stored),
-            Some(_) => true,
-        });
+        let layout = self.layout;
+        let found = self.by_key(found);
+        for (update, cells) in std::mem::take(&mut self.rows) {
+            let rows = found.get(&cells[..layout.key.len()]).map_or(&[][..], Vec::as_slice);
+            if update.is_cancelled
+                && update.placement == Placement::Absent
+                && (layout.repeats_key(&update) || layout.own_row(&update, &cells, rows).is_err())
+            {
+                self.without_row.push(update.coupon);
+                continue;
+            }
+
+            let is_writable = match rows {
+                _ if update.placement == Placement::Never => false,
+                [] => update.placement.needs_row() && !update.is_cancelled,
+                [stored] => !layout.is_replaced(&update, &cells, stored),
+                _ => true,
+            };
+            if is_writable {
+                self.rows.push((update, cells));
+            }
+        }
     }
 
     /// The statement that brings [`PLACED`], whose quoted name is `table`, up to date. `found` are the rows after the writes.
@@ -161,18 +182,12 @@ impl Lookup<'_> {
                 columns,
                 skipped_expiry: skipped.map(|(_, (_, stored))| digest(stored.as_deref())),
             };
-            (update.placement.written() != Some(&written)).then(|| {
-                let json = serde_json::to_string(&written).expect("it has only strings");
-                let Coupon { campaign, rank, timestamp, .. } = &update.coupon;
-                format!(
-                    "({}, {rank}, {}, {})",
-                    dialect.quote_text(campaign),
-                    timestamp.0,
-                    dialect.quote_text(&json)
-                )
-            })
+            (update.placement.written() != Some(&written))
+                .then(|| placed_row(dialect, &update.coupon, &written))
         };
-        let values = Vec::from_iter(self.rows.iter().filter_map(value)).join(", ");
+        let without_row =
+            self.without_row.iter().map(|coupon| placed_row(dialect, coupon, &Written::without_row()));
+        let values = Vec::from_iter(self.rows.iter().filter_map(value).chain(without_row)).join(", ");
         let replace = if dialect.is_mysql() {
             "ON DUPLICATE KEY UPDATE written = VALUES(written)"
         } else {
@@ -184,6 +199,13 @@ impl Lookup<'_> {
             )
         })
     }
+}
+
+/// The values of a row of [`PLACED`], for an `INSERT`.
+fn placed_row(dialect: Dialect, coupon: &Coupon, written: &Written) -> String {
+    let campaign = dialect.quote_text(&coupon.campaign);
+    let json = dialect.quote_text(&serde_json::to_string(written).expect("it has only strings"));
+    format!("({campaign}, {}, {}, {json})", coupon.rank, coupon.timestamp.0)
 }
 
 #[cfg(test)]

@@ -73,7 +73,7 @@ impl Core {
         db.run("SAVEPOINT question").await.map_err(failed)?;
         // MySQL shows a table only to a user with a privilege on all of it.
         let constraints = ask(db, &layout.constraints_query()).await.map_err(failed)?;
-        for question in layout.questions(&constraints) {
+        for question in layout.questions(&constraints, coupon) {
             if problem.is_none() && !ask(db, &question.query).await.map_err(failed)?.is_empty() {
                 problem = Some(question.problem);
             }
@@ -99,7 +99,7 @@ impl Core {
             for mut lookup in lookups {
                 let found = db.query_texts(&lookup.query()).await.map_err(Fault::of_table)?;
                 let placed = db.query_texts(&lookup.placed_query(&list)).await?;
-                lookup.leave_out_deleted(&found, &placed);
+                lookup.keep_writable(&found, &placed);
                 let found = write_rows(db, &lookup, found).await?;
                 if let Some(record) = lookup.record(&list, &found) {
                     db.run(&record).await.map_err(LedgerError::from)?;

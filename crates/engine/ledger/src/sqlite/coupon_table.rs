@@ -36,7 +36,7 @@ pub(super) fn inspect(
         // SQLite has no privileges, so compiling finds every error, without the write lock.
         db.prepare(&probe).map_err(|error| layout.probe_error(name_of(path), column, sqlite_error(error)))?;
     }
-    let mut questions = layout.questions(&query(&layout.constraints_query())?).into_iter();
+    let mut questions = layout.questions(&query(&layout.constraints_query())?, coupon).into_iter();
     let refusal = questions.find(|question| query(&question.query).is_ok_and(|rows| !rows.is_empty()));
     let problem = layout.overflow(coupon).or(refusal.map(|question| question.problem));
     Ok((layout, problem))
@@ -96,7 +96,7 @@ pub(super) fn try_rows(db: &mut Connection, layout: &TableLayout, coupons: &[Cou
 pub(super) fn write(db: &Connection, mut lookup: Lookup<'_>) -> Result<(), Fault> {
     let found = query_texts(db, &lookup.query())?;
     let placed = query_texts(db, &lookup.placed_query(PLACED))?;
-    lookup.leave_out_deleted(&found, &placed);
+    lookup.keep_writable(&found, &placed);
     let found = write_rows(db, &lookup, found)?;
     Ok(lookup.record(PLACED, &found).iter().try_for_each(|record| db.execute_batch(record))?)
 }

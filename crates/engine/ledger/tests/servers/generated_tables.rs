@@ -342,6 +342,45 @@ async fn check_misfits(server: Server) {
     }
 }
 
+async fn check_values_of_claims_and_campaigns(server: Server) {
+    let place = server.place();
+    let percent =
+        variant("percent decimal(5,2) CHECK (percent BETWEEN 1 AND 90)", json!("data.percent"), [""; 3]);
+    let uuid = "0b9e1c52-7d34-4f6a-9c1e-2a5b8d7f3e10";
+    let cases = [
+        ("member int", "2147483647", ["2147483648", "007", "kim"]),
+        ("member varchar(3)", "김철수", ["1000", "kim7", "김철수님"]),
+        (
+            if server == Server::Postgres { "member uuid" } else { "member binary(16)" },
+            uuid,
+            ["7", &"-".repeat(36), &uuid.to_uppercase()],
+        ),
+    ];
+    for (number, (definition, fitting, misfits)) in cases.into_iter().enumerate() {
+        let variants = [variant(definition, json!("user"), [""; 3]), percent.clone()];
+        let shop = Shop::create(&place, format!("{}_{number}", place.name), &variants).await;
+        let won = |user: &str, percent: f64| Coupon {
+            user: user.into(),
+            data: Some(json!({ "percent": percent }).to_string().into()),
+            ..coupon("c", 1, 0, 1)
+        };
+        assert_eq!(shop.ledger.user_misfit(misfits[0]), None, "the table is not inspected yet");
+        shop.ledger.ready().await.unwrap();
+
+        for user in misfits.into_iter().chain([fitting]) {
+            let is_rejected = shop.ledger.try_rows(vec![won(user, 10.5)]).await.unwrap().is_some();
+            assert_eq!(
+                [shop.ledger.user_misfit(user).is_some(), is_rejected],
+                [user != fitting; 2],
+                "{definition}: {user}"
+            );
+        }
+        assert!(shop.ledger.inspect_table(won("", 10.5)).await.unwrap());
+        let problem = shop.ledger.inspect_table(won("", 100.0)).await.unwrap_err().to_string();
+        assert!(problem.contains("rejects the values of this campaign"), "{problem}");
+    }
+}
+
 async fn check_locked_withdrawal(server: Server) {
     let (place, variants) = (server.place(), [members(server).remove(1).0, states(server).remove(0).0]);
     let mut shop = Shop::create(&place, format!("{}_shop", place.name), &variants).await;
@@ -389,5 +428,6 @@ async fn the_table_and_its_triggers_are_found_in_the_current_schema_of_a_jdbc_ur
 on_every_server! {
     check_lives as a_coupon_lives_its_whole_life_in_every_table_that_the_start_accepts,
     check_misfits as the_start_names_the_column_that_would_refuse_a_part_of_a_life,
+    check_values_of_claims_and_campaigns as user_ids_and_data_are_judged_as_the_database_does,
     check_locked_withdrawal as a_row_that_a_checkout_has_locked_is_withdrawn_after_the_others,
 }

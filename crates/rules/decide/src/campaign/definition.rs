@@ -120,7 +120,10 @@ impl Campaign {
             {
                 self.recount();
             }
-            if self.spec().moves_expiries_of(&before) {
+            // Reminders and returns also depend on these settings.
+            let moves_schedule = (before.unused_coupons, before.opens_at, &before.allotment)
+                != (self.spec().unused_coupons, self.spec().opens_at, &self.spec().allotment);
+            if moves_schedule || self.spec().moves_expiries_of(&before) {
                 self.reschedule_dated();
                 self.reschedule_shortened();
             }

@@ -85,22 +85,16 @@ impl CampaignSpec {
             || [round - 1, round + 1].into_iter().all(|other| distance(round) < distance(other))
     }
 
-    /// Whether a coupon can expire, be reminded of or return at another time than under `before`.
+    /// Whether a coupon can expire at another time than under `before`. It names all that [`CampaignSpec::coupon_end`] and the times of
+    /// a choice depend on.
     pub fn moves_expiries_of(&self, before: &CampaignSpec) -> bool {
-        (
-            self.validity,
-            &self.valid_zone,
-            self.valid_for_round,
-            self.unused_coupons,
-            self.opens_at,
-            &self.allotment,
-        ) != (
-            before.validity,
-            &before.valid_zone,
-            before.valid_for_round,
-            before.unused_coupons,
-            before.opens_at,
-            &before.allotment,
-        )
+        let [rounds, .., choice_times] = self.allotment.texts();
+        let [rounds_before, .., choice_times_before] = before.allotment.texts();
+        let moves_rounds = self.opens_at != before.opens_at || rounds != rounds_before;
+        self.validity != before.validity
+            || self.valid_zone != before.valid_zone
+            || self.valid_for_round != before.valid_for_round
+            || self.valid_for_round && moves_rounds
+            || choice_times != choice_times_before
     }
 }
