@@ -10,6 +10,9 @@ from its level on, unless `accept` names it. Otherwise Dibs warns, also in the p
 SCOPES = {
     "server": "They stop a start or a reload.",
     "campaign": "They reject the write that introduces them. A plan lists them as mistakes, with the field `hazard`.",
+    "claim": "They reject the claim as `invalid_request`, unless it is a retry. "
+    "Only the server's `accept` allows them.\n"
+    "Below their level, the claim can win, and its coupon [waits for its row](../ledger.md#rejected-rows).",
 }
 
 

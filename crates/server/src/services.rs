@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, anyhow, bail};
+use dibs_api::hazards::Hazard;
 use dibs_audit::audit;
 use dibs_backup::Conversion;
 use dibs_broker::Broker;
@@ -99,6 +100,11 @@ impl Services {
         memory::adopt_shared(&flow, &config)?;
         cluster.iter().for_each(|cluster| cluster.attach(&flow));
         tokio::spawn(watch_clock(flow.clone(), stopped.clone()));
+        if let Some(table) = &config.coupon_table
+            && config.strictness.rejects(Hazard::UserIdRejected)
+        {
+            flow.check_users_against(ledger.clone(), table.clone());
+        }
         let taking_over = start_issuing(&flow, &ledger, heartbeat.clone(), &config, stopped.clone()).await?;
         let (broker, kafka) = start_broker(store, cluster.as_ref(), &config).await?;
         let in_database = cluster.as_ref().and_then(SharedLog::database);

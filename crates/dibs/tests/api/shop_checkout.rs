@@ -1,10 +1,13 @@
 //! A shop that uses coupons in its own table, without telling Dibs. No way of giving a unit back sells a used one again.
 
+mod advice;
+mod cancelled_wins;
 mod changes;
 mod extensions;
 mod grants;
 mod histories;
 mod keys;
+mod repairs;
 mod statuses;
 mod unmapped_use;
 mod versions;
@@ -66,6 +69,20 @@ struct Shop {
 }
 
 impl Shop {
+    /// The tables that Dibs computes from its log.
+    const LEDGER_TABLES: [&str; 10] = [
+        "coupons",
+        "campaigns",
+        "campaign_counts",
+        "outbox",
+        "windows",
+        "progress",
+        "log_identity",
+        "placed_coupons",
+        "waiting_coupons",
+        "withdrawn_coupons",
+    ];
+
     fn open(settings: &str) -> Shop {
         Shop::open_with("", settings)
     }
@@ -117,6 +134,43 @@ impl Shop {
             as_customer(&self.api(), user, &format!("{sale}/claims")).expect_status(201)["code"].take();
         self.api().advance(0);
         code.as_str().unwrap().to_owned()
+    }
+
+    /// Lets the table reject all new rows, as after a migration that has added a required column.
+    fn reject_rows(&self) {
+        self.run("CREATE TRIGGER IF NOT EXISTS rejection BEFORE INSERT ON wallet BEGIN SELECT RAISE(ABORT, 'no channel'); END");
+    }
+
+    /// Lets the table accept rows again, and waits until no coupon waits.
+    #[track_caller]
+    fn repair(&self) {
+        self.run("DROP TRIGGER IF EXISTS rejection");
+        wait_until("no coupon waits", || {
+            (self.number("SELECT count(*) FROM waiting_coupons") == 0).then_some(())
+        });
+    }
+
+    fn rebuild_ledger(&mut self) {
+        self.server.stop();
+        self.replace_tables(|_| String::new());
+        self.server = Shop::start(&self.folder);
+    }
+
+    /// Empties each table of a stopped server's ledger, and runs the statement that fills it.
+    fn replace_tables(&self, fill: impl Fn(&str) -> String) {
+        for table in Shop::LEDGER_TABLES {
+            self.connection.execute_batch(&format!("DELETE FROM {table}; {}", fill(table))).unwrap();
+        }
+        // Without this mark, a test clock takes the shop's rows for real ones.
+        self.connection
+            .execute_batch("CREATE TABLE IF NOT EXISTS test_server AS SELECT 'test' AS installation")
+            .unwrap();
+    }
+
+    #[track_caller]
+    fn expect_quiet_status(&self) {
+        let status = run_dibs(&["status", "--url", &self.server.url(), "--admin-key", ADMIN_KEY]);
+        assert!(status.status.success(), "{status:?}");
     }
 
     fn check_out(&self, shape: &Shape, sale: &str, user: &str) -> bool {

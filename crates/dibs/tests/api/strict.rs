@@ -1,6 +1,7 @@
 //! Each hazard warns, is rejected in strict mode, and goes away with its suggested line or with `accept`.
 
 mod campaigns;
+mod claims;
 mod servers;
 
 use dibs_api::hazards::{Hazard, Scope};

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, path::PathBuf};
 
+use dibs_api::hazards::LATEST_LEVEL;
 use dibs_flow::FlowConfig;
 use dibs_http::Timeouts;
 use dibs_ledger::ServerOptions;
@@ -258,7 +259,8 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_PARTITIONS", value_name = "N", help_heading = "Data")]
     pub partitions: Option<u32>,
 
-    /// Maximum number of coupons written to the ledger per second, such as 500/s, or "unlimited" [default: unlimited]
+    /// Maximum number of coupons written to the ledger per second, such as 500/s, or "unlimited". A draw writes all its
+    /// winners at once [default: unlimited]
     #[arg(long, env = "DIBS_ISSUE_RATE", value_name = "N/s", help_heading = "Ledger")]
     #[serde(default, deserialize_with = "unquoted_text")]
     pub issue_rate: Option<String>,
@@ -296,9 +298,10 @@ pub struct ServerSettings {
     #[serde(skip)]
     pub displace: bool,
 
-    /// With 1, reject dangerous settings and campaigns instead of warning about them. Use it in production. The data directory
-    /// remembers it [default: 0]
-    #[arg(long, env = "DIBS_STRICT", value_name = "LEVEL", help_heading = "Safety")]
+    /// With 1, reject dangerous settings and campaigns instead of warning about them. With 2, also reject user IDs that your coupon
+    /// table cannot hold. Use 2 in production. The data directory remembers it [default: 0]
+    #[arg(long, env = "DIBS_STRICT", value_name = "LEVEL", value_parser = parse_level, help_heading = "Safety")]
+    #[serde(default, deserialize_with = "deserialize_level")]
     pub strict: Option<u8>,
 
     /// Allow these hazards, for the server and all campaigns. Each warning ends with the name of its hazard
@@ -521,4 +524,14 @@ impl ServerSettings {
             .extend(secrets.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name.to_owned()));
         different
     }
+}
+
+/// Reads the level of `strict`. A switch such as `true` would mean more after each upgrade, so it is rejected.
+fn parse_level(text: &str) -> Result<u8, String> {
+    text.parse().map_err(|_| format!("strict needs a number. Write strict = {LATEST_LEVEL} (--strict {LATEST_LEVEL}), or 0 to turn it off"))
+}
+
+fn deserialize_level<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<u8>, D::Error> {
+    let given = serde_json::Value::deserialize(deserializer)?;
+    parse_level(&given.to_string()).map(Some).map_err(serde::de::Error::custom)
 }

@@ -11,11 +11,11 @@ use serde_json::json;
 use crate::check_name::CheckName;
 
 /// The highest level of `strict`. The list of a released level is fixed, so a new hazard needs a new one.
-pub const LATEST_LEVEL: u8 = 1;
+pub const LATEST_LEVEL: u8 = 2;
 
 names! {
-    /// What a hazard stops in strict mode: a start or a reload, or the write of a campaign.
-    Scope { Server = "server", Campaign = "campaign" }
+    /// What a hazard stops in strict mode: a start or a reload, the write of a campaign, or a claim.
+    Scope { Server = "server", Campaign = "campaign", Claim = "claim" }
 }
 
 /// The definition of a hazard.
@@ -105,17 +105,17 @@ hazards! {
         "Set `\"data\": {\"FIELD\": VALUE}` (--data). Only if such campaigns should never get rows, set skip_without_data = true in the mapping."
     KeyRepeats("key_repeats", 1, Campaign, Some(CheckName::CouponTable))
         "A user can win two coupons with the same key in your coupon table, and the second gets no row."
-        "Set `\"per_user_limit\": 1`, or add code or rank to the key, in the table and in the mapping."
+        "Set `\"per_user_limit\": 1`, or add code or rank to the key. See \"Change the key\" in docs/ledger.md."
     KeyRepeatsAfterCancel("key_repeats_after_cancel", 1, Campaign, Some(CheckName::CouponTable))
         "A user who wins again after a cancellation or a return gets no row in your coupon table, because the first has its key."
-        "Set `\"claim_again_after_cancel\": false`, and do not set unused_coupons to return. Or add code or rank to the key, in the \
-         table and in the mapping."
+        "Set `\"claim_again_after_cancel\": false`, and do not set unused_coupons to return. Or add code or rank to the key. See \
+         \"Change the key\" in docs/ledger.md."
     KeyShared("key_shared", 1, Campaign, Some(CheckName::CouponTable))
         "A coupon of another campaign can have the same key in your coupon table, and the second gets no row."
-        "Give this campaign its own policy with `\"data\": {\"FIELD\": VALUE}`, or add campaign to the key."
+        "Give this campaign its own policy with `\"data\": {\"FIELD\": VALUE}`, or add campaign to the key. See \"Change the key\" in docs/ledger.md."
     RowsExist("rows_exist", 1, Campaign, Some(CheckName::CouponTable))
         "Your coupon table already has rows with this campaign's key, such as its policy id. Their owners would win stock, and get no new row."
-        "Use a new policy with `\"data\": {\"FIELD\": VALUE}`, or see \"Move a running policy\" in docs/ledger.md. In a test, delete the rows first."
+        "Use a new policy with `\"data\": {\"FIELD\": VALUE}`, or see \"Move a running policy\" in docs/ledger.md."
     RowsRejected("rows_rejected", 1, Campaign, Some(CheckName::CouponTable))
         "The coupons of this campaign do not fit a column of your coupon table, so winners can get no row."
         "Change the campaign or that column."
@@ -137,6 +137,10 @@ hazards! {
     NeverErased("never_erased", 1, Campaign, None)
         "The campaign has no end, so erase_after_days never erases its user ids."
         "Set `\"closes_at\": \"TIME\"` (--closes-at)."
+
+    UserIdRejected("user_id_rejected", 2, Claim, None)
+        "A user id does not fit the type or the length of its column in your coupon table. Its win would take a unit, and get no row."
+        "Send the id that your table has for the member, such as its number and not its login name. After widening the column, restart Dibs."
 }
 
 impl Hazard {
@@ -242,7 +246,7 @@ impl Strictness {
 pub fn explain_rejection(scope: Scope, sentences: impl Iterator<Item = String>, example: Hazard) -> String {
     let (list, name) = (json!([example]), example.info().name);
     let (subject, line) = match scope {
-        Scope::Server => ("these settings", format!("accept = {list}")),
+        Scope::Server | Scope::Claim => ("these settings", format!("accept = {list}")),
         Scope::Campaign => ("this campaign", format!("\"accept\": {list}")),
     };
     let items: String = sentences.flat_map(|sentence| ["\n  - ".to_owned(), sentence]).collect();

@@ -155,6 +155,13 @@ pub(crate) fn outcome_of(reply: &Reply) -> Outcome {
     }
 }
 
+/// Why the server rejects the user ID of a claim, if it does.
+pub(crate) fn rejection_of_user(body: &[u8]) -> Option<String> {
+    let problem: serde_json::Value = serde_json::from_slice(body).ok()?;
+    let is_about_user = problem["type"] == "urn:dibs:problem:invalid_request" && problem["field"] == "user";
+    is_about_user.then(|| problem["detail"].as_str().unwrap_or_default().to_owned())
+}
+
 fn is_not_eligible(body: &[u8]) -> bool {
     serde_json::from_slice(body)
         .is_ok_and(|json: serde_json::Value| json["type"] == "urn:dibs:problem:not_eligible")

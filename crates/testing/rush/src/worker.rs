@@ -15,7 +15,7 @@ use crate::refusal::Refusal;
 use crate::reply::Reply;
 use crate::state::{Rush, STOP_CHECK_INTERVAL, answer};
 use crate::tally::{Pressed, Tally, Win, lock};
-use crate::wire::{ClaimRequests, WinJson, outcome_of};
+use crate::wire::{ClaimRequests, WinJson, outcome_of, rejection_of_user};
 
 /// A worker with this many waiting retries takes no new attempt.
 const MAX_WAITING_RETRIES: usize = 64;
@@ -233,6 +233,13 @@ impl Worker {
                 if selections.is_some_and(|selections| selections.are_eligible() != Some(true)) =>
             {
                 self.rush.record_answer(user, answer::BARRED);
+            }
+            Outcome::Unexpected if let Some(why) = rejection_of_user(&reply.body) => {
+                lock(&self.tally).add_unexpected(|| {
+                    format!(
+                        "change --user-prefix, to '' if your user IDs are numbers. The server says: {why}"
+                    )
+                });
             }
             Outcome::Unexpected | Outcome::UnknownCampaign | Outcome::LimitReached | Outcome::NotEligible => {
                 lock(&self.tally).add_unexpected(|| {

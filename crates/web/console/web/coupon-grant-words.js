@@ -53,7 +53,7 @@ const words = {
         '대기 중인 고객이 있습니다. 그래도 발급하려면 ‘대기 중인 고객보다 먼저 발급합니다’를 선택해 주세요.',
       limit_reached: '이 고객은 이미 1인 한도만큼 받았습니다. 번호를 바꾸려면 그 쿠폰을 재발급해 주세요.',
       row_exists:
-        '쇼핑몰 쿠폰 테이블에는 이 이벤트의 쿠폰을 고객당 한 장만 저장할 수 있어 같은 고객에게 다시 발급할 수 없습니다. 쇼핑몰에서 기존 쿠폰을 직접 수정하거나, 개발 담당자에게 테이블의 키와 유니크 인덱스에 쿠폰 번호를 추가해 달라고 요청해 주세요.',
+        '쇼핑몰 쿠폰 테이블에는 이 이벤트의 쿠폰을 고객당 한 장만 저장할 수 있어 같은 고객에게 다시 발급할 수 없습니다. 다른 이벤트의 쿠폰을 발급해 주세요.',
       row_refused:
         '쇼핑몰 쿠폰 테이블에 저장할 수 없어 발급하지 않았습니다. 고객 ID가 쇼핑몰의 회원 ID와 같은지 확인해 주세요. ID가 맞다면 개발 담당자에게 테이블의 제약 조건을 확인해 달라고 요청해 주세요.',
       ledger_unavailable:
@@ -64,7 +64,7 @@ const words = {
       unconfirmed: '아직 확정되지 않은 당첨이라 재발급할 수 없습니다.',
       stock_limit: '이 이벤트에서 만들 수 있는 쿠폰 번호를 모두 썼습니다. 새 이벤트를 만들어 주세요.',
       in_use:
-        '이미 사용한 쿠폰이라 재발급할 수 없습니다. 사용한 적이 없다면 개발팀에 쿠폰 테이블 설정을 문의해 주세요.',
+        '이미 사용했거나 쇼핑몰이 만료 처리한 쿠폰이라 재발급할 수 없습니다. 둘 다 아니라면 개발팀에 쿠폰 테이블 설정을 문의해 주세요.',
       no_such_win: '이미 취소된 쿠폰입니다. 화면을 새로고침해 주세요.',
       closed: '쿠폰 사용 기한이 지났습니다. 기한을 먼저 연장해 주세요.',
       recalled: '쿠폰을 회수한 이벤트에서는 발급할 수 없습니다.',
@@ -122,7 +122,7 @@ const words = {
       passes_waitlist: 'Other customers are waiting. To grant the coupon anyway, select “Pass the waitlist”.',
       limit_reached: 'This customer has reached the limit for one person. For a new code, replace their coupon.',
       row_exists:
-        'The shop’s table has one coupon of this event for each customer, so this one cannot get another. Change the coupon in the shop, or ask a developer to add the code to the table’s key and unique index.',
+        'The shop’s table has one coupon of this event for each customer, so this one cannot get another. Issue a coupon of another event instead.',
       row_refused:
         'The shop’s table cannot store this coupon, so none was issued. Check that the user id is the shop’s member id. If it is, ask a developer to check the table’s constraints.',
       ledger_unavailable: 'The shop’s database cannot be checked, so no coupon can be issued now. Try again later.',
@@ -132,7 +132,7 @@ const words = {
       unconfirmed: 'This win is not confirmed yet, so it cannot be replaced.',
       stock_limit: 'This event has used all its possible codes. Create a new event.',
       in_use:
-        'This coupon has been used, so it cannot be replaced. If it is unused, ask your developers to check the coupon table.',
+        'This coupon has been used, or your shop has expired it, so it cannot be replaced. If neither is true, ask your developers to check the coupon table.',
       no_such_win: 'This coupon is already cancelled. Reload the page.',
       closed: 'The coupons of this event have expired. Extend their validity first.',
       recalled: 'The coupons of this event were recalled, so none can be granted.',

@@ -40,6 +40,7 @@ const ko = {
   open_on_days_off: () => '회차가 쉬는 요일에도 계속 열려 있습니다. ‘자정이 지나도 다음 회차까지 열기’를 꺼 주세요.',
   periods_shifted: () => '일정을 이렇게 바꾸면 일별·주별 한도가 초기화되는 시점이 달라집니다.',
   never_erased: () => '끝나지 않는 이벤트라 보관 기간이 지나도 고객 ID가 파기되지 않습니다. 종료 시각을 정해 주세요.',
+  user_id_rejected: () => '고객 ID가 쇼핑몰 쿠폰 테이블에 맞지 않아 쿠폰을 저장할 수 없습니다. 개발팀에 문의해 주세요.',
 };
 
 /** @type {Sentences} */
@@ -77,6 +78,8 @@ const en = {
   open_on_days_off: () => 'A round stays open on the days off. Turn off “Stay open past midnight”.',
   periods_shifted: () => 'With this schedule, a limit per day or week resets at other times.',
   never_erased: () => 'The event never ends, so its customer IDs are never erased. Set a closing time.',
+  user_id_rejected: () =>
+    'A user id does not fit your coupon table, so its coupon cannot be stored. Ask your developers.',
 };
 
 /** Returns nothing for a hazard of a newer server.

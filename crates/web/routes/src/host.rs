@@ -86,6 +86,12 @@ impl Host {
         self.coupon_table.as_ref().filter(|table| !table.skips(&spec.data))
     }
 
+    /// Whether the rows of this campaign can show what the log does not know: a use, or that the shop has expired them.
+    pub(crate) fn reads_rows_of(&self, spec: &CampaignSpec) -> bool {
+        self.table_of(spec)
+            .is_some_and(|table| table.checkout != Checkout::Dibs || table.has_expired_status())
+    }
+
     /// Where the coupons of this campaign are used.
     pub(crate) fn checkout_of(&self, spec: &CampaignSpec) -> Checkout {
         self.table_of(spec).map_or(Checkout::Dibs, |table| table.checkout)

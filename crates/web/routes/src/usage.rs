@@ -1,7 +1,7 @@
 //! The one answer to "is this coupon used?" (docs/decisions/0046).
 //!
 //! The log has the response, unless the shop uses coupons in its own table. Then the row of each coupon that the log knows as
-//! unused decides. A row that cannot be read gives [`Usage::Unknown`](dibs_flow::rows::Usage::Unknown).
+//! unused decides. Rows also tell which coupons the shop has marked as expired. A row that cannot be read gives [`Usage::Unknown`].
 
 use std::{
     collections::VecDeque,
@@ -12,7 +12,7 @@ use std::{
 use dibs_decide::{Campaign, Status, Win};
 use dibs_flow::{
     now,
-    rows::{Checkout, Coupon, Reading, current_row},
+    rows::{Checkout, Coupon, Reading, Usage, current_row},
 };
 use dibs_model::{Rank, Timestamp};
 use tokio::{
@@ -131,10 +131,9 @@ impl Scanner {
 }
 
 impl RouteState {
-    /// The coupon of a win, if its row decides whether it is used.
+    /// The coupon of a win, if its row decides whether it is used or expired.
     pub(crate) fn coupon_to_read(&self, campaign: &Campaign, win: &Win<'_>) -> Option<Coupon> {
-        let is_in_table =
-            win.status == Status::Won && self.host.checkout_of(campaign.spec()) != Checkout::Dibs;
+        let is_in_table = win.status == Status::Won && self.host.reads_rows_of(campaign.spec());
         let partition = || self.flow.partition(campaign.id().as_str()).number;
         is_in_table.then(|| current_row(campaign, win.rank, partition(), self.flow.codes()))?
     }
@@ -206,20 +205,22 @@ impl RouteState {
             if is_throttled { app.flow.throttle_read(read).await } else { read.await }
         });
         let readings = read.await.unwrap_or_else(|error| Err(error.to_string()));
-        readings.inspect_err(|error| {
+        let readings = readings.inspect_err(|error| {
             tracing::warn!(error, "the coupon table cannot be read, so uses are unknown")
-        })
+        })?;
+        let has_uses = self.host.coupon_table.as_ref().is_some_and(|table| table.checkout != Checkout::Dibs);
+        Ok(if has_uses { readings } else { readings.into_iter().map(without_use).collect() })
     }
 
     /// The uses of a whole campaign. A scan that outlasts [`WAIT`] goes on for later requests, and this one gets the previous scan.
     pub(crate) async fn uses_of(self: &Arc<RouteState>, id: &str) -> Uses {
-        let checkout = self
+        let reads_rows = self
             .flow
             .partition(id)
             .state()
             .campaign(id)
-            .map(|campaign| self.host.checkout_of(campaign.spec()));
-        if checkout.is_none_or(|checkout| checkout == Checkout::Dibs) {
+            .is_some_and(|campaign| self.host.reads_rows_of(campaign.spec()));
+        if !reads_rows {
             return Uses::InLog;
         }
         let (asked, scanner) = (Instant::now(), self.table_reads.scanner(id));
@@ -273,6 +274,14 @@ impl RouteState {
             }
         }
         Some(Scan { readings, at, started, took: started.elapsed() })
+    }
+}
+
+/// What a row adds to the log if coupons are used through Dibs. Its status can lag behind a redemption, so only an expiry counts.
+fn without_use(reading: Reading) -> Reading {
+    match reading.usage {
+        Usage::Expired => reading,
+        _ => Reading { usage: Usage::Unused, used_at: None, ..reading },
     }
 }
 

@@ -128,3 +128,43 @@ fn an_unreadable_table_rejects_an_extension_of_expired_coupons_but_no_other_chan
     change(json!({"valid_days": 9})).expect_problem(503, "ledger_unavailable");
     change(json!({"title": "Spring"})).expect_status(200);
 }
+
+#[test]
+fn a_marked_row_stays_expired_if_coupons_are_redeemed_through_dibs() {
+    let shop = Shop::open_with("ends INT,", &format!("{}\n{EXPIRY}", STATUS.replace("used =", "redeemed =")));
+    shop.create(&json!({"id": "c", "stock": 2, "valid_days": 1}));
+    let [kim, lee] = ["kim", "lee"].map(|user| format!("/v1/coupons/{}", shop.win("c", user)));
+    let redeem = |coupon: &str| shop.api().post(&format!("{coupon}/redeem"), &json!({"by": "till"}));
+    let row_expiry = || shop.number("SELECT ends FROM wallet WHERE member = 'kim'");
+    shop.api().advance(2 * DAY);
+    shop.run("UPDATE wallet SET state = 'EXPIRED' WHERE member = 'kim'");
+    let before = row_expiry();
+
+    assert_eq!(counts(&shop, "change", &json!({"valid_days": 8})), json!(["stay_expired", 1, 1]));
+    assert_eq!(row_expiry(), before);
+    for view in [shop.get("campaigns/c/claims/kim"), shop.api().get_as_admin(&kim).json()] {
+        assert_eq!(view["has_ended"], true, "{view}");
+    }
+    redeem(&kim).expect_problem(410, "coupon_expired");
+    redeem(&lee).expect_status(200);
+    assert_eq!(shop.audit()["named"], json!([]));
+
+    shop.run("UPDATE wallet SET state = 'ISSUED' WHERE member = 'kim'");
+    assert_eq!(counts(&shop, "change?dry_run=true", &json!({"valid_days": 9})), json!(["extension", 1, 0]));
+    counts(&shop, "change", &json!({"valid_days": 9}));
+    assert_eq!(row_expiry(), before + 8 * DAY * 1_000);
+    redeem(&kim).expect_status(200);
+}
+
+#[test]
+fn a_late_event_may_have_the_extended_expiry_but_no_later_one() {
+    let shop = Shop::open(STATUS);
+    shop.create(&json!({"id": "c", "stock": 1, "valid_days": 1}));
+    shop.reject_rows();
+    shop.win("c", "kim");
+    counts(&shop, "change", &json!({"valid_days": 2}));
+    shop.repair();
+    assert_eq!(shop.audit()["named"], json!([]));
+    shop.run("UPDATE outbox SET payload = json_set(payload, '$.valid_until', (payload ->> 'valid_until') + 1) WHERE type = 'issued'");
+    assert_eq!(shop.audit()["differences"], 1);
+}

@@ -144,7 +144,16 @@ fn one_message_lists_all_hazards_and_an_unknown_name_is_an_error() {
     setup.write("dibs.toml", "strict = 1");
     assert_eq!(named_in(&setup.fail_to_start(&[])), [Hazard::NoLogin, Hazard::NoAdminKey]);
     assert!(setup.fail_to_start(&["--strict=0", "--accept=no_logins"]).contains("is no hazard"));
-    assert!(setup.fail_to_start(&["--strict=2"]).contains("knows only"));
+    assert!(setup.fail_to_start(&["--strict=3"]).contains("knows only"));
+}
+
+#[test]
+fn a_switch_in_place_of_the_level_names_the_number_to_write() {
+    let setup = Setup::new();
+    assert!(setup.fail_to_start(&["--strict=true"]).contains("strict = 2"));
+    setup.write("dibs.toml", "strict = true");
+    let message = setup.fail_to_start(&[]);
+    assert!(message.contains("strict = 2"), "{message}");
 }
 
 #[test]

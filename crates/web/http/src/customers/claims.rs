@@ -3,6 +3,7 @@
 use dibs_api::{
     Time,
     claims::{Waiting, values_of},
+    hazards::Hazard,
 };
 use std::{
     borrow::Cow,
@@ -229,10 +230,15 @@ impl<'a> ClaimRequest<'a> {
             params,
             has_rounds,
             ineligible,
+            user_misfit: app.flow.user_misfit(id, &self.user).map(|why| Box::new(reject_user(&why))),
             trace: self.trace.map(Box::new),
             ignored: self.ignored,
         })
     }
+}
+
+fn reject_user(misfit: &str) -> Problem {
+    Problem::invalid(format!("{misfit} [{}]", Hazard::UserIdRejected.info().name)).field("user")
 }
 
 /// Finds the win of an idempotency key at the end of the log. Another node may have answered the first attempt.
@@ -256,6 +262,8 @@ pub(crate) struct CheckedClaim {
     has_rounds: bool,
     /// Why its facts do not qualify. It is rejected, unless it is a retry of a win.
     ineligible: Option<Box<Problem>>,
+    /// Why the shop's table cannot hold its user id. It is rejected too, unless it is a retry.
+    user_misfit: Option<Box<Problem>>,
     trace: Option<Box<Trace>>,
     ignored: Vec<String>,
 }
@@ -272,6 +280,7 @@ impl CheckedClaim {
     /// Waits for the verdict, records the attempt, and returns the response.
     pub(crate) async fn submit(&mut self, app: &App, arrival: Arrival) -> Result<Reply, Problem> {
         let ineligible = self.ineligible.take();
+        let user_misfit = self.user_misfit.take();
         let (id, claim, actor) = self.parts();
         let partition = app.flow.partition(id);
         if let Some(problem) = ineligible {
@@ -279,6 +288,13 @@ impl CheckedClaim {
             drop(arrival);
             let rank = Box::pin(find_win_of_key(app, id, claim.user, claim.key)).await?.ok_or(*problem)?;
             return Ok(refused(app, id, claim, Verdict::AlreadyWon { rank }, None)?.ignoring(&self.ignored));
+        }
+        if let Some(problem) = user_misfit {
+            drop(arrival);
+            // Another node may have answered the first attempt.
+            Box::pin(partition.catch_up()).await?;
+            let verdict = partition.verdict_of_retry(id, claim).ok_or(*problem)?;
+            return Ok(refused(app, id, claim, verdict, None)?.ignoring(&self.ignored));
         }
         let arrived = app.presses.as_ref().map(|_| now_us() - arrival.at.elapsed().as_micros() as i64);
         let outcome = match self.trace.as_deref().cloned() {

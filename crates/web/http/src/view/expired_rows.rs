@@ -20,7 +20,7 @@ fn read_note(settings: &Settings, name: &str) -> BTreeMap<Rank, i64> {
 }
 
 /// The expiry that a coupon has kept, if an extension has left its row as it was.
-pub(super) fn expiry(settings: &Settings, campaign: &str, rank: Rank) -> Option<Timestamp> {
+pub fn expiry(settings: &Settings, campaign: &str, rank: Rank) -> Option<Timestamp> {
     read_note(settings, &note_name(campaign, rank)).get(&rank).copied().map(Timestamp)
 }
 

@@ -160,7 +160,7 @@ impl Problem {
                 problem.detail("its result must not change any more. Try again after the draw")
             }
             Verdict::InUse => problem.detail(
-                "it is redeemed, or its row in your coupon table is used, is gone, or cannot show a cancellation",
+                "it is redeemed, or its row in your coupon table is used, expired or gone, or cannot show a cancellation",
             ),
             Verdict::HoldLimit { at } => {
                 problem.detail(format!("it must be confirmed by {} at the latest", dibs_api::Time(at)))

@@ -24,7 +24,7 @@ use crate::{
     RouteState,
     caller::access::Caller,
     usage::WAIT,
-    view,
+    view::{self, expired_rows},
     wire::{
         extract::{Body, Path, Peer, Query, idempotency_key, parse},
         problem::{Problem, ProblemType},
@@ -95,13 +95,22 @@ async fn check_table(app: &Arc<RouteState>, id: &CampaignId, rank: Rank) -> Resu
         let state = partition.state();
         let campaign = state.campaign(id.as_str()).expect("a found campaign exists");
         let checkout = app.host.checkout_of(campaign.spec());
-        if checkout == Checkout::Dibs
-            || campaign.win_by_rank(rank).is_none_or(|win| win.status != Status::Won)
-        {
+        if campaign.win_by_rank(rank).is_none_or(|win| win.status != Status::Won) {
             return Ok(None);
         }
         (checkout, campaign.refuse_redemption(rank, now().max(state.now())))
     };
+    if checkout == Checkout::Dibs {
+        // An extension leaves a row that the shop has expired as it is. Its note says so without a call to the database.
+        let kept_expiry = expired_rows::expiry(app.flow.settings(), id.as_str(), rank);
+        return match kept_expiry {
+            Some(at) if at <= now() && refusal.is_none() => {
+                Err(Problem::new(ProblemType::CouponExpired)
+                    .with(|members| members.valid_until = Some(Time(at))))
+            }
+            _ => Ok(None),
+        };
+    }
     if checkout == Checkout::Shop {
         return refusal.map(Some).ok_or_else(|| {
             Problem::new(ProblemType::CheckoutInShop).detail(
@@ -244,22 +253,17 @@ pub(crate) async fn cancel(write: Arc<Write>) -> Result<Plan, Problem> {
     let (user, status) = win.expect("a found win exists");
     let command =
         Command::Cancel { user: user.into(), rank: Some(rank), key: "".into(), by: Some(Canceller::Staff) };
-    let refuse = |write: &Write, refusal: Option<Verdict>| {
-        refusal.map_or(Ok(()), |refusal| Err(write.app.with_cancellation_obstacle(Problem::verdict(refusal))))
-    };
     let trial = {
         let (write, id, refusal) = (write.clone(), id.clone(), write.foresee(id.as_str(), &command)?);
         async move {
-            refuse(&write, refusal)?;
+            reject_cancellation(&write.app, &id, rank, refusal).await?;
             if write.campaign(id.as_str(), |campaign| is_being_replaced(campaign, rank))? {
                 return Err(Problem::new(ProblemType::CancellationPending));
             }
             view::check_not_replaced(&write.app, &write.caller, id.as_str(), rank)?;
-            refuse(
-                &write,
-                (status == Status::Won && is_kept_by_shop(&write.app, &id, rank).await?)
-                    .then_some(Verdict::InUse),
-            )?;
+            if status == Status::Won && is_kept_by_shop(&write.app, &id, rank).await? {
+                return Err(explain_in_use(&write.app, id.as_str(), rank).await);
+            }
             Ok(Done::of_json(shown(&write.app, &write.caller, &id, rank, None)))
         }
     };
@@ -274,12 +278,53 @@ pub(crate) async fn cancel(write: Arc<Write>) -> Result<Plan, Problem> {
                 })
                 .await?;
         }
-        refuse(&write, write.send(id.as_str(), &command).await?)?;
+        let refusal = write.send(id.as_str(), &command).await?;
+        reject_cancellation(&write.app, &id, rank, refusal).await?;
         view::check_not_replaced(&write.app, &write.caller, id.as_str(), rank)?;
         Ok(Done::of_json(shown(&write.app, &write.caller, &id, rank, Some(Verdict::Cancelled)))
             .changed(status != Status::Cancelled))
     });
     Ok(plan.forget_answer())
+}
+
+async fn reject_cancellation(
+    app: &Arc<RouteState>,
+    id: &CampaignId,
+    rank: Rank,
+    refusal: Option<Verdict>,
+) -> Result<(), Problem> {
+    match refusal {
+        None => Ok(()),
+        Some(Verdict::InUse) => Err(explain_in_use(app, id.as_str(), rank).await),
+        Some(other) => Err(Problem::verdict(other)),
+    }
+}
+
+/// Says why a coupon cannot be cancelled or replaced. `unredeem` helps only if the log has the use.
+pub(crate) async fn explain_in_use(app: &Arc<RouteState>, id: &str, rank: Rank) -> Problem {
+    let problem = Problem::verdict(Verdict::InUse);
+    let coupon = written_row(app, id, rank);
+    let is_redeemed = app
+        .flow
+        .partition(id)
+        .state()
+        .campaign(id)
+        .is_some_and(|campaign| campaign.redemption(rank).is_some());
+    let detail = if is_redeemed {
+        "the coupon is redeemed. Undo its use first, with unredeem"
+    } else {
+        match read_row(app, coupon).await.map(|reading| reading.usage) {
+            Ok(Usage::Used) => "your shop has used the coupon in its own table",
+            Ok(Usage::Expired) => {
+                "your shop has marked the coupon's row as expired, and Dibs leaves such a row as it is. Set that row's status back to \
+                 unused, and try again"
+            }
+            _ => {
+                "your coupon table does not show the coupon as unused. `dibs audit` lists what has happened to its row"
+            }
+        }
+    };
+    app.with_cancellation_obstacle(problem.detail(detail))
 }
 
 /// Whether the replacement of a coupon waits for the shop's table.

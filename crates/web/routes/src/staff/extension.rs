@@ -35,7 +35,7 @@ impl Extension {
         after: &CampaignSpec,
     ) -> Result<Extension, Problem> {
         let mut extension = Extension::default();
-        if has_same_expiries(before, after) {
+        if !after.moves_expiries_of(before) {
             return Ok(extension);
         }
         let now = now();
@@ -102,7 +102,7 @@ impl Extension {
             0 => (StatementKind::Extension, ""),
             _ => (
                 StatementKind::StayExpired,
-                " They have returned to the stock, or your shop has expired their rows. To extend such a row, reset its status first, and then set a later expiry.",
+                " They have returned to the stock, or your shop has expired their rows.",
             ),
         };
         let unknown = (unknown > 0).then_some(unknown);
@@ -132,13 +132,6 @@ impl Extension {
         let id = write.variable.clone();
         write.app.with_settings(move |settings| expired_rows::record(settings, &id, &self.rows)).await
     }
-}
-
-/// Whether two definitions certainly give each coupon the same expiry. The end of a round depends on further settings.
-fn has_same_expiries(before: &CampaignSpec, after: &CampaignSpec) -> bool {
-    !before.valid_for_round
-        && (before.validity, &before.valid_zone, &before.allotment)
-            == (after.validity, &after.valid_zone, &after.allotment)
 }
 
 /// The expiry that a definition gives to a win.

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use super::{campaigns::no_effect, codes};
 use crate::{
-    shop::checkout::{is_kept_by_shop, read_row, written_row},
+    shop::checkout::{explain_in_use, is_kept_by_shop, read_row, written_row},
     usage::WAIT,
     view::{self, WinView},
     wire::problem::{Problem, ProblemType},
@@ -38,7 +38,9 @@ pub(crate) async fn grant(write: Arc<Write>) -> Result<Plan, Problem> {
     });
     let is_new = !write.has_sent(&id, &command);
     if is_new {
-        write.foresee(&id, &command)?.map_or(Ok(()), |refusal| Err(explain(&id, refusal)))?;
+        if let Some(refusal) = write.foresee(&id, &command)? {
+            return Err(explain(&write, &grant, refusal).await);
+        }
         check_code_is_left(&write)?;
         check_key_is_free(&write, &user, &grant)?;
     }
@@ -75,7 +77,7 @@ async fn dry_run(write: Arc<Write>, replaced: Option<Rank>, preview: GrantResult
     if let Some(rank) = replaced
         && is_kept_by_shop(&write.app, &id, rank).await?
     {
-        return Err(write.app.with_cancellation_obstacle(explain(id.as_str(), Verdict::InUse)));
+        return Err(explain_in_use(&write.app, id.as_str(), rank).await);
     }
     Ok(Done::new(preview))
 }
@@ -171,8 +173,8 @@ fn check_key_is_free(write: &Write, user: &str, grant: &Grant) -> Result<(), Pro
     })?;
     if collides {
         return Err(Problem::new(ProblemType::RowExists).detail(
-            "your coupon table has one row for each user and campaign, and this user has a row already. Change that row in your \
-             shop, or add code or rank to the key of the table and to its unique index",
+            "your coupon table has one row for each user and campaign, and this user has had a coupon of this campaign. Grant \
+             one from another campaign, or see \"Change the key\" in docs/ledger.md",
         ));
     }
     Ok(())
@@ -190,7 +192,7 @@ async fn check_table_accepts(write: &Write, new: Coupon, replaced: Option<Rank>)
     let tried = timeout(WAIT, (app.host.try_rows)(old.into_iter().chain([new]).collect())).await;
     match tried.unwrap_or_else(|_| Err(format!("no response within {} s", WAIT.as_secs()))) {
         Ok(Some(reason)) => Err(Problem::new(ProblemType::RowRefused).detail(format!(
-            "{reason}. Nothing was changed. Check the user id, or change your coupon table"
+            "{reason}. Nothing was changed. Check that the user id is that of a member of your shop"
         ))),
         Err(why) => Err(Problem::new(ProblemType::LedgerUnavailable)
             .detail(format!("your coupon table cannot be checked, so nothing was granted: {why}"))),
@@ -214,11 +216,12 @@ async fn issue(write: &Write, command: &Command<'_>) -> Result<Rank, Problem> {
     }
     match verdict {
         Verdict::Granted { rank } => Ok(rank),
-        refusal => Err(write.app.with_cancellation_obstacle(explain(id, refusal))),
+        refusal => Err(explain(write, grant, refusal).await),
     }
 }
 
-fn explain(id: &str, refusal: Verdict) -> Problem {
+async fn explain(write: &Write, grant: &Grant, refusal: Verdict) -> Problem {
+    let id = &write.variable;
     let problem = Problem::verdict(refusal);
     match refusal {
         Verdict::SoldOut => problem.detail("no unit is free. To add one to the stock, use --add-unit (add_unit)"),
@@ -240,7 +243,7 @@ fn explain(id: &str, refusal: Verdict) -> Problem {
         Verdict::NoSuchWin => {
             problem.detail("there is no unused coupon with this rank, so no new coupon was issued")
         }
-        Verdict::InUse => problem.detail("a used coupon cannot be replaced. Undo its use first"),
+        Verdict::InUse if let Some(rank) = grant.replaces => explain_in_use(&write.app, id, rank).await,
         Verdict::Unconfirmed => problem.detail("a reservation cannot be replaced. Confirm or cancel it"),
         _ => problem,
     }

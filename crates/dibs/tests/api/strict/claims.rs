@@ -1,0 +1,109 @@
+//! Level 2 rejects a user id that the shop's table cannot hold.
+
+use std::fs;
+
+use dibs_api::hazards::{Hazard, Scope};
+use serde_json::json;
+use tempfile::TempDir;
+
+use super::{hazards_of, named_in};
+use crate::{
+    contract::Api,
+    intake::{KAFKA, Shop},
+    producer::message,
+    server::{ADMIN_KEY, Server, run_dibs},
+};
+
+const MAIL: &str = "kim@example.com";
+const MAPPING: &str = "table = 'wallet'\nkey = ['member', 'policy']\nskip_without_data = true\n\
+                       columns = { member = 'user', policy = 'data.policy' }";
+
+/// A data directory whose ledger has a table with numeric members.
+fn folder_with_table() -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    let ledger = rusqlite::Connection::open(folder.path().join("ledger.db")).unwrap();
+    ledger.execute_batch("CREATE TABLE wallet (member BIGINT, policy INT)").unwrap();
+    fs::write(folder.path().join("table.toml"), MAPPING).unwrap();
+    folder
+}
+
+fn start(folder: &TempDir, flags: &[&str]) -> Server {
+    let mapping = folder.path().join("table.toml");
+    let usual = ["--admin-key", ADMIN_KEY, "--accept=no_login", "--coupon-table", mapping.to_str().unwrap()];
+    let server = Server::start_in(folder.path(), &[&usual, flags].concat());
+    server.wait_for_ledger();
+    server
+}
+
+fn create(api: &Api<'_>) {
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 2, "data": {"policy": 1}})).expect_status(201);
+}
+
+#[test]
+fn an_id_that_does_not_fit_takes_no_unit() {
+    let folder = folder_with_table();
+    let server = start(&folder, &["--strict=2"]);
+    let api = Api::new(&server.address);
+    create(&api);
+    for user in [MAIL, "007", "100000000000000000001"] {
+        let rejection = api.claim("c", user).expect_problem(422, "invalid_request");
+        let detail = rejection["detail"].as_str().unwrap();
+        assert_eq!(rejection["field"], "user");
+        assert_eq!(named_in(detail), Vec::from_iter(hazards_of(Scope::Claim)));
+        assert!(detail.contains("a number without leading zeros") && detail.contains("restart"), "{detail}");
+    }
+
+    let claims = ["7", MAIL, "8"].map(|user| json!({"campaign": "c", "claim": {"user": user}}));
+    let batch = api.post("/v1/claims", &json!({ "claims": claims })).expect_status(200);
+    assert_eq!([0, 1, 2].map(|index| batch["results"][index]["status"].clone()), [201, 422, 201]);
+
+    api.post("/v1/campaigns", &json!({"id": "without-rows", "stock": 1})).expect_status(201);
+    api.claim("without-rows", MAIL).expect_status(201);
+}
+
+#[test]
+fn a_win_from_a_lower_level_or_an_accepted_hazard_keeps_its_answer() {
+    let accept = format!("--accept={}", Hazard::UserIdRejected.info().name);
+    for flags in [&["--strict=1"][..], &["--strict=2", &accept]] {
+        let folder = folder_with_table();
+        let mut server = start(&folder, flags);
+        create(&Api::new(&server.address));
+        let win = Api::new(&server.address).claim("c", MAIL).expect_status(201);
+        server.stop();
+
+        let server = start(&folder, &["--strict=2"]);
+        let api = Api::new(&server.address);
+        assert_eq!(api.claim("c", MAIL).expect_status(200)["code"], win["code"]);
+        api.claim("c", "lee@example.com").expect_problem(422, "invalid_request");
+    }
+}
+
+#[test]
+fn intake_dead_letters_an_id_that_does_not_fit() {
+    let folder = folder_with_table();
+    let mapping = folder.path().join("table.toml");
+    let flags = ["--strict=2", "--accept=no_login,no_admin_key", "--coupon-table", mapping.to_str().unwrap()];
+    let shop = Shop::on(Server::start_in(folder.path(), &[&KAFKA[..], &flags].concat()));
+    shop.server.wait_for_ledger();
+    shop.producer.create_topic("requests", 1);
+    shop.create("c", &json!({"data": {"policy": 1}}));
+    shop.producer.send("requests", [MAIL, "7"].map(message));
+    let status = shop.drain("c");
+    assert_eq!(shop.winners("c"), ["7"]);
+    assert_eq!(status["dead_lettered"], 1, "{status}");
+    assert!(status.to_string().contains("wallet.member"), "{status}");
+}
+
+#[test]
+fn a_load_test_names_the_flag_that_makes_its_ids_fit() {
+    let folder = folder_with_table();
+    let server = start(&folder, &["--strict=2"]);
+    create(&Api::new(&server.address));
+    let url = server.url();
+    let rush = ["rush", "--url", &url, "--admin-key", ADMIN_KEY, "--campaign", "c", "--users", "9"];
+    let rejected = run_dibs(&rush);
+    let printed = String::from_utf8_lossy(&[rejected.stdout, rejected.stderr].concat()).into_owned();
+    assert!(!rejected.status.success() && printed.contains("--user-prefix"), "{printed}");
+    let fitting = run_dibs(&[&rush[..], &["--user-prefix", ""]].concat());
+    assert!(fitting.status.success(), "{fitting:?}");
+}
