@@ -23,7 +23,7 @@ x-dibs: &dibs
     DIBS_GATE: redis://redis:6379
     DIBS_ADMIN_KEY: ${DIBS_ADMIN_KEY:?deploy/README.md explains how to create it}
     # For production, with a login or DIBS_BACKEND_ONLY: rejects dangerous settings and campaigns.
-    # DIBS_STRICT: 1
+    # DIBS_STRICT: 2
   secrets: [dibs-secret, ledger-password]
   depends_on:
     topics:

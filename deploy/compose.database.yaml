@@ -10,7 +10,7 @@ x-dibs: &dibs
     DIBS_SECRET_FILE: /run/secrets/dibs-secret
     DIBS_ADMIN_KEY: ${DIBS_ADMIN_KEY:?deploy/README.md explains how to create it}
     # For production, with a login or DIBS_BACKEND_ONLY: rejects dangerous settings and campaigns.
-    # DIBS_STRICT: 1
+    # DIBS_STRICT: 2
   secrets: [dibs-secret, ledger-password]
   # A copy of the log. A node makes it again if it is missing.
   volumes: [/var/lib/dibs]
