@@ -3,7 +3,7 @@ package shop;
 import io.dibs.Campaign;
 import io.dibs.Change;
 import io.dibs.Dibs;
-import io.dibs.RejectedException;
+import io.dibs.DibsException;
 import org.springframework.stereotype.Component;
 
 /** What the shop's admin page calls. */
@@ -13,9 +13,9 @@ record PolicyAdmin(Dibs dibs, CouponPolicies policies, MemberCoupons coupons) {
         long id = policies.save(policy).id;
         try {
             dibs.apply(Campaign.of("coupon-" + id, policy.totalQuantity).data("policy_id", id));
-        } catch (RejectedException invalid) {
+        } catch (DibsException failure) {
             policies.deleteById(id);
-            throw invalid;
+            throw failure;
         }
     }
 

@@ -2,13 +2,21 @@ package shop;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.mockito.ArgumentMatchers.any;
+import static org.mockito.Mockito.doThrow;
+import static org.mockito.Mockito.mock;
 
 import io.dibs.Campaign;
 import io.dibs.Change;
 import io.dibs.ClaimResult;
 import io.dibs.Dibs;
+import io.dibs.DibsException;
+import io.dibs.OutcomeUnknownException;
+import io.dibs.UnavailableException;
 import io.dibs.test.AutoConfigureDibs;
 import io.dibs.test.DibsTestServer;
+import java.io.IOException;
+import java.util.List;
 import org.junit.jupiter.api.Test;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.test.context.SpringBootTest;
@@ -34,6 +42,20 @@ class TableTest {
         CouponPolicy empty = new CouponPolicy();
         assertThatThrownBy(() -> admin.publish(empty)).hasMessageContaining("stock");
         assertThat(admin.policies().findById(empty.id)).isEmpty();
+    }
+
+    @Test
+    void an_outage_leaves_no_policy(@Autowired CouponPolicies policies, @Autowired MemberCoupons coupons) {
+        IOException down = new IOException("down");
+        for (DibsException failure : List.of(new UnavailableException(down), new OutcomeUnknownException("key", down))) {
+            Dibs dibs = mock(Dibs.class);
+            doThrow(failure).when(dibs).apply(any());
+            CouponPolicy policy = new CouponPolicy();
+            policy.totalQuantity = 5;
+
+            assertThatThrownBy(() -> new PolicyAdmin(dibs, policies, coupons).publish(policy)).isSameAs(failure);
+            assertThat(policies.findById(policy.id)).isEmpty();
+        }
     }
 
     @Test
