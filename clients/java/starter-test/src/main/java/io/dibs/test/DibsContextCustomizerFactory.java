@@ -4,6 +4,9 @@ import io.dibs.spring.DibsCustomizer;
 import java.util.List;
 import java.util.Map;
 import org.jspecify.annotations.Nullable;
+import org.springframework.beans.factory.support.BeanDefinitionRegistry;
+import org.springframework.beans.factory.support.RootBeanDefinition;
+import org.springframework.boot.sql.init.dependency.DependsOnDatabaseInitialization;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.core.env.MapPropertySource;
 import org.springframework.test.context.ContextConfigurationAttributes;
@@ -35,6 +38,15 @@ final class DibsContextCustomizerFactory implements ContextCustomizerFactory {
             context.getBeanFactory().registerSingleton("dibsTestServer", server);
             context.getBeanFactory().registerSingleton("dibsTestCustomizer",
                     (DibsCustomizer) dibs -> dibs.urls(() -> List.of(server.url())));
+            if (context.getBeanFactory() instanceof BeanDefinitionRegistry registry) {
+                RootBeanDefinition eager = new RootBeanDefinition(EagerMigrations.class);
+                eager.setLazyInit(false);
+                registry.registerBeanDefinition("dibsEagerMigrations", eager);
+            }
         }
     }
+
+    /** Makes migrations and scripts run before the server creates its tables, even with lazy initialisation. */
+    @DependsOnDatabaseInitialization
+    static final class EagerMigrations {}
 }

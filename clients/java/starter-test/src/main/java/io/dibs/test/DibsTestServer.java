@@ -78,15 +78,27 @@ public final class DibsTestServer {
             ServerSettings wanted = settings.get();
             if (running == null || !wanted.equals(runningSettings)) {
                 stop();
-                running = ServerProcess.findProgram().<RunningServer>map(program -> new ServerProcess(program, wanted))
-                        .orElseGet(() -> new ServerContainer(wanted));
+                running = launch(wanted);
                 runningSettings = wanted;
             }
             return running;
         }
     }
 
-    private static void stop() {
+    /** Runs a server only for the effect of its start on the database. */
+    static void startAndStop(ServerSettings settings) {
+        synchronized (LOCK) {
+            stop();
+            launch(settings).stop();
+        }
+    }
+
+    private static RunningServer launch(ServerSettings settings) {
+        return ServerProcess.findProgram().<RunningServer>map(program -> new ServerProcess(program, settings))
+                .orElseGet(() -> new ServerContainer(settings));
+    }
+
+    static void stop() {
         synchronized (LOCK) {
             RunningServer stopped = running;
             running = null;

@@ -12,20 +12,24 @@ import java.util.regex.Pattern;
 import javax.sql.DataSource;
 import org.jspecify.annotations.Nullable;
 import org.slf4j.LoggerFactory;
-import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.beans.factory.config.DestructionAwareBeanPostProcessor;
 import org.springframework.context.ApplicationListener;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.event.ContextRefreshedEvent;
 
 /** Starts the test server of a context as soon as its database is known. */
-final class ServerStarter implements BeanPostProcessor, ApplicationListener<ContextRefreshedEvent> {
+final class ServerStarter implements DestructionAwareBeanPostProcessor, ApplicationListener<ContextRefreshedEvent> {
     /** The server checks the table's columns only after it has found no real rows. */
     private static final Pattern TABLE_MISFIT = Pattern.compile("dibs: .*the coupon table .* cannot be written");
+    private static final List<String> SERVE = List.of("serve", "--test-clock");
+    private static final Map<String, String> ADMIN_KEY = Map.of("DIBS_ADMIN_KEY", DibsTestServer.KEY);
 
-    private final DibsTestServer server = new DibsTestServer(this::describe);
+    private final DibsTestServer server = new DibsTestServer(this::prepareStart);
     private final AutoConfigureDibs settings;
     private final ConfigurableApplicationContext context;
     private @Nullable Database database;
+    /** The schema that has passed the server's checks, but has lost the mark of a test database with the server's tables. */
+    private volatile @Nullable Schema unmarked;
 
     ServerStarter(AutoConfigureDibs settings, ConfigurableApplicationContext context) {
         this.settings = settings;
@@ -42,17 +46,34 @@ final class ServerStarter implements BeanPostProcessor, ApplicationListener<Cont
         boolean isWanted = settings.database() && (settings.dataSource().isEmpty() || settings.dataSource().equals(name));
         if (isWanted && database == null && bean instanceof DataSource source) {
             database = Database.of(source, context.getEnvironment());
+            Schema schema = new Schema(source);
+            boolean wasEmpty = schema.isEmpty();
             try {
-                server.reset();
-            } catch (IllegalStateException failure) {
-                if (!TABLE_MISFIT.matcher(failure.getMessage()).find()) {
-                    throw failure;
+                checkDatabase();
+            } finally {
+                // Flyway rejects a schema that has tables but no history. So an empty schema stays empty until the next start.
+                if (wasEmpty && !schema.isEmpty()) {
+                    DibsTestServer.stop();
+                    schema.dropTables();
+                    unmarked = schema;
                 }
-                // Hibernate may be about to replace the table of an earlier run. The next start reports a lasting failure.
-                LoggerFactory.getLogger(getClass()).debug("Dibs starts again after the schema is created", failure);
             }
         }
         return bean;
+    }
+
+    /** A context can fail after its scripts have added rows. Those must not look real to the next run. */
+    @Override
+    public void postProcessBeforeDestruction(Object bean, String name) {
+        Schema schema = unmarked;
+        if (schema != null && bean == schema.source() && !schema.isEmpty()) {
+            markDatabase();
+        }
+    }
+
+    @Override
+    public boolean requiresDestruction(Object bean) {
+        return bean instanceof DataSource;
     }
 
     @Override
@@ -62,9 +83,34 @@ final class ServerStarter implements BeanPostProcessor, ApplicationListener<Cont
         server.url();
     }
 
+    private void checkDatabase() {
+        try {
+            server.reset();
+        } catch (IllegalStateException failure) {
+            if (!TABLE_MISFIT.matcher(failure.getMessage()).find()) {
+                throw failure;
+            }
+            // Hibernate may be about to replace the table of an earlier run. The next start reports a lasting failure.
+            LoggerFactory.getLogger(getClass()).debug("Dibs starts again after the schema is created", failure);
+        }
+    }
+
+    /** A server without a coupon table marks the database as one for tests. Later servers then accept the rows of its scripts. */
+    private void markDatabase() {
+        DibsTestServer.startAndStop(new ServerSettings(SERVE, ADMIN_KEY, database));
+        unmarked = null;
+    }
+
+    private ServerSettings prepareStart() {
+        if (unmarked != null) {
+            markDatabase();
+        }
+        return describe();
+    }
+
     private ServerSettings describe() {
-        Map<String, String> environment = new HashMap<>(Map.of("DIBS_ADMIN_KEY", DibsTestServer.KEY));
-        List<String> arguments = new ArrayList<>(List.of("serve", "--test-clock"));
+        Map<String, String> environment = new HashMap<>(ADMIN_KEY);
+        List<String> arguments = new ArrayList<>(SERVE);
         if (database == null && !(settings.couponTable() + settings.dataSource()).isEmpty()) {
             throw new IllegalStateException("@AutoConfigureDibs needs the application's DataSource, but has found none so far");
         }
