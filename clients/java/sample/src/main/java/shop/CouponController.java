@@ -4,8 +4,8 @@ import io.dibs.ClaimResult;
 import io.dibs.Dibs;
 import io.dibs.OutcomeUnknownException;
 import io.dibs.UnavailableException;
-import java.security.Principal;
 import org.springframework.http.HttpStatus;
+import org.springframework.security.core.annotation.AuthenticationPrincipal;
 import org.springframework.web.bind.annotation.ExceptionHandler;
 import org.springframework.web.bind.annotation.PostMapping;
 import org.springframework.web.bind.annotation.ResponseStatus;
@@ -20,8 +20,8 @@ class CouponController {
     }
 
     @PostMapping("/coupons/welcome")
-    String claim(Principal member) {
-        ClaimResult result = dibs.claim("welcome", member.getName());
+    String claim(@AuthenticationPrincipal LoginMember member) {
+        ClaimResult result = dibs.claim("welcome", member.id());
         if (result instanceof ClaimResult.Rejected rejected) {
             return rejected.reason().name();
         }

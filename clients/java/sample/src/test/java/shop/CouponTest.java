@@ -34,7 +34,7 @@ class CouponTest {
         dibs.apply(Campaign.of("welcome", 100).data("policy_id", 17));
         ExecutorService threads = Executors.newFixedThreadPool(1_000);
         var results = LongStream.range(0, 1_000)
-                .mapToObj(id -> CompletableFuture.supplyAsync(() -> controller.claim(() -> "" + id), threads)).toList();
+                .mapToObj(id -> CompletableFuture.supplyAsync(() -> controller.claim(new LoginMember(id)), threads)).toList();
         var winners = LongStream.range(0, 1_000).filter(id -> results.get((int) id).join().equals("WON")).boxed().toList();
         threads.shutdown();
 

@@ -19,11 +19,11 @@ class MockTest {
 
     @Test
     void a_mock_returns_results_and_throws_failures() {
-        when(dibs.claim("welcome", "1")).thenReturn(new ClaimResult.Won(Win.of("welcome", "1", 1, "CODE")));
-        when(dibs.claim("welcome", "2")).thenThrow(new UnavailableException(new IOException("down")));
+        when(dibs.claim("welcome", 1)).thenReturn(new ClaimResult.Won(Win.of("welcome", "1", 1, "CODE")));
+        when(dibs.claim("welcome", 2)).thenThrow(new UnavailableException(new IOException("down")));
 
         CouponController controller = new CouponController(dibs);
-        assertThat(controller.claim(() -> "1")).isEqualTo("WON");
-        assertThatThrownBy(() -> controller.claim(() -> "2")).isInstanceOf(UnavailableException.class);
+        assertThat(controller.claim(new LoginMember(1))).isEqualTo("WON");
+        assertThatThrownBy(() -> controller.claim(new LoginMember(2))).isInstanceOf(UnavailableException.class);
     }
 }

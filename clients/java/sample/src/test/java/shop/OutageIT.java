@@ -7,8 +7,6 @@ import io.dibs.Campaign;
 import io.dibs.Dibs;
 import io.dibs.spring.DibsCustomizer;
 import jakarta.servlet.Filter;
-import jakarta.servlet.http.HttpServletRequest;
-import jakarta.servlet.http.HttpServletRequestWrapper;
 import java.io.Closeable;
 import java.io.IOException;
 import java.net.URI;
@@ -16,7 +14,6 @@ import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.nio.file.Path;
-import java.security.Principal;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -34,6 +31,11 @@ import org.springframework.beans.factory.annotation.Value;
 import org.springframework.boot.test.context.SpringBootTest;
 import org.springframework.boot.test.context.TestConfiguration;
 import org.springframework.context.annotation.Bean;
+import org.springframework.security.authentication.TestingAuthenticationToken;
+import org.springframework.security.config.annotation.web.builders.HttpSecurity;
+import org.springframework.security.core.context.SecurityContextHolder;
+import org.springframework.security.web.SecurityFilterChain;
+import org.springframework.security.web.authentication.AnonymousAuthenticationFilter;
 import org.springframework.web.servlet.function.RouterFunction;
 import org.springframework.web.servlet.function.RouterFunctions;
 import org.springframework.web.servlet.function.ServerResponse;
@@ -67,13 +69,16 @@ class OutageIT {
         }
 
         @Bean
-        Filter login() {
-            return (request, response, chain) -> chain.doFilter(new HttpServletRequestWrapper((HttpServletRequest) request) {
-                @Override
-                public Principal getUserPrincipal() {
-                    return () -> getParameter("member");
+        SecurityFilterChain login(HttpSecurity security) throws Exception {
+            Filter signIn = (request, response, chain) -> {
+                String id = request.getParameter("member");
+                if (id != null) {
+                    LoginMember member = new LoginMember(Long.parseLong(id));
+                    SecurityContextHolder.getContext().setAuthentication(new TestingAuthenticationToken(member, null));
                 }
-            }, response);
+                chain.doFilter(request, response);
+            };
+            return security.csrf(csrf -> csrf.disable()).addFilterBefore(signIn, AnonymousAuthenticationFilter.class).build();
         }
     }
 
