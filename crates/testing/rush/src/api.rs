@@ -38,7 +38,7 @@ pub enum ApiError {
         what: String,
         /// HTTP status.
         status: u16,
-        /// Start of the response body.
+        /// The problem, or the start of the response body.
         body: String,
     },
     /// The response does not match `docs/api.md`.
@@ -336,7 +336,19 @@ fn parse<T: DeserializeOwned>(what: &str, reply: &Reply) -> Result<T, ApiError> 
 }
 
 fn refused(what: &str, reply: &Reply) -> ApiError {
-    ApiError::Refused { what: what.to_owned(), status: reply.status, body: excerpt(&reply.body) }
+    ApiError::Refused { what: what.to_owned(), status: reply.status, body: describe_problem(&reply.body) }
+}
+
+/// The whole message of a problem, or the start of another body.
+fn describe_problem(body: &[u8]) -> String {
+    let problem: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
+    let (Some(kind), Some(detail)) = (problem["type"].as_str(), problem["detail"].as_str()) else {
+        return excerpt(body);
+    };
+    let name = kind.trim_start_matches("urn:dibs:problem:");
+    let advice =
+        if detail.contains("[data_missing]") { "\nFor `dibs rush`, that flag is --create-data" } else { "" };
+    format!("{name}: {detail}{advice}")
 }
 
 fn unreadable(what: &str, why: &serde_json::Error, reply: &Reply) -> ApiError {

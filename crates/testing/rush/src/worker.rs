@@ -237,7 +237,7 @@ impl Worker {
             Outcome::Unexpected if let Some(why) = rejection_of_user(&reply.body) => {
                 lock(&self.tally).add_unexpected(|| {
                     format!(
-                        "change --user-prefix, to '' if your user IDs are numbers. The server says: {why}"
+                        "change --user-prefix, to '' if your user IDs are numbers. If this run has created the campaign, use a new --campaign too. The server says: {why}"
                     )
                 });
             }

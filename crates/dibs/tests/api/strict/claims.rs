@@ -107,3 +107,24 @@ fn a_load_test_names_the_flag_that_makes_its_ids_fit() {
     let fitting = run_dibs(&[&rush[..], &["--user-prefix", ""]].concat());
     assert!(fitting.status.success(), "{fitting:?}");
 }
+
+#[test]
+fn a_load_test_prints_the_whole_rejection_of_its_campaign() {
+    let folder = folder_with_table();
+    fs::write(folder.path().join("table.toml"), MAPPING.replace("skip_without_data = true", "")).unwrap();
+    let server = start(&folder, &["--strict=2"]);
+    let url = server.url();
+    let rush = run_dibs(&[
+        "rush",
+        "--url",
+        &url,
+        "--admin-key",
+        ADMIN_KEY,
+        "--campaign",
+        "c",
+        "--create-stock",
+        "1",
+    ]);
+    let printed = String::from_utf8_lossy(&rush.stderr);
+    assert!(printed.contains("[data_missing]") && printed.contains("--create-data"), "{printed}");
+}
