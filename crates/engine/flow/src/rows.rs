@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use dibs_coupon::{CodeScheme, Codes};
 use dibs_decide::{Campaign, CampaignIndex, ChangeKind, Event, State, Status, Win};
-pub use dibs_ledger::{CampaignKeys, Checkout, Coupon, CouponTable, Reading, Usage};
+pub use dibs_ledger::{CampaignKeys, Checkout, Coupon, CouponTable, KEY_ADVICE, Reading, Usage};
 use dibs_ledger::{CampaignState, Change, CouponStatus, EventKind, Notes, OutboxRow, Renumbering, Repeat};
 use dibs_model::{
     ClaimParams, CodeSource, Grant, GrantReason, Keys, Offset, Rank, Terms, Timestamp, UnusedCoupons,
@@ -379,12 +379,14 @@ pub(crate) fn repeat_of(campaign: &Campaign, rank: Rank) -> Option<Repeat> {
     let compare = |other: Win<'_>| {
         let round = campaign.round_of(&other) == campaign.round_of(&win);
         let choice = campaign.has_same_choice(&other, &win);
-        Repeat { round, choice, both: round && choice }
+        let are_all_cancelled = !other.status.is_live();
+        Repeat { round, choice, both: round && choice, are_all_cancelled }
     };
     earlier.map(compare).reduce(|a, b| Repeat {
         round: a.round || b.round,
         choice: a.choice || b.choice,
         both: a.both || b.both,
+        are_all_cancelled: a.are_all_cancelled && b.are_all_cancelled,
     })
 }
 

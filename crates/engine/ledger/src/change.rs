@@ -308,6 +308,8 @@ pub struct Repeat {
     pub choice: bool,
     /// One of them has both.
     pub both: bool,
+    /// All of them are cancelled, so they may have no row in the shop's table.
+    pub are_all_cancelled: bool,
 }
 
 #[cfg(test)]

@@ -52,8 +52,8 @@ pub use any::{AnyLedger, ServerOptions};
 pub use audit::{WINDOW_OFFSETS, Window, coupon_hash, window_start};
 pub use change::{Change, Lease, LedgerBatch, MAX_OFFSET, Renumberings, Repeat, Traces};
 pub use coupon_table::{
-    CampaignKeys, Checkout, CouponTable, Reading, TableComparison, TableKey, UncancelledRows, Usage,
-    Withdrawal,
+    CampaignKeys, Checkout, CouponTable, KEY_ADVICE, Reading, TableComparison, TableKey, UncancelledRows,
+    Usage, Withdrawal,
 };
 pub use dibs_sql::TransientCause;
 pub use error::{LedgerError, OpenError, Poison, Position};

@@ -107,3 +107,16 @@ fn a_key_with_an_empty_column_writes_no_second_row() {
         assert_eq!(usable_rows(&shop), 1);
     }
 }
+
+#[test]
+fn a_boolean_column_can_show_a_cancellation_after_the_advised_change() {
+    let mut shop = Shop::open("used = { issued = false, used = true }");
+    shop.create(&json!({"id": "c", "stock": 1}));
+    let cancel = format!("/v1/coupons/{}/cancel", shop.win("c", "kim"));
+    let rejection = shop.api().post(&cancel, &Value::Null).expect_problem(409, "in_use");
+    assert!(rejection["detail"].as_str().unwrap().contains("cancelled = true"), "{rejection}");
+
+    shop.restart_with(&format!("{HEAD}used = {{ issued = false, used = true, cancelled = true }}"));
+    shop.api().post(&cancel, &Value::Null).expect_status(200);
+    assert_eq!(shop.number("SELECT used FROM wallet"), 1);
+}

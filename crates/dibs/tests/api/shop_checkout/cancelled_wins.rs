@@ -107,3 +107,24 @@ fn the_audit_names_the_usable_row_of_a_cancelled_coupon_until_it_is_deleted() {
     assert_eq!(members(&shop), "kim");
     assert_eq!(named(), json!([]));
 }
+
+#[test]
+fn a_win_that_never_had_a_row_leaves_its_key_to_a_grant() {
+    let mut shop = Shop::open(&format!("{}\ncode = 'code'", TABLES[1]));
+    shop.create(&json!({"id": "c", "stock": 2, "valid_days": 1}));
+    cancel(&shop, &shop.win("c", "lee"));
+    shop.reject_rows();
+    cancel(&shop, &shop.win("c", "kim"));
+    shop.repair();
+    let grant =
+        |user| shop.api().post("/v1/campaigns/c/grants", &json!({"user": user, "grant_reason": "complaint"}));
+    grant("lee").expect_problem(409, "row_exists");
+    grant("kim").expect_status(200);
+
+    for upheaval in [UPHEAVALS[0], UPHEAVALS[4], UPHEAVALS[1]] {
+        upheaval(&mut shop, "");
+        assert_eq!(members(&shop), "kim lee");
+        assert_eq!(shop.number("SELECT state = 'ISSUED' FROM wallet WHERE member = 'kim'"), 1);
+        assert_eq!(shop.audit()["named"], json!([]));
+    }
+}

@@ -107,6 +107,8 @@ fn the_checks_foretell_for_every_key_and_limit_whether_a_second_win_gets_its_row
                 lacks_rows(&shop, &id)
             });
             claim("lee", "a").expect_status(201);
+            // A coupon that is cancelled before it has a row leaves its key free.
+            api.advance(0);
             api.post(&format!("{path}/claims/lee/cancel"), &Value::Null).expect_status(200);
             claim("lee", "a");
             let found = (check["ok"] == false, check["warning"] == true);

@@ -13,7 +13,7 @@ use super::{
 };
 
 /// What to do about a coupon whose key is taken. Removing the other row is no option, because the shop may have used it.
-pub(super) const KEY_ADVICE: &str =
+pub const KEY_ADVICE: &str =
     "Cancel the waiting coupon. To give it a row instead, see \"Change the key\" in docs/ledger.md";
 
 impl TableLayout {

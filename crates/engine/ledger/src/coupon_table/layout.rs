@@ -31,6 +31,8 @@ pub(crate) struct TableLayout {
     pub(super) can_cancel: bool,
     /// Whether [`CouponTable::cancellation_obstacle`] applies.
     pub(super) has_cancellation_obstacle: bool,
+    /// See [`CouponTable::tells_wins_apart`].
+    pub(super) tells_wins_apart: bool,
     /// See [`CouponTable::skips`].
     pub(super) skips_without_data: bool,
     /// Changes with the settings. Never 0.
@@ -249,6 +251,7 @@ impl TableLayout {
             id: found.iter().find_map(|column| column.id(&columns, dialect)),
             can_cancel: settings.can_cancel(),
             has_cancellation_obstacle: settings.cancellation_obstacle().is_some(),
+            tells_wins_apart: settings.tells_wins_apart(),
             skips_without_data: settings.skip_without_data,
             shop_statuses: settings.shop_statuses.clone(),
             columns,

@@ -211,13 +211,10 @@ impl TableLayout {
                 Err(problem) => return Err(self.refusal(&problem)),
             };
 
-            // A cancelled coupon leaves its key to the earlier one, and `keep_writable` drops it.
-            let has_key_conflict = if self.repeats_key(&update) {
-                !update.is_cancelled
-            } else {
-                !keys.insert(cells[..self.key.len()].to_vec())
-            };
-            if has_key_conflict {
+            // A cancelled coupon takes no key. `keep_writable` drops it unless it has a row.
+            if !update.is_cancelled
+                && (self.repeats_key(&update) || !keys.insert(cells[..self.key.len()].to_vec()))
+            {
                 return Err(self.refusal(&format!("another coupon has the same key. {KEY_ADVICE}")));
             }
             rows.push((update, cells));
@@ -265,7 +262,8 @@ impl TableLayout {
     /// Whether an earlier coupon of the user can have the same key.
     pub(super) fn repeats_key(&self, update: &Update) -> bool {
         let Some(repeat) = update.repeat else { return false };
-        if !self.key.is_per_user() {
+        // If a cancelled coupon has a row, the lookup finds it and rejects the new one.
+        if !self.key.is_per_user() || repeat.are_all_cancelled && self.tells_wins_apart {
             return false;
         }
         let mut choices = update.coupon.terms.iter().flat_map(|terms| terms.choice.names());

@@ -17,8 +17,9 @@ use super::{
 const UNDECLARED_STATUSES: &str = "the mapping does not say which status means used, so reports can be wrong. Add your values to \
     the status, such as used = \"USED\", expired = \"EXPIRED\"";
 const NO_CANCELLATION: &str = "no column of your coupon table shows a cancellation. Add cancelled = \"CANCELLED\" to its status, \
-    or cancelled_at = \"cancelled_at\" to [columns], and make your checkout reject such rows. If it rejects expired rows, map \
-    valid_until and add checkout_reads_expiry = true instead. Then restart Dibs";
+    or cancelled = true if that is a boolean `used`. Or give the table a column, and add cancelled_at = \"cancelled_at\" to [columns]. \
+    Your checkout must reject such rows. If it rejects expired rows, map valid_until and add checkout_reads_expiry = true instead. \
+    Then restart Dibs";
 const NO_USE: &str = "your checkout uses coupons in your coupon table, but no mapped column shows a use. Add a line such as \
     used_at = \"redeemed_at\" to [columns]. To mark a row as cancelled, Dibs also needs cancelled_at = \"cancelled_at\", or \
     valid_until with checkout_reads_expiry = true. Then restart Dibs";
@@ -112,6 +113,12 @@ impl CouponTable {
     /// Whether the mapping declares a status with which the shop marks expired rows.
     pub fn has_expired_status(&self) -> bool {
         !self.shop_statuses.expired.is_empty()
+    }
+
+    /// Whether a column tells the rows of two wins apart that have the same key. A user whose coupon was cancelled before it had a
+    /// row can then get another one.
+    pub fn tells_wins_apart(&self) -> bool {
+        self.has(|source| matches!(source, Source::Code | Source::Rank | Source::ClaimedAt))
     }
 
     /// Whether a campaign with this `data`, which can be empty, lacks what a column needs.

@@ -9,7 +9,7 @@ use dibs_api::{
 use dibs_decide::Campaign;
 use dibs_flow::{
     Work, now,
-    rows::{Coupon, cancelled_row, granted_row},
+    rows::{Coupon, CouponTable, KEY_ADVICE, cancelled_row, granted_row},
 };
 use dibs_model::{ClaimParams, CodeSource, Command, Grant, Keys, Rank, Verdict, allotment::text_of};
 use serde_json::Value;
@@ -42,13 +42,12 @@ pub(crate) async fn grant(write: Arc<Write>) -> Result<Plan, Problem> {
             return Err(explain(&write, &grant, refusal).await);
         }
         check_code_is_left(&write)?;
-        check_key_is_free(&write, &user, &grant)?;
     }
     let row = write
         .campaign(&id, |campaign| granted_row(campaign, &user, &grant, write.app.flow.codes(), now()))?;
     let valid_until = row.valid_until.map(Time);
     if is_new {
-        check_table_accepts(&write, row, grant.replaces).await?;
+        check_table_accepts(&write, row, &grant).await?;
     }
     let replaced_valid_until = match grant.replaces {
         Some(rank) => read_expiry(&write, rank).await?,
@@ -157,47 +156,74 @@ fn check_code_is_left(write: &Write) -> Result<(), Problem> {
     }
 }
 
-/// Rejects a coupon whose row would have the key of an earlier row in the shop's table. That table would never take it.
-fn check_key_is_free(write: &Write, user: &str, grant: &Grant) -> Result<(), Problem> {
-    let collides = write.campaign(&write.variable, |campaign| {
-        let Some(table) = write.app.host.table_of(campaign.spec()) else { return false };
-        let replaced = grant.replaces.and_then(|rank| campaign.terms(&campaign.win_by_rank(rank)?));
-        let (round, choice) = match &replaced {
-            Some(terms) => (terms.round.unwrap_or(0), &terms.choice),
-            None => (campaign.draw_number(), &grant.params.as_ref().unwrap_or(ClaimParams::PLAIN).choice),
-        };
-        campaign.wins_of(user).filter(|win| win.issued).any(|win| {
-            let earlier = campaign.terms(&win).map(|terms| terms.choice).unwrap_or_default();
-            table.key.is_same_for_user((round, choice), (campaign.round_of(&win), &earlier))
-        })
-    })?;
-    if collides {
-        return Err(Problem::new(ProblemType::RowExists).detail(
-            "your coupon table has one row for each user and campaign, and this user has had a coupon of this campaign. Grant \
-             one from another campaign, or see \"Change the key\" in docs/ledger.md",
-        ));
+/// Whether an earlier coupon of the user has the key of a new one in the shop's table.
+#[derive(PartialEq, Eq)]
+enum KeyUse {
+    Free,
+    /// A cancelled coupon has it, and only the table knows whether that has a row.
+    OfCancelled,
+    Taken,
+}
+
+fn find_key_use(campaign: &Campaign, table: &CouponTable, user: &str, grant: &Grant) -> KeyUse {
+    let replaced = grant.replaces.and_then(|rank| campaign.terms(&campaign.win_by_rank(rank)?));
+    let (round, choice) = match &replaced {
+        Some(terms) => (terms.round.unwrap_or(0), &terms.choice),
+        None => (campaign.draw_number(), &grant.params.as_ref().unwrap_or(ClaimParams::PLAIN).choice),
+    };
+    let coupons = || campaign.wins_of(user).filter(|win| win.issued);
+    let collides = coupons().any(|win| {
+        let earlier = campaign.terms(&win).map(|terms| terms.choice).unwrap_or_default();
+        table.key.is_same_for_user((round, choice), (campaign.round_of(&win), &earlier))
+    });
+    if !collides {
+        KeyUse::Free
+    } else if table.tells_wins_apart() && coupons().all(|win| !win.status.is_live()) {
+        KeyUse::OfCancelled
+    } else {
+        KeyUse::Taken
     }
-    Ok(())
 }
 
 /// Rejects a coupon whose row the shop's table rejects, or cannot be asked about.
-async fn check_table_accepts(write: &Write, new: Coupon, replaced: Option<Rank>) -> Result<(), Problem> {
+async fn check_table_accepts(write: &Write, new: Coupon, grant: &Grant) -> Result<(), Problem> {
     let (app, id) = (&write.app, &write.variable);
-    if write.campaign(id, |campaign| app.host.table_of(campaign.spec()).is_none())? {
-        return Ok(());
+    let key_use = write.campaign(id, |campaign| {
+        Some(find_key_use(campaign, app.host.table_of(campaign.spec())?, &new.user, grant))
+    })?;
+    let Some(key_use) = key_use else { return Ok(()) };
+    if key_use == KeyUse::Taken {
+        return Err(key_is_taken());
     }
+
     // A unique index may leave out cancelled rows.
-    let old =
-        replaced.and_then(|rank| written_row(app, id, rank)).map(|old| cancelled_row(old, new.timestamp));
+    let old = grant
+        .replaces
+        .and_then(|rank| written_row(app, id, rank))
+        .map(|old| cancelled_row(old, new.timestamp));
     let tried = timeout(WAIT, (app.host.try_rows)(old.into_iter().chain([new]).collect())).await;
     match tried.unwrap_or_else(|_| Err(format!("no response within {} s", WAIT.as_secs()))) {
-        Ok(Some(reason)) => Err(Problem::new(ProblemType::RowRefused).detail(format!(
-            "{reason}. Nothing was changed. Check that the user id is that of a member of your shop"
-        ))),
+        Ok(Some(reason)) => Err(match reason.strip_suffix(KEY_ADVICE) {
+            Some(_) if key_use == KeyUse::OfCancelled => key_is_taken(),
+            // That advice is for a coupon that waits.
+            Some(cause) => {
+                Problem::new(ProblemType::RowRefused).detail(format!("{cause}Nothing was changed"))
+            }
+            None => Problem::new(ProblemType::RowRefused).detail(format!(
+                "{reason}. Nothing was changed. Check that the user id is that of a member of your shop"
+            )),
+        }),
         Err(why) => Err(Problem::new(ProblemType::LedgerUnavailable)
             .detail(format!("your coupon table cannot be checked, so nothing was granted: {why}"))),
         Ok(None) => Ok(()),
     }
+}
+
+fn key_is_taken() -> Problem {
+    Problem::new(ProblemType::RowExists).detail(
+        "your coupon table has one row for each user and campaign, and this user has had a coupon of this campaign. Grant one from \
+         another campaign, or see \"Change the key\" in docs/ledger.md",
+    )
 }
 
 /// Sends the grant, unless an earlier attempt has. Waits for the shop's table to cancel a replaced coupon.
