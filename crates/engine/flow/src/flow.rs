@@ -15,7 +15,7 @@ use std::{
 use dibs_coupon::{Codes, receipt::ReceiptSigner};
 use dibs_health::{Health, Task, TaskKind};
 use dibs_keys::Secret;
-use dibs_ledger::Ledger;
+use dibs_ledger::{AnyLedger, CouponTable, Ledger};
 use dibs_log::{
     Store,
     folder::{REPLACED_FILE, TAIL_KEY_FILE},
@@ -84,7 +84,7 @@ pub struct Flow {
     sharing: Option<Arc<Sharing>>,
     health: Health,
     /// Set if claims must fit the shop's table.
-    pub(crate) user_column: OnceLock<UserColumn>,
+    user_column: OnceLock<UserColumn>,
 }
 
 impl Flow {
@@ -288,6 +288,16 @@ impl Flow {
     /// Runs a read of the ledger's database within the adaptive limit, which it shares with the issuers.
     pub async fn throttle_read<T>(&self, read: impl Future<Output = T>) -> T {
         self.throttle.read(read).await
+    }
+
+    /// Makes [`Flow::user_misfit`] check ids against this table. Only the first call has an effect.
+    pub fn check_users_against(&self, ledger: Arc<AnyLedger>, table: CouponTable) {
+        self.user_column.get_or_init(|| UserColumn { ledger, table });
+    }
+
+    /// Why a win of this user could get no row. Never asks the database, so every id passes until the table is inspected.
+    pub fn user_misfit(&self, campaign: &str, user: &str) -> Option<String> {
+        self.user_column.get()?.misfit(self.partition(campaign), campaign, user)
     }
 
     fn issuers<L: Ledger>(&self, ledger: &Arc<L>) -> Issuers<L> {

@@ -8,27 +8,20 @@ use dibs_decide::Claim;
 use dibs_ledger::{AnyLedger, CouponTable};
 use dibs_model::Verdict;
 
-use crate::{flow::Flow, gate::Gate, partition::Partition};
+use crate::{gate::Gate, partition::Partition};
 
 /// The column of the shop's table that gets the user ids.
 pub(crate) struct UserColumn {
     /// Knows the column's type, once it has opened the database.
-    ledger: Arc<AnyLedger>,
-    table: CouponTable,
+    pub(crate) ledger: Arc<AnyLedger>,
+    pub(crate) table: CouponTable,
 }
 
-impl Flow {
-    /// Makes [`Flow::user_misfit`] check ids against this table. Only the first call has an effect.
-    pub fn check_users_against(&self, ledger: Arc<AnyLedger>, table: CouponTable) {
-        self.user_column.get_or_init(|| UserColumn { ledger, table });
-    }
-
-    /// Why a win of this user could get no row. Never asks the database, so every id passes until the table is inspected.
-    pub fn user_misfit(&self, campaign: &str, user: &str) -> Option<String> {
-        let UserColumn { ledger, table } = self.user_column.get()?;
-        let misfit = ledger.user_misfit(user)?;
-        let state = self.partition(campaign).state();
-        let gets_rows = !table.skips(&state.campaign(campaign)?.spec().data);
+impl UserColumn {
+    /// Why a win of this user could get no row. `partition` has the campaign.
+    pub(crate) fn misfit(&self, partition: &Partition, campaign: &str, user: &str) -> Option<String> {
+        let misfit = self.ledger.user_misfit(user)?;
+        let gets_rows = !self.table.skips(&partition.state().campaign(campaign)?.spec().data);
         gets_rows.then_some(misfit)
     }
 }

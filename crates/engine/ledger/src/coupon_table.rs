@@ -25,8 +25,7 @@ mod usage;
 mod written;
 
 pub use comparison::{Reading, TableComparison};
-pub use identity::KEY_ADVICE;
-pub use key::{CampaignKeys, TableKey};
+pub use key::{CampaignKeys, KEY_ADVICE, TableKey};
 pub(crate) use layout::{TableLayout, catalog_query};
 pub(crate) use rows::{Before, Lookup, ROWS_PER_STATEMENT, Updates};
 pub use settings::{Checkout, CouponTable};

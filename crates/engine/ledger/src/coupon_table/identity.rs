@@ -6,15 +6,12 @@ use dibs_model::alias::is_alias;
 
 use super::{
     column::{Cell, Column, Kind},
+    key::KEY_ADVICE,
     layout::TableLayout,
     rows::Update,
     source::Source,
     written::digest,
 };
-
-/// What to do about a coupon whose key is taken. Removing the other row is no option, because the shop may have used it.
-pub const KEY_ADVICE: &str =
-    "Cancel the waiting coupon. To give it a row instead, see \"Change the key\" in docs/ledger.md";
 
 impl TableLayout {
     /// Returns the row of a coupon among the `rows` that have its key. The error says why Dibs must not write to them.

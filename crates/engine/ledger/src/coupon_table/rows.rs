@@ -16,7 +16,7 @@ use dibs_sql::{Dialect, TextRow};
 
 use super::{
     column::{Cell, Column, Kind, Members, members_of},
-    identity::KEY_ADVICE,
+    key::KEY_ADVICE,
     layout::TableLayout,
     placement::Placement,
     source::{Source, scalar_text},
