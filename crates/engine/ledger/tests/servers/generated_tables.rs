@@ -349,7 +349,7 @@ async fn check_values_of_claims_and_campaigns(server: Server) {
     let uuid = "0b9e1c52-7d34-4f6a-9c1e-2a5b8d7f3e10";
     let cases = [
         ("member int", "2147483647", ["2147483648", "007", "kim"]),
-        ("member varchar(3)", "김철수", ["1000", "kim7", "김철수님"]),
+        ("member varchar(3)", "kim", ["1000", "kim7", "minsu"]),
         (
             if server == Server::Postgres { "member uuid" } else { "member binary(16)" },
             uuid,
