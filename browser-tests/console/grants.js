@@ -62,7 +62,7 @@ await test('support transfers a coupon to another customer', async () => {
   equal(await dialog.getByRole('combobox').inputValue(), '');
   await dialog.getByRole('combobox').selectOption({ label: '양도' });
   await press(dialog, '다음');
-  await see(dialog, '쇼핑몰에서 기존 쿠폰을 직접 수정하거나');
+  await see(dialog, '다른 이벤트의 쿠폰을 발급해 주세요');
   await page.unroute(dryRun);
   await field(dialog, '새 쿠폰을 받을 고객 ID').fill('lee');
   await press(dialog, '다음');

@@ -100,11 +100,6 @@ impl Services {
         memory::adopt_shared(&flow, &config)?;
         cluster.iter().for_each(|cluster| cluster.attach(&flow));
         tokio::spawn(watch_clock(flow.clone(), stopped.clone()));
-        if let Some(table) = &config.coupon_table
-            && config.strictness.rejects(Hazard::UserIdRejected)
-        {
-            flow.check_users_against(ledger.clone(), table.clone());
-        }
         let taking_over = start_issuing(&flow, &ledger, heartbeat.clone(), &config, stopped.clone()).await?;
         let (broker, kafka) = start_broker(store, cluster.as_ref(), &config).await?;
         let in_database = cluster.as_ref().and_then(SharedLog::database);
@@ -310,7 +305,7 @@ fn start_flow(
     ))
 }
 
-/// Makes sure that log and ledger belong together, and starts the issuers. Returns the task that finishes a failover.
+/// Connects the flow to the ledger: makes sure that they belong together, and starts the issuers. Returns the task that finishes a failover.
 async fn start_issuing(
     flow: &Arc<Flow>,
     ledger: &Arc<AnyLedger>,
@@ -318,6 +313,12 @@ async fn start_issuing(
     config: &ServerConfig,
     stopped: watch::Receiver<bool>,
 ) -> anyhow::Result<Option<JoinHandle<()>>> {
+    if let Some(table) = &config.coupon_table
+        && config.strictness.rejects(Hazard::UserIdRejected)
+    {
+        flow.check_users_against(ledger.clone(), table.clone());
+    }
+
     let is_single = !flow.is_in_cluster();
     let is_shared = heartbeat.is_some();
     let has_lost_end = match check_ledger(&config.ledger, ledger, flow).await {
