@@ -344,7 +344,7 @@ await test('the till, support and results follow a checkout in the table of the 
       'ALTER TABLE wallet RENAME TO away',
       '쇼핑몰 확인 필요',
       '사용 여부는 알 수 없습니다',
-      '일부 쿠폰을 읽지 못했습니다',
+      '일부 쿠폰의 사용 여부를 확인하지 못했습니다',
     ],
   ]) {
     sql(statement);

@@ -1,10 +1,11 @@
 """The events of a café, which use every route. A new route needs a call of `record` here."""
 
 import base64
+import sqlite3
 import tempfile
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from datetime import date
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -23,6 +24,7 @@ step = [
     { name = "ship", command = "shipping.commands", compensate = "shipping.commands", timeout = "1h" },
 ]
 """
+TABLE = 'table = "wallet"\nkey = ["code"]\ncolumns = { code = "code", member = "user" }'
 
 
 def prepare_event(server: Server) -> None:
@@ -185,6 +187,19 @@ def repair_webhook(server: Server) -> None:
     server.record("POST", refused, {"id": event})
 
 
+def run_sql(database: Path, statement: str) -> None:
+    with closing(sqlite3.connect(database, isolation_level=None, timeout=60)) as connection:
+        connection.execute(statement)
+
+
+def refill_table(server: Server, database: Path) -> None:
+    server.prepare("/v1/campaigns", {"id": "summer", "stock": 100})
+    server.prepare(f"{SUMMER}/claims", {"user": "kim"})
+    server.prepare("/v1/clock/advance", {"seconds": 0})
+    run_sql(database, "DELETE FROM wallet")
+    server.record("POST", f"{SUMMER}/missing-rows", {"decision": "insert"})
+
+
 class RefusingWebhook(BaseHTTPRequestHandler):
     """Refuses the events about coupons."""
 
@@ -230,4 +245,9 @@ def record_examples(binary: Path) -> list[Example]:
         flags = ["--data", "hooks", "--events", webhook, "--webhook-secret-file", "secret"]
         with serve(binary, folder, examples, *flags) as server:
             repair_webhook(server)
+        (folder / "table.toml").write_text(TABLE)
+        run_sql(folder / "shop.db", "CREATE TABLE wallet (code TEXT PRIMARY KEY, member TEXT)")
+        flags = ["--data", "shop", "--ledger", "sqlite:shop.db", "--coupon-table", "table.toml"]
+        with serve(binary, folder, examples, *flags) as server:
+            refill_table(server, folder / "shop.db")
     return examples

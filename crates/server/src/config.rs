@@ -254,6 +254,11 @@ impl ServerConfig {
         let table_file = settings.coupon_table.as_deref().filter(|file| file.as_os_str() != "off");
         let coupon_table = table_file.map(read_coupon_table).transpose()?;
         let cancellation_obstacle = coupon_table.as_ref().and_then(CouponTable::cancellation_obstacle);
+        if settings.erase_after_days.is_some()
+            && let Some(warning) = coupon_table.as_ref().and_then(CouponTable::erasure_warning)
+        {
+            warnings.push(format!("--erase-after-days: {warning}"));
+        }
 
         let flow = flow_config(&settings, &ledger, coupon_table.as_ref())?;
         let origins: Result<Vec<WebOrigin>, _> =

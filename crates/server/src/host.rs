@@ -1,13 +1,14 @@
 //! What the HTTP API asks about the database and the machine.
 
-use std::{io, path::PathBuf, sync::Arc};
+use std::{collections::BTreeMap, io, path::PathBuf, sync::Arc};
 
 use dibs_api::live::{CheckName, RehearsalResult};
 use dibs_audit::{Audit, AuditError};
 use dibs_cluster::DatabaseLog;
 use dibs_flow::{BoxFuture, Flow};
 use dibs_ledger::{
-    AnyLedger, CampaignKeys, Coupon, EventKind, KEY_ADVICE, Ledger, OpenError, Reading, event_id,
+    AnyLedger, CampaignKeys, Coupon, EventKind, Insertion, KEY_ADVICE, Ledger, OpenError, OwnRows,
+    TableComparison, event_id,
 };
 use dibs_model::{Offset, Rank, Timestamp};
 use dibs_relay::RefusedEvents;
@@ -35,7 +36,7 @@ pub(crate) fn build_host(
     saga_names: &[String],
     erasures: Arc<ErasureQueue>,
 ) -> Host {
-    let shop_table = Arc::new(TableInLedger(ledger.ledger.clone()));
+    let shop_table = Arc::new(TableInLedger { ledger: ledger.ledger.clone(), flow: ledger.flow.clone() });
     let machine = LocalMachine {
         data: config.data.clone(),
         rehearser: Rehearser::new(settings, config),
@@ -89,16 +90,28 @@ impl LedgerProbe for ServerLedger {
 }
 
 /// The shop's table is in the ledger's database, and uses its connections.
-struct TableInLedger(Arc<AnyLedger>);
+struct TableInLedger {
+    ledger: Arc<AnyLedger>,
+    flow: Arc<Flow>,
+}
+
+impl TableInLedger {
+    async fn insert_throttled(&self, coupons: Vec<Coupon>, is_dry_run: bool) -> Result<Insertion, RowError> {
+        // In a block, so that the ledger starts the transaction only after the throttle's wait.
+        let insert = async { self.ledger.insert_missing_rows(coupons, is_dry_run).await };
+        let inserted = self.flow.throttle_read(insert).await.map_err(Unavailable::new)?;
+        inserted.map_err(|reason| RowError::Rejected(reason.to_string()))
+    }
+}
 
 impl ShopTable for TableInLedger {
     fn data_misfit(&self, data: &str) -> Option<String> {
-        self.0.misfit(data)
+        self.ledger.misfit(data)
     }
 
     fn inspect(&self, coupon: Coupon) -> BoxFuture<'_, Result<(), RowError>> {
         Box::pin(async move {
-            match self.0.inspect_table(coupon).await {
+            match self.ledger.inspect_table(coupon).await {
                 Ok(_) => Ok(()),
                 Err(misfit @ OpenError::CouponTable { .. }) => Err(RowError::Rejected(misfit.to_string())),
                 Err(error) => Err(Unavailable::new(error).into()),
@@ -108,7 +121,7 @@ impl ShopTable for TableInLedger {
 
     fn try_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Result<(), RowError>> {
         Box::pin(async move {
-            match self.0.try_rows(coupons).await.map_err(Unavailable::new)? {
+            match self.ledger.try_rows(coupons).await.map_err(Unavailable::new)? {
                 Some(reason) => Err(row_error(reason.to_string())),
                 None => Ok(()),
             }
@@ -116,14 +129,50 @@ impl ShopTable for TableInLedger {
     }
 
     fn has_rows(&self, keys: CampaignKeys) -> BoxFuture<'_, Result<bool, Unavailable>> {
-        Box::pin(async move { self.0.has_rows(keys).await.map_err(Unavailable::new) })
+        Box::pin(async move { self.ledger.has_rows(keys).await.map_err(Unavailable::new) })
     }
 
-    fn read_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Result<Vec<Reading>, Unavailable>> {
+    fn compare_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Result<TableComparison, Unavailable>> {
+        Box::pin(async move { self.ledger.compare_table(coupons).await.map_err(Unavailable::new) })
+    }
+
+    fn count_other_rows(&self, own: OwnRows) -> BoxFuture<'_, Result<BTreeMap<Arc<str>, u64>, Unavailable>> {
+        Box::pin(async move { self.ledger.count_other_rows(&own).await.map_err(Unavailable::new) })
+    }
+
+    fn count_undecided_rows<'a>(
+        &'a self,
+        campaign: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<BTreeMap<Arc<str>, u64>, Unavailable>> {
+        Box::pin(async move { self.ledger.count_undecided_rows(campaign).await.map_err(Unavailable::new) })
+    }
+
+    fn leave_out_rows<'a>(&'a self, campaign: &'a str) -> BoxFuture<'a, Result<(), Unavailable>> {
+        Box::pin(async move { self.ledger.leave_out_rows(campaign).await.map_err(Unavailable::new) })
+    }
+
+    fn max_inserted_rows(&self) -> usize {
+        self.flow.max_rows_at_once(AnyLedger::MAX_INSERTED_ROWS)
+    }
+
+    fn insert_missing_rows(
+        &self,
+        coupons: Vec<Coupon>,
+        is_dry_run: bool,
+    ) -> BoxFuture<'_, Result<Insertion, RowError>> {
         Box::pin(async move {
-            let comparison = self.0.compare_table(coupons).await.map_err(Unavailable::new)?;
-            Ok(comparison.readings)
+            // The rate counts only the rows that are missing, so a dry run comes first.
+            let predicted = self.insert_throttled(coupons.clone(), true).await?;
+            if is_dry_run || predicted.inserted == 0 {
+                return Ok(predicted);
+            }
+            self.flow.wait_for_throttle(&self.ledger, predicted.inserted).await.map_err(Unavailable::new)?;
+            self.insert_throttled(coupons, is_dry_run).await
         })
+    }
+
+    fn confirm_row_is_gone(&self, coupon: Coupon) -> BoxFuture<'_, Result<(), Unavailable>> {
+        Box::pin(async move { self.ledger.confirm_row_is_gone(coupon).await.map_err(Unavailable::new) })
     }
 }
 

@@ -23,6 +23,17 @@ pub fn has_coupon_table(folder: &Path) -> bool {
     folder.join(COUPON_TABLE_FILE).exists()
 }
 
+/// Whether the last server of this log has filled a coupon table of the shop, on any node.
+pub fn has_filled_table(store: &Store) -> anyhow::Result<bool> {
+    Ok(store.get(COUPON_TABLE_FILE)?.is_some()
+        || dibs_flow::read_shared_value(store, COUPON_TABLE_FILE)?.is_some())
+}
+
+/// The file of `--coupon-table` that the folder's last server has used.
+pub fn coupon_table_file(folder: &Path) -> Option<PathBuf> {
+    std::fs::read_to_string(folder.join(COUPON_TABLE_FILE)).ok().map(PathBuf::from)
+}
+
 /// Whether a folder has a log whose coupons are not in its default ledger.
 pub fn has_ledger_elsewhere(folder: &Path) -> bool {
     let has = |name| folder.join(name).exists();

@@ -95,6 +95,7 @@ impl Services {
             Some(cluster) => Some(SharedLog::connect(store.clone(), cluster).await?),
             None => None,
         };
+        config.flow.has_filled_table = memory::has_filled_table(&store)?;
         let flow = Arc::new(match &cluster {
             Some(cluster) => Flow::start_in_cluster(store.clone(), cluster.remote(), &secret, &config.flow)
                 .map_err(|error| cluster.explain(error))?,

@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context, bail};
-use dibs_api::operations;
+use dibs_api::{operations, table_rows::TableRows};
 use dibs_audit::{Audit, audit, check_receipts};
 use dibs_backup::Scratch;
 use dibs_coupon::receipt::ReceiptSigner;
@@ -25,6 +25,9 @@ use super::{
     api_client::ApiClient, campaign::draw_audit, ledger::LedgerLogin, outcome::Outcome,
     process::raise_open_file_limit, secret::InstallationSecret,
 };
+
+/// Maximum number of campaigns whose counts the last line gives.
+const SUMMARY_CAMPAIGNS: usize = 3;
 
 /// `dibs audit`
 #[derive(clap::Args)]
@@ -111,6 +114,12 @@ fn print_report(report: &operations::Audit) {
         }
     }
 
+    let differing = Vec::from_iter(report.table_rows.iter().filter(|rows| rows.differs()));
+    if differing.len() > SUMMARY_CAMPAIGNS {
+        for rows in differing {
+            println!("coupon table: {rows}");
+        }
+    }
     for part in &report.not_compared {
         println!("not compared: {part}");
     }
@@ -120,8 +129,25 @@ fn print_report(report: &operations::Audit) {
     println!("{}", summary(report));
 }
 
-/// Returns the result of an audit in one sentence.
+/// Returns the result of an audit in one line.
 pub(crate) fn summary(report: &operations::Audit) -> String {
+    describe_ledger(report) + &describe_table(&report.table_rows)
+}
+
+/// What the counts of the shop's table add to the last line. Empty if every row has its coupon.
+fn describe_table(campaigns: &[TableRows]) -> String {
+    let differing = Vec::from_iter(campaigns.iter().filter(|rows| rows.differs()));
+    let mut parts = Vec::from_iter(differing.iter().take(SUMMARY_CAMPAIGNS).map(ToString::to_string));
+    if differing.len() > SUMMARY_CAMPAIGNS {
+        parts.push(format!("{} more campaigns are listed above", differing.len() - SUMMARY_CAMPAIGNS));
+    }
+    if let Some(why) = campaigns.iter().find_map(|rows| rows.not_counted.as_deref()) {
+        parts.push(format!("the number of other rows is old or unknown: {why}"));
+    }
+    if parts.is_empty() { String::new() } else { format!(". In your coupon table, {}", parts.join("; ")) }
+}
+
+fn describe_ledger(report: &operations::Audit) -> String {
     if !report.exact {
         format!("NOT exact: {} differences", report.differences)
     } else if !report.beyond_limits.is_empty() {
@@ -228,8 +254,22 @@ fn compare(
     let codes = load_codes(store, secret)?;
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let ledger = ledger.await?;
-        let result = audit(store, &ledger, &codes).await;
+        let mut result = audit(store, &ledger, &codes).await;
+        if let Ok(audit) = &mut result {
+            add_other_rows(audit, &ledger).await;
+        }
         ledger.close().await;
         Ok(result?)
     })
+}
+
+/// Counts the rows of the shop's table that belong to no coupon. A failure leaves them unknown.
+async fn add_other_rows(audit: &mut Audit, ledger: &AnyLedger) {
+    let others = ledger.count_other_rows(&audit.own_rows).await;
+    for rows in &mut audit.table_rows {
+        match &others {
+            Ok(others) => rows.other_rows = others.get(&*rows.campaign).copied(),
+            Err(error) => rows.not_counted = Some(error.to_string()),
+        }
+    }
 }

@@ -10,6 +10,7 @@ mod emergency;
 mod grant;
 mod links;
 mod list;
+mod missing_rows;
 mod pauses;
 mod settings;
 mod show;
@@ -106,6 +107,7 @@ pub(crate) enum CampaignCommand {
         confirm: Confirm,
     },
     Grant(grant::GrantArgs),
+    MissingRows(missing_rows::MissingRowsArgs),
     /// Run or show a campaign's draw (lottery). It orders the claims made within --draw-seconds. Without
     /// options, shows the draw and its public value
     Draw {
@@ -223,6 +225,7 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
             return print_body(api, &draft, |_| format!("Deleted the draft {id}.\n"));
         }
         CampaignCommand::Grant(args) => return grant::run(args, api),
+        CampaignCommand::MissingRows(args) => return missing_rows::run(args, api),
         CampaignCommand::Show { id } => return print_body(api, &fetch(api, id)?.json, format_campaign),
         CampaignCommand::Winners { id } => return winners::list(api, id),
         CampaignCommand::Change(command) => return change::run(command, api),

@@ -11,7 +11,7 @@ use dibs_erasure::{Erased, Eraser, Request};
 use dibs_flow::CLAIMS_TOPIC;
 use dibs_log::folder::{COPIED_TOPICS_FILE, TOPICS_FILE};
 use dibs_model::UserId;
-use dibs_server::{data, memory, socket};
+use dibs_server::{config::read_coupon_table, data, memory, socket};
 use dibs_sql::DatabaseUrl;
 
 use super::{
@@ -92,6 +92,7 @@ impl From<RequestArgs> for Request {
 pub(crate) fn run(command: &EraseCommand) -> anyhow::Result<Outcome> {
     command.check().context(InvalidConfig)?;
     let request = Request::from(command.request.clone());
+    warn_about_results(&command.data);
     if !request.dry_run {
         let folder = command.data.display();
         command
@@ -110,6 +111,20 @@ pub(crate) fn run(command: &EraseCommand) -> anyhow::Result<Outcome> {
         socket::ask(server, &request).await
     })?;
     Ok(print(&erased))
+}
+
+/// Says which counts of the results an erasure will lose.
+fn warn_about_results(folder: &Path) {
+    let Some(file) = memory::coupon_table_file(folder) else { return };
+    match read_coupon_table(&file).map(|table| table.erasure_warning()) {
+        Ok(None) => {}
+        Ok(Some(warning)) => eprintln!("Warning: {warning}."),
+        Err(_) => eprintln!(
+            "Warning: {} cannot be read. If the key of your coupon table has the user id, the results will count the coupons of \
+             erased winners as unknown.",
+            file.display()
+        ),
+    }
 }
 
 /// Erases directly in a data directory that no server uses.

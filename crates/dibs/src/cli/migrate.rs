@@ -16,7 +16,7 @@ use dibs_log::{
 };
 use dibs_server::{
     config::{self, LogPlace, LogSetting, client_config},
-    data,
+    data, memory,
 };
 use dibs_sql::DatabaseUrl;
 
@@ -241,7 +241,8 @@ impl MigrateCommand {
         // log.
         let is_replica =
             dibs_cluster::copied_id(&store)?.is_some() || store.get(COPIED_POSITION_FILE)?.is_some();
-        let is_restore = is_replica && matches!(self.to.place()?, LogPlace::Database(_));
+        let is_database = matches!(self.to.place()?, LogPlace::Database(_));
+        let is_restore = is_replica && is_database;
 
         let copied = copy(&store, is_stopped)?;
         store.close()?;
@@ -257,6 +258,12 @@ impl MigrateCommand {
             println!("{AFTER_RESTORE}");
         } else if is_stopped {
             println!("The cluster has the whole log. Start the nodes with --log {} and {secret}", self.to);
+            println!("{}", describe_node_settings(data));
+            if is_database {
+                println!(
+                    "They have no topics, so they also need --events with a destination, or --discard-events"
+                );
+            }
         } else {
             println!(
                 "The server is still running. Stop it, and run this command again: it copies the rest in a moment"
@@ -264,6 +271,25 @@ impl MigrateCommand {
         }
         Ok(())
     }
+}
+
+/// Tells which settings of the folder's last server its nodes need.
+fn describe_node_settings(data: &Path) -> String {
+    let flags = memory::needed_flags(data);
+    let mut text = "Keep the server's other settings, such as its login".to_owned();
+    if !flags.is_empty() {
+        text += ". The nodes need these:";
+    }
+    for (name, value) in &flags {
+        text += &format!("\n  --{name} '{value}'");
+    }
+
+    if flags.iter().any(|(name, _)| *name == "ledger") {
+        text += "\nWith another ledger, they rebuild it, and send all coupon events again";
+    } else {
+        text += "\nThe ledger was a file in the data directory. The nodes rebuild it in their database, and send all coupon events again";
+    }
+    text
 }
 
 /// Copies the log of a cluster into a folder.

@@ -3,9 +3,9 @@
 use std::{path::PathBuf, sync::Arc};
 
 use anyhow::bail;
-use dibs_flow::{CLAIMS_TOPIC, Issuer, Throttle, check_log_version, load_codes, places};
+use dibs_flow::{CLAIMS_TOPIC, Issuer, Throttle, check_log_version, load_codes, note_earlier_rows, places};
 use dibs_ledger::{Ledger, Waiting};
-use dibs_server::{config::read_coupon_table, data};
+use dibs_server::{config::read_coupon_table, data, memory};
 use dibs_sql::DatabaseUrl as LedgerUrl;
 
 use super::{
@@ -24,8 +24,8 @@ pub(crate) struct ReplayCommand {
     #[arg(long, value_name = "URL")]
     into: LedgerUrl,
 
-    /// File with the settings of your coupon table, as for `dibs serve`. The table gets the rows that it
-    /// lacks. `off` overrides a configuration file
+    /// File with the settings of your coupon table, as for `dibs serve`. Missing rows are reported, and
+    /// only a new table gets them. `off` overrides a configuration file
     #[arg(long, env = "DIBS_COUPON_TABLE", value_name = "FILE")]
     coupon_table: Option<PathBuf>,
 
@@ -55,7 +55,7 @@ pub(crate) fn run(mut command: ReplayCommand) -> anyhow::Result<()> {
 }
 
 /// Decides the whole log again, and writes its coupons into an empty ledger. Fails at the end if the database
-/// has rejected some of them.
+/// has rejected some of them, or if the shop's table lacks their rows.
 async fn rebuild_ledger(
     command: &ReplayCommand,
     store: &dibs_log::Store,
@@ -70,6 +70,7 @@ async fn rebuild_ledger(
     }
     let ledger = Arc::new(command.login.open(&command.into, command.coupon_table.as_deref()).await?);
 
+    let has_filled_table = memory::has_filled_table(store)?;
     let mut coupons = 0;
     let mut rejected = Vec::new();
     // A "place" identifies one partition of the claims topic.
@@ -79,6 +80,9 @@ async fn rebuild_ledger(
         }
 
         let log = store.partition(CLAIMS_TOPIC, place.number).expect("the topic has this partition");
+        if has_filled_table {
+            note_earlier_rows(&*ledger, place.number, log.high_watermark()).await?;
+        }
         let unlimited = Arc::new(Throttle::new(None, None));
         let issuer = Issuer::start(place, log, ledger.clone(), codes.clone(), unlimited, None, None).await?;
         coupons += issuer.run_to_end().await?;
@@ -87,6 +91,7 @@ async fn rebuild_ledger(
 
     let written = coupons - rejected.len() as u64;
     println!("{written} coupons of {} partitions written into {}", places(store).count(), command.into);
+    let undecided = ledger.count_undecided_rows(None).await?;
     ledger.close().await;
 
     if let Some(Waiting { campaign, rank, reason }) = rejected.first() {
@@ -94,6 +99,14 @@ async fn rebuild_ledger(
             "the database rejects {} coupons, such as {campaign} rank {rank}: {reason}. A server with this ledger writes \
              them when the cause is gone",
             rejected.len()
+        );
+    }
+    if let Some((campaign, _)) = undecided.first_key_value() {
+        bail!(
+            "the ledger is complete, but your coupon table lacks the rows of {} coupons, such as some of {campaign}. You may have \
+             deleted them, so they were not inserted. Start the server with this ledger, and decide with `dibs campaign missing-rows \
+             {campaign}`",
+            undecided.values().sum::<u64>()
         );
     }
     Ok(())

@@ -275,6 +275,8 @@ fn change_campaigns(api: &Api<'_>) {
     }
     api.post("/v1/campaigns/none/restock", &json!({"units": 1})).expect_problem(404, "unknown_campaign");
     api.post("/v1/campaigns/none/change", &json!({})).expect_problem(404, "unknown_campaign");
+    api.post("/v1/campaigns/none/missing-rows", &json!({"decision": "insert"}))
+        .expect_problem(404, "unknown_campaign");
     api.post("/v1/campaigns/changed/change", &json!({"waitlist": 1})).expect_problem(410, "closed");
 }
 

@@ -4,10 +4,13 @@
 mod advice;
 mod cancelled_wins;
 mod changes;
+mod counts;
 mod extensions;
 mod grants;
 mod histories;
 mod keys;
+mod missing_rows;
+mod refunds;
 mod repairs;
 mod statuses;
 mod unmapped_use;
@@ -21,6 +24,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::{
+    cli::{stderr, stdout},
     contract::{Api, Coverage},
     http::Response,
     server::{ADMIN_KEY, Server, run_dibs, wait_until},
@@ -168,10 +172,28 @@ impl Shop {
             .unwrap();
     }
 
+    /// Runs a command against the server. Returns its exit code, and both of its outputs.
+    fn dibs(&self, line: &str) -> (i32, String) {
+        self.api().advance(0);
+        let line = format!("{line} --url {} --admin-key {ADMIN_KEY}", self.server.url());
+        let output = run_dibs(&Vec::from_iter(line.split(' ')));
+        (output.status.code().unwrap(), stdout(&output) + &stderr(&output))
+    }
+
+    #[track_caller]
+    fn expect_output(&self, line: &str, code: i32, text: &str) {
+        let (exit_code, output) = self.dibs(line);
+        assert!(exit_code == code && output.contains(text), "{line} exits with {exit_code}: {output}");
+    }
+
     #[track_caller]
     fn expect_quiet_status(&self) {
-        let status = run_dibs(&["status", "--url", &self.server.url(), "--admin-key", ADMIN_KEY]);
-        assert!(status.status.success(), "{status:?}");
+        self.expect_output("status", 0, "");
+    }
+
+    fn decide_missing_rows(&self, body: &Value) -> Response {
+        self.api().advance(0);
+        self.api().post("/v1/campaigns/c/missing-rows", body)
     }
 
     fn check_out(&self, shape: &Shape, sale: &str, user: &str) -> bool {
@@ -506,6 +528,7 @@ fn a_rewrite_keeps_an_order_that_the_log_does_not_know() {
 pub(crate) fn check_answers(coverage: &Coverage) {
     check_pending_withdrawals(coverage);
     grants::check_rejections(coverage);
+    missing_rows::check_rejections(coverage);
     let mut shop = Shop::open(SHAPES[2].settings);
     let api = Api::with_coverage(&shop.server.address, coverage);
     let check = |api: &Api<'_>, name: &str| {
@@ -524,6 +547,7 @@ pub(crate) fn check_answers(coverage: &Coverage) {
     }
     api.post("/v1/campaigns/c/redemptions/stop", &Value::Null).expect_problem(409, "no_effect");
     api.post(&format!("{kim}/redeem"), &json!({ "by": "web" })).expect_problem(409, "checkout_in_shop");
+    api.post(&format!("{kim}/unredeem"), &Value::Null).expect_problem(409, "checkout_in_shop");
 
     shop.db().execute_batch("ALTER TABLE wallet RENAME used TO spent").unwrap();
     assert!(check(&api, "coupon_table")["value"]["error"].as_str().unwrap().contains("no column used"));

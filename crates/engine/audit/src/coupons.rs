@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use dibs_decide::Campaign;
-use dibs_ledger::{Counts, Coupon, CouponStatus, Ledger, UncancelledRows, Waiting};
+use dibs_ledger::{Counts, Coupon, CouponStatus, CouponTable, Ledger, UncancelledRows, Waiting};
 
 use super::{
     Audit, AuditError, PAGE, describe,
@@ -26,6 +26,9 @@ pub(super) async fn compare_coupons<L: Ledger>(
     audit: &mut Audit,
 ) -> Result<Sums, AuditError> {
     let mut comparison = CouponComparison::new(replay, waiting, audit);
+    if let Some(table) = ledger.table_settings() {
+        comparison.list_campaigns_of(table);
+    }
 
     let mut from = 0;
     loop {
@@ -89,6 +92,17 @@ impl<'a> CouponComparison<'a> {
             newer: 0,
             skipped: 0,
             unwritten: 0,
+        }
+    }
+
+    /// Lists the campaigns whose coupons go into the shop's table. One without a coupon can have other rows.
+    fn list_campaigns_of(&mut self, table: &CouponTable) {
+        for campaign in &self.campaigns {
+            let id = campaign.id().as_str();
+            let spec = campaign.spec();
+            if !spec.draft && !table.lacks_data(&spec.data) {
+                self.audit.own_rows.add_campaign(id, table.key.of_campaign(id, spec));
+            }
         }
     }
 
@@ -161,6 +175,7 @@ impl<'a> CouponComparison<'a> {
         let table = ledger.compare_table(std::mem::take(&mut self.for_shop_table)).await?;
         self.skipped += table.skipped;
         uncancelled_rows.merge(table.uncancelled_rows);
+        self.audit.own_rows.merge(table.own_rows);
         self.audit.add_work_of_shop(table.used_in_shop, table.shop_changes);
 
         if !table.differences.is_empty() && has_advanced(ledger, self.replay).await? {

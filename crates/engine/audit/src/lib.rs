@@ -18,10 +18,11 @@ mod tables;
 
 use std::sync::Arc;
 
+use dibs_api::table_rows::TableRows;
 use dibs_coupon::{Codes, receipt};
 use dibs_decide::State;
 use dibs_flow::{CLAIMS_TOPIC, places};
-use dibs_ledger::{Ledger, LedgerError, OutboxRow, UncancelledRows};
+use dibs_ledger::{CouponRows, Ledger, LedgerError, OutboxRow, OwnRows, UncancelledRows};
 use dibs_log::{Store, records::RecordError};
 
 use self::{coupons::compare_coupons, outbox::Outbox, replay::Replay, tables::SmallTables};
@@ -68,6 +69,10 @@ pub struct Audit {
     /// Descriptions of the first 1000 rows that exceed a limit after a failover. Recovered wins may do so
     /// (invariant 5).
     pub beyond_limits: Vec<String>,
+    /// The rows of the coupons in the shop's table.
+    pub own_rows: OwnRows,
+    /// The same by campaign. The caller adds the other rows, because their count may read the whole table.
+    pub table_rows: Vec<TableRows>,
 }
 
 impl Audit {
@@ -90,6 +95,8 @@ impl Audit {
             named,
             not_compared,
             beyond_limits,
+            own_rows: _,
+            table_rows,
         } = self.clone();
 
         dibs_api::operations::Audit {
@@ -110,6 +117,7 @@ impl Audit {
             named,
             not_compared,
             beyond_limits,
+            table_rows,
         }
     }
 
@@ -200,7 +208,19 @@ pub async fn audit<L: Ledger>(store: &Arc<Store>, ledger: &L, codes: &Codes) -> 
     for difference in uncancelled_rows.into_differences() {
         audit.differ(difference);
     }
+    audit.table_rows = audit.own_rows.campaigns().iter().map(|(id, rows)| show_rows(id, *rows)).collect();
     Ok(audit)
+}
+
+/// The rows of a campaign's coupons as the API shows them, without the other rows.
+pub fn show_rows(campaign: &str, rows: CouponRows) -> TableRows {
+    TableRows {
+        campaign: campaign.into(),
+        coupons: Some(rows.found + rows.missing),
+        rows_found: Some(rows.found),
+        erased: (rows.erased > 0).then_some(rows.erased),
+        ..TableRows::default()
+    }
 }
 
 /// Runs [`Replay::step`] on a thread that may block.

@@ -32,6 +32,8 @@ pub struct FlowConfig {
     pub has_test_clock: bool,
     /// Whether the shop can use coupons in its own table. `None` leaves what the log says.
     pub is_checkout_in_shop: Option<bool>,
+    /// Whether an earlier start has filled a coupon table of the shop from this log.
+    pub has_filled_table: bool,
     /// Last time at which an earlier process served this log. Open reservations get the time since then back.
     pub last_seen: Option<Timestamp>,
     /// Whether unpublished events go to the outbox. Otherwise they are discarded.
@@ -51,6 +53,7 @@ impl Default for FlowConfig {
             clock: Clock::default(),
             has_test_clock: false,
             is_checkout_in_shop: None,
+            has_filled_table: false,
             last_seen: None,
             stores_events: true,
         }

@@ -291,6 +291,20 @@ impl Flow {
         self.throttle.read(read).await
     }
 
+    /// The largest number of rows that the rate limits allow in one transaction, at most `max`.
+    pub fn max_rows_at_once(&self, max: usize) -> usize {
+        self.throttle.max_coupons(max)
+    }
+
+    /// Waits until the rate limits allow a transaction with this many rows, which no issuer writes.
+    pub async fn wait_for_throttle(
+        &self,
+        ledger: &AnyLedger,
+        rows: u64,
+    ) -> Result<(), dibs_ledger::LedgerError> {
+        self.throttle.wait(ledger, rows, &Task::default()).await
+    }
+
     /// Makes [`Flow::user_misfit`] check ids against this table. Only the first call has an effect.
     pub fn check_users_against(&self, ledger: Arc<AnyLedger>, table: CouponTable) {
         self.user_column.get_or_init(|| UserColumn { ledger, table });
@@ -319,6 +333,7 @@ impl Flow {
                 publish: self.publish.clone(),
                 stores_events: self.stores_events,
                 known_end: None,
+                earlier_rows_end: 0,
                 task: Task::default(),
                 shared_ledger: self.shared_ledger.clone(),
             },

@@ -17,6 +17,7 @@ mod decisions;
 mod error;
 mod events;
 mod other_node;
+mod rebuild;
 mod reminders;
 pub mod rows;
 mod run_mode;
@@ -54,7 +55,7 @@ use self::{
     waiting::Backlog,
     withdrawals::Postponed,
 };
-pub use self::{error::IssueError, storage::IssuerStorage};
+pub use self::{error::IssueError, rebuild::note_earlier_rows, storage::IssuerStorage};
 pub(crate) use self::{run_mode::RunMode, tail::SharedLedger};
 use crate::{
     continuity::identity::identity_of,
@@ -87,6 +88,8 @@ pub struct Issuer<L> {
     throttle: Arc<Throttle>,
     /// See [`LedgerBatch::known_end`].
     known_end: Offset,
+    /// See [`LedgerBatch::earlier_rows_end`].
+    earlier_rows_end: Offset,
 
     /// The coupons whose rows must be written again.
     backlog: Backlog,
@@ -268,6 +271,7 @@ impl<L: Ledger> Issuer<L> {
             repeats: decisions.repeats,
             identity: Some(identity),
             known_end,
+            earlier_rows_end: self.earlier_rows_end,
             tail,
             ..empty_batch(self.lease)
         };

@@ -42,7 +42,7 @@ pub use input::{
 };
 pub use intake::{LocalTopics, feed};
 pub use issuer::{
-    IssueError, Issuer, rows,
+    IssueError, Issuer, note_earlier_rows, rows,
     throttle::{IssueLimit, Throttle},
     transit::{Publish, PublishedFile},
 };
@@ -55,7 +55,7 @@ pub use partition::{
 };
 pub use settings::{
     Cancellation, Difference, Journaled, KeyError, LinkHolder, Outcome, RequestKey, Settings, SettingsError,
-    Work, has_made_links, lost_commits_batch, read_fingerprint, read_test_clock,
+    Work, has_made_links, lost_commits_batch, read_fingerprint, read_shared_value, read_test_clock,
 };
 pub use storage::{
     batch_writer::WriteError,

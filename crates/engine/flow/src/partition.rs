@@ -114,6 +114,8 @@ pub struct Partition {
     code_index: CodeIndex,
     /// See [`FlowConfig::is_checkout_in_shop`].
     pub(crate) is_checkout_in_shop: Option<bool>,
+    /// See [`FlowConfig::has_filled_table`].
+    has_filled_table: bool,
     /// Locked before the state and the append queue.
     pub(crate) outages: OutageWatch,
 }
@@ -156,6 +158,7 @@ impl Partition {
             nodes: AtomicU64::new(1),
             code_index: CodeIndex::default(),
             is_checkout_in_shop: config.is_checkout_in_shop,
+            has_filled_table: config.has_filled_table,
             outages: OutageWatch::new(config.last_seen),
             cluster,
         }
@@ -191,6 +194,16 @@ impl Partition {
     /// Number of commands that are appended and not decided.
     pub fn in_flight(&self) -> u64 {
         self.append_queue().len() as u64
+    }
+
+    /// The offset below which coupons may have got a row in the shop's table, from an earlier process or from
+    /// this one. In a cluster, the partition must be ready.
+    pub(crate) fn end_of_earlier_rows(&self, has_table: bool) -> Offset {
+        let end_at_start =
+            if self.cluster.is_some() { self.required.load(Ordering::Acquire) } else { self.first_end };
+        let of_earlier_process = if self.has_filled_table { end_at_start } else { 0 };
+        let of_this_process = if has_table { self.issuance.next_offset() } else { 0 };
+        of_earlier_process.max(of_this_process)
     }
 
     /// Whether the cluster answers commands, as far as this node knows.

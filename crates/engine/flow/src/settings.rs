@@ -429,6 +429,11 @@ pub fn read_fingerprint(store: &Store) -> Result<Option<String>, FlowError> {
         .map(|recorded| recorded.fingerprint.trim_start_matches(TEST_CLOCK_PREFIX).into()))
 }
 
+/// Like [`Settings::shared_value`], for a log that no pipeline has opened.
+pub fn read_shared_value(store: &Store, name: &str) -> Result<Option<String>, RecordError> {
+    Ok(Current::read(store)?.shared_values.remove(name))
+}
+
 /// Whether a log has made personal links.
 pub fn has_made_links(store: &Store) -> Result<bool, RecordError> {
     Ok(!Current::read(store)?.attachments.link_kinds.is_empty())

@@ -1,5 +1,7 @@
 //! A ledger in the database that its URL names.
 
+mod table_rows;
+
 use std::time::Duration;
 
 use dibs_model::{Offset, Partition};
@@ -9,7 +11,7 @@ use futures_util::future::BoxFuture;
 use crate::{
     audit::Window,
     change::{Lease, LedgerBatch},
-    coupon_table::{CampaignKeys, CouponTable, TableComparison, TableLayout, Withdrawal},
+    coupon_table::{CouponTable, TableComparison, TableLayout, Withdrawal},
     error::{OpenError, Poison},
     ledger::{Ledger, LedgerFuture},
     outbox::OutboxRow,
@@ -83,15 +85,6 @@ impl AnyLedger {
     /// asks the database.
     pub fn user_misfit(&self, user: &str) -> Option<String> {
         self.coupon_table()?.user_misfit(user)
-    }
-
-    /// Whether the shop's table has a row with one of these keys. Without an index on them, the database
-    /// reads the whole table.
-    pub fn has_rows(&self, keys: CampaignKeys) -> LedgerFuture<'_, bool> {
-        match &self.0 {
-            Inner::Sqlite(ledger) => Box::pin(ledger.has_rows(keys)),
-            Inner::Remote(ledger) => ledger.has_rows(keys),
-        }
     }
 
     fn coupon_table(&self) -> Option<&TableLayout> {
@@ -196,8 +189,8 @@ impl Ledger for AnyLedger {
         self.ledger().waiting(partition)
     }
 
-    fn has_coupon_table(&self) -> bool {
-        self.ledger().has_coupon_table()
+    fn table_settings(&self) -> Option<&CouponTable> {
+        self.ledger().table_settings()
     }
 
     fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison> {

@@ -63,6 +63,9 @@ pub struct LedgerBatch {
     /// An earlier ledger may have written the records below this offset. For a later one, a row that the
     /// shop's table has for a new coupon is that of another win.
     pub known_end: Offset,
+    /// An earlier ledger has filled the shop's table with the coupons below this offset. The shop may have
+    /// deleted their rows since, so a missing one is not inserted.
+    pub earlier_rows_end: Offset,
     /// Changes of the end of the log that the ledger keeps.
     pub tail: Vec<(Track, TailChange)>,
     /// Highest rules version of the campaigns whose rows the batch writes. 0 if there are none.

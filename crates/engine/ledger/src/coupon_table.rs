@@ -3,19 +3,23 @@
 //! In reading order: `source`, `statuses`, `key` and `settings` are what the shop has configured, `layout`
 //! checks them against the database, `column` converts values, `life` tries them all, `rows` writes coupons,
 //! `written` remembers that, `identity` recognises their rows, `usage` reads and withdraws a use, and
-//! `comparison` tells what the rows say. They only build statements, so all databases share them.
+//! `comparison` tells what the rows say. `count` counts them, and `missing` inserts lost ones. They only
+//! build statements, so all databases share them.
 //!
 //! The statements have literals instead of parameters. PostgreSQL gives a literal the type of its column,
 //! also an enum, and rejects a long text that a cast would cut.
 
 mod column;
 mod comparison;
+mod count;
 mod identity;
 mod key;
 mod layout;
 mod life;
 mod listed;
+mod missing;
 mod placement;
+mod reading;
 mod rows;
 mod sequence;
 mod settings;
@@ -25,9 +29,13 @@ mod uncancelled;
 mod usage;
 mod written;
 
-pub use comparison::{Reading, TableComparison};
+pub use comparison::TableComparison;
+pub use count::{CouponRows, OwnRows};
 pub use key::{CampaignKeys, KEY_ADVICE, TableKey};
 pub(crate) use layout::{TableLayout, catalog_query};
+pub use missing::Insertion;
+pub(crate) use missing::read_undecided;
+pub use reading::{Reading, RowState};
 pub(crate) use rows::{Before, Lookup, ROWS_PER_STATEMENT, Updates};
 pub use settings::{Checkout, CouponTable};
 pub use uncancelled::UncancelledRows;

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use crate::{
     audit::Window,
     change::{Lease, LedgerBatch},
-    coupon_table::{TableComparison, Withdrawal},
+    coupon_table::{CouponTable, TableComparison, Withdrawal},
     error::LedgerError,
     outbox::OutboxRow,
     rows::{Campaign, Counts, Coupon, Identity},
@@ -81,9 +81,9 @@ pub trait Ledger: Send + Sync + 'static {
     /// Returns all coupons of a partition that wait.
     fn waiting(&self, partition: Partition) -> LedgerFuture<'_, Vec<Waiting>>;
 
-    /// Whether it writes the shop's table too. This is known once a partition is acquired.
-    fn has_coupon_table(&self) -> bool {
-        false
+    /// The settings of the shop's table, if it writes one.
+    fn table_settings(&self) -> Option<&CouponTable> {
+        None
     }
 
     /// Reads the rows of coupons in the shop's table, and compares them with the coupons. Finds nothing if

@@ -53,8 +53,8 @@ pub use any::{AnyLedger, ServerOptions};
 pub use audit::{WINDOW_OFFSETS, Window, coupon_hash, window_start};
 pub use change::{Change, Lease, LedgerBatch, MAX_OFFSET, Renumberings, Repeat, Traces};
 pub use coupon_table::{
-    CampaignKeys, Checkout, CouponTable, KEY_ADVICE, Reading, TableComparison, TableKey, UncancelledRows,
-    Usage, Withdrawal,
+    CampaignKeys, Checkout, CouponRows, CouponTable, Insertion, KEY_ADVICE, OwnRows, Reading, RowState,
+    TableComparison, TableKey, UncancelledRows, Usage, Withdrawal,
 };
 pub use dibs_sql::TransientCause;
 pub use error::{LedgerError, OpenError, Poison, Position};
@@ -66,5 +66,5 @@ pub use rename::Renamer;
 pub use rewind::Rewind;
 pub use rows::{Campaign, CampaignState, ChangeDetails, Counts, Coupon, CouponStatus, Identity};
 pub use sqlite::SqliteLedger;
-pub use tail::{Piece, Pieces, TailChange, Track};
+pub use tail::{EARLIER_ROWS, Piece, Pieces, TailChange, Track};
 pub use waiting::{Waiting, without_word};

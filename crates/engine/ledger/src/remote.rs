@@ -18,7 +18,7 @@ use std::{
 };
 
 use dibs_model::{Offset, Partition};
-use dibs_sql::{ConnectOptions, DatabaseUrl, Pool, Pooled, Sql, TransientCause, Value};
+use dibs_sql::{ConnectOptions, DatabaseUrl, Pool, Pooled, Sql, TextRow, TransientCause, Value};
 use futures_util::future::BoxFuture;
 use tokio::{
     runtime::Runtime,
@@ -28,7 +28,7 @@ use tokio::{
 use crate::{
     audit::Window,
     change::{Lease, LedgerBatch},
-    coupon_table::{CampaignKeys, CouponTable, TableComparison, TableLayout, Withdrawal},
+    coupon_table::{CouponTable, Insertion, TableComparison, TableLayout, Withdrawal},
     diagnostics,
     error::{LedgerError, OpenError, Poison},
     ledger::{Ledger, LedgerFuture},
@@ -115,10 +115,30 @@ impl RemoteLedger {
         inspected.await.map_err(|error| self.core.open_error(error))?
     }
 
-    /// See [`crate::AnyLedger::has_rows`].
-    pub(crate) fn has_rows(&self, keys: CampaignKeys) -> LedgerFuture<'_, bool> {
+    /// Runs queries in their order, as the shop's application would. Returns the result of each.
+    pub(crate) fn query_as_shop(&self, queries: Vec<String>) -> LedgerFuture<'_, Vec<Vec<TextRow>>> {
         let core = self.core.clone();
-        self.run(Box::pin(async move { core.has_rows(&keys).await }))
+        self.run(Box::pin(async move { core.query_as_shop(&queries).await }))
+    }
+
+    pub(crate) fn execute(&self, statement: String) -> LedgerFuture<'_, ()> {
+        let core = self.core.clone();
+        self.run(Box::pin(async move {
+            let mut session = core.session().await?;
+            session.run(&statement).await?;
+            session.release();
+            Ok(())
+        }))
+    }
+
+    /// See [`crate::AnyLedger::insert_missing_rows`].
+    pub(crate) fn insert_missing_rows(
+        &self,
+        coupons: Vec<Coupon>,
+        is_dry_run: bool,
+    ) -> LedgerFuture<'_, Result<Insertion, Poison>> {
+        let core = self.core.clone();
+        self.run(Box::pin(async move { core.insert_missing_rows(&coupons, is_dry_run).await }))
     }
 
     /// See [`crate::AnyLedger::try_rows`].
@@ -156,7 +176,7 @@ impl RemoteLedger {
         Box::pin(async move { rows.await?.into_iter().map(|row| convert(Columns::new(row))).collect() })
     }
 
-    fn table(&self, name: &str) -> String {
+    pub(crate) fn table(&self, name: &str) -> String {
         quoted(&self.core.url, name)
     }
 }
@@ -340,8 +360,8 @@ impl Ledger for RemoteLedger {
         self.read(sql.param(bound(partition.into())), Columns::waiting)
     }
 
-    fn has_coupon_table(&self) -> bool {
-        self.coupon_table().is_some()
+    fn table_settings(&self) -> Option<&CouponTable> {
+        self.core.settings.as_ref()
     }
 
     fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison> {

@@ -23,7 +23,7 @@ use std::{
 };
 
 use dibs_model::{Offset, Partition};
-use dibs_sql::Dialect;
+use dibs_sql::{Dialect, TextRow};
 use futures_util::future::BoxFuture;
 use rusqlite::{Connection, OpenFlags};
 use tokio::time::Instant;
@@ -31,7 +31,7 @@ use tokio::time::Instant;
 use crate::{
     audit::Window,
     change::{Lease, LedgerBatch},
-    coupon_table::{CampaignKeys, CouponTable, TableComparison, TableLayout, Withdrawal},
+    coupon_table::{CouponTable, Insertion, TableComparison, TableLayout, Withdrawal},
     diagnostics,
     error::{LedgerError, OpenError, Poison},
     ledger::{Ledger, LedgerFuture},
@@ -152,13 +152,32 @@ impl SqliteLedger {
         self.writer.run(inspect).await.map_err(|error| OpenError::Prepare { ledger, error })?
     }
 
-    /// See [`crate::AnyLedger::has_rows`].
-    pub(crate) async fn has_rows(&self, keys: CampaignKeys) -> Result<bool, LedgerError> {
-        self.ready().await?;
-        let Some(query) = self.coupon_table().and_then(|layout| layout.any_row_query(&keys)) else {
-            return Ok(false);
+    /// Runs queries in their order, and returns the result of each.
+    pub(crate) fn query_texts(&self, queries: Vec<String>) -> LedgerFuture<'_, Vec<Vec<TextRow>>> {
+        self.read(move |db| queries.iter().map(|query| coupon_table::query_texts(db, query)).collect())
+    }
+
+    pub(crate) fn execute(&self, statement: String) -> LedgerFuture<'_, ()> {
+        Box::pin(self.writer.run(move |db| db.execute_batch(&statement).map_err(sql_error)))
+    }
+
+    /// See [`crate::AnyLedger::insert_missing_rows`].
+    pub(crate) async fn insert_missing_rows(
+        &self,
+        coupons: Vec<Coupon>,
+        is_dry_run: bool,
+    ) -> Result<Result<Insertion, Poison>, LedgerError> {
+        let table = self.table.clone();
+        let insert = move |db: &mut Connection| {
+            let Some(layout) = table.get() else { return Ok(Ok(Insertion::default())) };
+            match coupon_table::insert_missing(db, layout, &coupons, is_dry_run)
+                .map_err(|fault| fault.at_offset(0))
+            {
+                Err(LedgerError::Permanent { reason, .. }) => Ok(Err(reason)),
+                other => other.map(Ok),
+            }
         };
-        self.read(move |db: &Connection| db.prepare(&query)?.exists([])).await
+        self.writer.run(insert).await
     }
 
     /// See [`crate::AnyLedger::try_rows`].
@@ -338,8 +357,8 @@ impl Ledger for SqliteLedger {
         self.read(move |db| read::waiting(db, partition))
     }
 
-    fn has_coupon_table(&self) -> bool {
-        self.coupon_table().is_some()
+    fn table_settings(&self) -> Option<&CouponTable> {
+        self.settings.as_ref().map(|(settings, _)| settings)
     }
 
     fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison> {

@@ -8,6 +8,8 @@ use dibs_sql::{Dialect, TextRow};
 use crate::error::LedgerError;
 
 pub(crate) const TABLE: &str = "log_tail";
+/// The track whose last piece ends at [`crate::LedgerBatch::earlier_rows_end`].
+pub const EARLIER_ROWS: &str = "earlier-rows";
 const COLUMNS: &str = "to_offset, from_offset, erasures, written_ms, content";
 /// Maximum number of pieces in one response. Each can have a megabyte.
 const PAGE: u32 = 32;

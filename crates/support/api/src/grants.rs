@@ -26,6 +26,9 @@ pub struct GrantCoupon {
     pub grant_reason: GrantReason,
     /// An unused coupon of this campaign. It is cancelled, and the new one gets its units, round and choice.
     pub replaces_rank: Option<Rank>,
+    /// Confirms that the replaced coupon is gone: your coupon table has lost its row, and nobody has used it
+    /// or can use it. It has no effect if the row exists.
+    pub old_coupon_is_gone: Option<bool>,
     /// Adds the units of the coupon to the stock, and to the limits of its choice. Without it, the coupon
     /// takes free units.
     pub add_unit: Option<bool>,

@@ -116,8 +116,10 @@ hazards! {
         "A coupon of another campaign can have the same key in your coupon table, and the second gets no row."
         "Give this campaign its own policy with `\"data\": {\"FIELD\": VALUE}`, or add campaign to the key. See \"Change the key\" in docs/ledger.md."
     RowsExist("rows_exist", 1, Campaign, Some(CheckName::CouponTable))
-        "Your coupon table already has rows with this campaign's key, such as its policy id. Their owners would win stock, and get no new row."
-        "Use a new policy with `\"data\": {\"FIELD\": VALUE}`, or see \"Move a running policy\" in docs/ledger.md."
+        "Your coupon table already has rows with this campaign's key, such as its policy id. The stock comes on top of them. \
+         Their owners would win stock, and get no new row."
+        "If Dibs wrote these rows and has lost its data, recover it first (docs/disaster-recovery.md). Otherwise use a new policy with \
+         `\"data\": {\"FIELD\": VALUE}`, or see \"Move a running policy\" in docs/ledger.md."
     RowsRejected("rows_rejected", 1, Campaign, Some(CheckName::CouponTable))
         "The coupons of this campaign do not fit a column of your coupon table, so winners can get no row."
         "Change the campaign or that column."

@@ -37,6 +37,9 @@ pub struct Trial {
     pub people: Option<u64>,
     /// True if `count` and `people` of a recall are unknown, because the shop's table could not be read.
     pub use_unknown: Option<bool>,
+    /// For a recall: number of coupons that it cannot cancel, because your coupon table lacks their rows or
+    /// has an undeclared status. Absent unless the rows were counted.
+    pub not_found: Option<u64>,
     /// The fields that get another value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<Difference>,

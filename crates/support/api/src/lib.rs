@@ -60,6 +60,7 @@ pub mod rounds;
 pub mod sagas;
 pub mod schema;
 pub mod settings;
+pub mod table_rows;
 mod time;
 
 pub use page::Page;

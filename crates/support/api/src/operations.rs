@@ -85,6 +85,10 @@ pub struct Audit {
     /// differences.
     #[serde(default)]
     pub beyond_limits: Vec<String>,
+    /// The counts of each campaign in your coupon table. Missing and other rows are no differences, unless a
+    /// rebuild has found them missing.
+    #[serde(default)]
+    pub table_rows: Vec<crate::table_rows::TableRows>,
 }
 
 /// How far the ledger is behind the log of this node.
@@ -257,11 +261,22 @@ pub struct Erasure {
     pub reason: Option<&'static str>,
     /// The result for people.
     pub detail: Option<String>,
+    /// In a dry run: number of the user's coupons whose use the results can no longer count, because the key
+    /// of your coupon table has the user id. Absent if there are none.
+    pub uses_lost: Option<u64>,
 }
 
 impl Erasure {
     /// An erasure without a result.
     pub fn new(id: &str, state: ErasureProgress) -> Erasure {
-        Erasure { id: id.into(), state, erased: None, left: None, reason: None, detail: None }
+        Erasure {
+            id: id.into(),
+            state,
+            erased: None,
+            left: None,
+            reason: None,
+            detail: None,
+            uses_lost: None,
+        }
     }
 }

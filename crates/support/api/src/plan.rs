@@ -64,6 +64,8 @@ pub struct StatementValue {
     pub at: Option<Time>,
     /// `rounds`: number of those in which a claim can win. Absent if they have no end.
     pub count: Option<u32>,
+    /// `rows_exist`: number of the existing rows. Absent if they were not counted in time.
+    pub rows: Option<u64>,
     /// `units`, `stock_unreachable`: most units that winners can have at a time, with restocks and
     /// reductions. `per_person`: the same for one person. Both are exact for single units and one limit with
     /// choices, and otherwise upper bounds. `restocked`, `redemptions`: their number. `limit_unreachable`:

@@ -269,6 +269,8 @@ pub struct Problem {
     pub current_rank: Option<Rank>,
     /// With `replaced`: the owner of that coupon. Only for callers with an API key.
     pub current_user: Option<String>,
+    /// With `in_use`: true if your coupon table lacks the coupon's row.
+    pub row_missing: Option<bool>,
     /// With `wrong_store`: the store of the coupon, as the value of its choice.
     pub store: Option<String>,
     /// With `coupon_expired`: the expiry of the coupon.

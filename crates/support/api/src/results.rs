@@ -8,6 +8,7 @@ use crate::{
     Time,
     claims::{CancelReason, GrantReason, Terms},
     quantities::QuantityTable,
+    table_rows::TableRows,
 };
 
 /// Selects the choice of a report, and the rows of its quantities.
@@ -45,6 +46,8 @@ pub struct Results {
     /// When Dibs began to read the uses from the shop's table. Absent if the log has them, or if they are
     /// unknown.
     pub uses_read_at: Option<Time>,
+    /// The campaign's rows in your coupon table. Absent without such a table, and with `lean`.
+    pub table_rows: Option<TableRows>,
     /// The whole campaign.
     pub total: Tally,
     /// Quantity, won, used and left, including the rounds that are to come.
@@ -69,8 +72,8 @@ pub struct Tally {
     pub won: u64,
     /// Are known to be used.
     pub used: u64,
-    /// May have been used. The shop's table cannot be read, is still being read, or no longer has their rows.
-    /// Absent if there are none.
+    /// May have been used. The shop's table cannot be read, is still being read, or has no clear row for
+    /// them. Absent if there are none.
     pub unknown: Option<u64>,
     /// Can still be used.
     pub unused: u64,

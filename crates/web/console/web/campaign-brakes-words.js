@@ -2,17 +2,24 @@
 /** @import { Campaign } from './api-types.js' */
 import { count } from './html.js';
 
-/** What a dry run has counted, and the name of the part. @typedef {{ units: number, people: number, isCounted: boolean, name: string }} Facts */
+/** What a dry run has counted, and the name of the part. @typedef {{ units: number, people: number, notFound: number, isCounted: boolean, name: string }} Facts */
 /** @typedef {{ title: string, yes: string, done: string, effects: (campaign: Campaign, facts: Facts) => unknown[] }} Question */
 /** @typedef {(text: string) => string} Phrase */
 /**
  * @typedef {Record<'temporary' | 'final' | 'pause' | 'close' | 'no' | 'some' | 'or' | 'reason' | 'reasonHint' | 'all'
  *   | 'recalled' | 'stopped', string>
  *   & Record<'pauseOne' | 'closeOne' | 'because' | 'noEffect', Phrase>
- *   & Record<'pending', (n: number) => string>
+ *   & Record<'pending' | 'notFound', (n: number) => string>
  *   & { refusals: Record<string, string>, lower: { units: string, counter: string, raises: (keys: string[]) => string } }
  *   & { controls: Record<string, string[]>, parts: Record<string, Phrase>, brakes: Record<string, Question> }} Words
  */
+
+/** @param {number} n */
+const koNotFound = (n) =>
+  `쇼핑몰 테이블에서 찾지 못해 회수할 수 없는 쿠폰이 ${count(n)}장 있습니다. 아직 쓸 수 있을지도 모르니 개발팀에 확인을 요청해 주세요.`;
+/** @param {number} n */
+const enNotFound = (n) =>
+  `Coupons that cannot be recalled, because they were not found in the shop’s table: ${count(n)}. They may still be usable. Ask your developers.`;
 
 /** The Korean for each `detail` of `no_effect`. @type {[RegExp, string][]} */
 const KO_DETAILS = [
@@ -65,6 +72,7 @@ const ko = {
   because: (reason) => `사유: ${reason}`,
   pending: (n) =>
     n ? `처리할 쿠폰이 ${count(n)}장 남았습니다. 계산대에서는 이미 거절합니다.` : '취소 처리를 모두 마쳤습니다.',
+  notFound: koNotFound,
   stopped: '쿠폰 사용 중지 중',
   parts: { paused: (name) => `${name} 일시정지 중`, closed: (name) => `${name} 종료됨` },
   brakes: {
@@ -90,10 +98,11 @@ const ko = {
       title: '사용하지 않은 쿠폰을 모두 회수하시겠습니까?',
       yes: '쿠폰 회수',
       done: '쿠폰을 회수했습니다',
-      effects: (c, { units, people, isCounted }) => [
+      effects: (c, { units, people, notFound, isCounted }) => [
         isCounted
           ? `사용하지 않은 당첨 ${count(units)}건을 취소합니다. 고객 ${count(people)}명이 쿠폰이나 대기 순서를 잃습니다.`
           : '사용하지 않은 당첨을 모두 취소합니다. 쇼핑몰 테이블을 읽지 못해 건수는 알 수 없습니다.',
+        notFound > 0 && koNotFound(notFound),
         '계산대에서는 즉시 거절합니다. 이미 사용한 쿠폰은 그대로입니다.',
         c.state === 'closed' ? '되돌릴 수 없습니다.' : '이벤트도 함께 종료되며, 되돌릴 수 없습니다.',
       ],
@@ -182,6 +191,7 @@ const en = {
   because: (reason) => `Reason: ${reason}`,
   pending: (n) =>
     n ? `Coupons still to go through: ${count(n)}. POS terminals reject them already.` : 'All of them are cancelled.',
+  notFound: enNotFound,
   stopped: 'Redemptions are stopped',
   parts: { paused: (name) => `Paused: ${name}`, closed: (name) => `Ended: ${name}` },
   brakes: {
@@ -209,10 +219,11 @@ const en = {
       title: 'Recall all unused coupons?',
       yes: 'Recall coupons',
       done: 'The coupons are recalled',
-      effects: (c, { units, people, isCounted }) => [
+      effects: (c, { units, people, notFound, isCounted }) => [
         isCounted
           ? `Unused wins (${count(units)}) are cancelled. People who lose a coupon or a place: ${count(people)}.`
           : 'All unused wins are cancelled. Their number is unknown, because the shop’s table has not been read.',
+        notFound > 0 && enNotFound(notFound),
         'POS terminals reject them at once. Used coupons stay as they are.',
         c.state === 'closed' ? 'This cannot be undone.' : 'The event ends too. This cannot be undone.',
       ],

@@ -123,6 +123,7 @@ async function runDry(brake, campaign, form, fields) {
     name: '',
     units: trial.count ?? 0,
     people: trial.people ?? 0,
+    notFound: trial.not_found ?? 0,
     isCounted: trial.count !== undefined,
     ...form.facts?.(fields),
   };
@@ -174,6 +175,10 @@ const Button = (brake, label = own().brakes[brake].yes, part = {}) =>
 export const Stopped = ({ redemptions_stopped: isStopped, recall: recalled }) =>
   isStopped && !recalled && html`<br><small><b>${own().stopped}</b></small>`;
 
+/** @param {Schemas['Recalled']} recalled */
+const describeRecall = ({ pending, not_found: notFound }) =>
+  !pending && notFound ? own().notFound(notFound) : own().pending(pending);
+
 /** The emergency controls that are in force. @param {{ campaign: Campaign, page: Page }} data */
 export function Braked({ campaign, page }) {
   const t = own();
@@ -183,7 +188,7 @@ export function Braked({ campaign, page }) {
       <div class="warning">
         <b>${Icon('alert')}${t.recalled}</b>
         <p>${t.because(recalled.reason)}</p>
-        <p id="recall-pending">${t.pending(recalled.pending)}</p>
+        <p id="recall-pending">${describeRecall(recalled)}</p>
       </div>`;
   }
   /** @param {Schemas['StoppedPart']} part */
@@ -255,9 +260,9 @@ export function followRecall(campaign) {
   const place = find('#recall-pending');
   const stop = repeat(async () => {
     const now = await api(`${campaignPath(campaign.id)}?lean=true`).catch(() => undefined);
-    recalled.pending = now?.recall?.pending ?? recalled.pending;
+    Object.assign(recalled, now?.recall);
     if (!place?.isConnected) return 1000;
-    place.textContent = own().pending(recalled.pending);
+    place.textContent = describeRecall(recalled);
     if (!recalled.pending) {
       stop();
       say(place.textContent);

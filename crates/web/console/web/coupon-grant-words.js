@@ -5,7 +5,7 @@ import { endWords } from './dates.js';
 
 /** @typedef {{ title: string, yes: string, user: string, effects: (campaign: Campaign) => (string | false)[] }} Question */
 /**
- * @typedef {Record<'lead' | 'choose' | 'transfer' | 'next' | 'reason' | 'quantity' | 'addUnit' | 'skipWaitlist' | 'done' | 'expiresEarly', string>
+ * @typedef {Record<'lead' | 'choose' | 'transfer' | 'next' | 'reason' | 'quantity' | 'addUnit' | 'skipWaitlist' | 'isGone' | 'done' | 'expiresEarly', string>
  *   & Record<'grant' | 'replace', Question> & Record<'reasons' | 'refusals', Record<string, string>>
  *   & Record<'expiry' | 'replacedExpiry', (end?: string | null) => string>
  *   & Record<'granted' | 'successor' | 'replacedBy', (text: string) => string>} Words
@@ -46,6 +46,7 @@ const words = {
     quantity: '수량',
     addUnit: '총수량을 늘려서 발급합니다',
     skipWaitlist: '대기 중인 고객보다 먼저 발급합니다',
+    isGone: '기존 쿠폰이 사용되지 않았고 다른 곳에도 남아 있지 않은 것을 확인했습니다',
     done: '쿠폰을 발급했습니다',
     refusals: {
       sold_out: '남은 수량이 없습니다. ‘총수량을 늘려서 발급합니다’를 선택해 주세요.',
@@ -65,6 +66,8 @@ const words = {
       stock_limit: '이 이벤트에서 만들 수 있는 쿠폰 번호를 모두 썼습니다. 새 이벤트를 만들어 주세요.',
       in_use:
         '이미 사용했거나 쇼핑몰이 만료 처리한 쿠폰이라 재발급할 수 없습니다. 둘 다 아니라면 개발팀에 쿠폰 테이블 설정을 문의해 주세요.',
+      row_missing:
+        '쇼핑몰 쿠폰 테이블에 이 쿠폰이 없습니다. 이미 사용했거나 다른 회원에게 넘어갔을 수 있습니다. 둘 다 아니라면 위 항목을 선택해 주세요.',
       no_such_win: '이미 취소된 쿠폰입니다. 화면을 새로고침해 주세요.',
       closed: '쿠폰 사용 기한이 지났습니다. 기한을 먼저 연장해 주세요.',
       recalled: '쿠폰을 회수한 이벤트에서는 발급할 수 없습니다.',
@@ -116,6 +119,7 @@ const words = {
     quantity: 'Quantity',
     addUnit: 'Issue an extra coupon',
     skipWaitlist: 'Pass the waitlist',
+    isGone: 'I have checked that the old coupon is gone, and that nobody has used it',
     done: 'The coupon was granted',
     refusals: {
       sold_out: 'No coupons are left. Select “Issue an extra coupon”.',
@@ -133,6 +137,8 @@ const words = {
       stock_limit: 'This event has used all its possible codes. Create a new event.',
       in_use:
         'This coupon has been used, or your shop has expired it, so it cannot be replaced. If neither is true, ask your developers to check the coupon table.',
+      row_missing:
+        'The shop’s table lacks this coupon. It may have been used, or moved to another member. If neither is true, select the box above.',
       no_such_win: 'This coupon is already cancelled. Reload the page.',
       closed: 'The coupons of this event have expired. Extend their validity first.',
       recalled: 'The coupons of this event were recalled, so none can be granted.',

@@ -1,6 +1,6 @@
 // The dialog that issues a coupon to one customer, optionally in place of an existing one.
 /** @import { Campaign, Schemas } from './api-types.js' */
-import { ask, say } from './actions.js';
+import { ask, find, say } from './actions.js';
 import { api, campaignPath, optional, randomKey } from './api.js';
 import { NumberField, valuesOf } from './campaign-actions.js';
 import { nameOf } from './campaign-texts.js';
@@ -63,6 +63,14 @@ function readNewUnits(campaign, fields) {
   };
 }
 
+/** For a missing row, it also shows the box that confirms it. @param {{ status: number, name: string, more?: { row_missing?: boolean } }} problem */
+function explain({ status, name, more }) {
+  const { refusals } = grantWords();
+  if (!more?.row_missing) return refusals[status === 0 ? 'lost' : name];
+  find('#gone')?.removeAttribute('hidden');
+  return refusals.row_missing;
+}
+
 /**
  * Returns the new coupon, if one was issued.
  * @param {string} id of the campaign @param {string} user @param {Replaced} [replaced]
@@ -72,8 +80,6 @@ export async function askToGrant(id, user = '', replaced = undefined) {
   const path = campaignPath(id);
   const [campaign, page] = await Promise.all([api(path), optional(`${path}/page`)]);
   const question = replaced ? t.replace : t.grant;
-  /** @type {(problem: { status: number, name: string }) => string | undefined} */
-  const explain = ({ status, name }) => t.refusals[status === 0 ? 'lost' : name];
   const grants = /** @type {const} */ (`${path}/grants`);
   /** @type {Record<string, unknown>} */
   let body = {};
@@ -95,9 +101,11 @@ export async function askToGrant(id, user = '', replaced = undefined) {
         <span class="label">${t.reason}</span>
         ${Select('reason', t.reason, reasons, replaced ? '' : 'complaint', html`required`)}
       </div>
-      ${!replaced && NewUnits(campaign, page)}`,
+      ${replaced ? html`<div id="gone" hidden>${Check('is_gone', t.isGone)}</div>` : NewUnits(campaign, page)}`,
     async send(fields) {
-      const units = replaced ? { replaces_rank: replaced.rank } : readNewUnits(campaign, fields);
+      const units = replaced
+        ? { replaces_rank: replaced.rank, ...(fields.has('is_gone') && { old_coupon_is_gone: true }) }
+        : readNewUnits(campaign, fields);
       body = { user: fields.get('user'), grant_reason: fields.get('reason'), ...units };
       result = await api(/** @type {const} */ (`${grants}?dry_run=true`), { method: 'POST', body });
     },

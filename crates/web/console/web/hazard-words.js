@@ -1,5 +1,6 @@
 // What each hazard means, for plans, checks and the question that accepts it. Only a plan has values.
 /** @import { Schemas } from './api-types.js' */
+import { count } from './html.js';
 
 /** @typedef {Record<Schemas['Hazard'], (value: Schemas['StatementValue']) => string>} Sentences */
 
@@ -29,8 +30,8 @@ const ko = {
     '취소나 만료 후 다시 받은 쿠폰은 쇼핑몰 쿠폰 테이블에 저장되지 않습니다. 재신청을 막거나 개발팀에 문의해 주세요.',
   key_shared: ({ campaign }) =>
     `같은 쿠폰 정책을 쓰는 이벤트가 있습니다${aside(campaign)}. 양쪽에 당첨된 고객은 한 장만 받습니다. 새 쿠폰 정책의 값을 넣어 주세요.`,
-  rows_exist: () =>
-    '쇼핑몰 쿠폰 테이블에 같은 값으로 발급된 쿠폰이 이미 있습니다. 그 고객은 당첨돼도 새 쿠폰을 받지 못합니다. 새 쿠폰 정책의 값을 넣어 주세요.',
+  rows_exist: ({ rows }) =>
+    `쇼핑몰 쿠폰 테이블에 같은 값으로 발급된 쿠폰이 이미 ${rows ? `${count(rows)}장 ` : ''}있습니다. 이 이벤트의 수량은 여기에 더해집니다. 그 고객은 당첨돼도 새 쿠폰을 받지 못합니다. 새 쿠폰 정책의 값을 넣어 주세요.`,
   rows_rejected: ({ reason }) =>
     `쇼핑몰 쿠폰 테이블에 맞지 않아 당첨자가 쿠폰을 받지 못할 수 있습니다. 개발팀에 문의해 주세요${aside(reason)}.`,
   not_enforced: ({ field = '' }) =>
@@ -68,8 +69,8 @@ const en = {
     'Your coupon table cannot store a second win after a cancellation or an expiry. Turn off rebooking, or ask your developers.',
   key_shared: ({ campaign }) =>
     `Another event${aside(campaign)} has the same coupon policy, so a winner of both gets only one coupon. Use a new policy.`,
-  rows_exist: () =>
-    'Your coupon table already has coupons with these values. Their owners could win, and would get no new coupon. Use a new coupon policy.',
+  rows_exist: ({ rows }) =>
+    `Your coupon table already has coupons with these values${rows ? ` (${count(rows)})` : ''}, and this event’s quantity comes on top. Their owners could win, and would get no new coupon. Use a new coupon policy.`,
   rows_rejected: ({ reason }) =>
     `These coupons do not fit your coupon table, so winners may not get them. Ask your developers${aside(reason)}.`,
   not_enforced: ({ field = '' }) =>

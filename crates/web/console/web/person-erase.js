@@ -18,6 +18,8 @@ const words = {
       '삭제하는 동안 서버가 멈춰 모든 고객과 계산대가 기다립니다. 데이터 1GB에 30초쯤 걸립니다.',
       '이미 만든 백업과 내려받은 파일은 따로 지워야 합니다.',
     ],
+    usesLost: (n) =>
+      `이 고객의 쿠폰 ${count(n)}장은 쇼핑몰 테이블에서 찾을 수 없게 됩니다. 결과에서 사용 여부를 알 수 없는 쿠폰으로 집계되니, 필요하면 결과를 먼저 내려받아 주세요.`,
     refusals: {
       erasure_running: '다른 삭제가 진행 중입니다. 잠시 뒤에 다시 시도해 주세요.',
       no_such_route: '이 서버는 콘솔에서 삭제할 수 없습니다. 개발팀에 요청해 주세요.',
@@ -61,6 +63,8 @@ const words = {
       'The server pauses, so all customers and POS terminals wait. That takes about 30 seconds for each GB of data.',
       'Earlier backups and downloads still contain the ID. Delete them yourself.',
     ],
+    usesLost: (n) =>
+      `Coupons of this user that can then no longer be found in the shop’s table: ${count(n)}. The results will count their use as unknown, so download them first if you need them.`,
     refusals: {
       erasure_running: 'Another erasure is running. Try again in a moment.',
       no_such_route: 'This server cannot erase from the console. Ask your developers.',
@@ -93,13 +97,16 @@ const own = () => words[document.documentElement.lang];
 export async function askToErase(button, _, page) {
   const t = own();
   const { user } = page.data;
+  // The real request shows why a dry run has failed.
+  const preview = await api('erasures?dry_run=true', { method: 'POST', body: { user } }).catch(() => undefined);
+  const effects = [...t.effects, ...(preview?.uses_lost ? [t.usesLost(preview.uses_lost)] : [])];
   let erasure;
   await ask({
     title: t.question,
     yes: t.yes,
     body: html`
       <p class="quote"><b>${user}</b></p>
-      <ul class="effects">${t.effects.map((effect) => html`<li>${effect}</li>`)}</ul>`,
+      <ul class="effects">${effects.map((effect) => html`<li>${effect}</li>`)}</ul>`,
     send: async () => (erasure = await api('erasures', { method: 'POST', body: { user } })),
     explain: ({ status, name }) => t.refusals[status === 0 ? 'lost' : name],
   });

@@ -9,6 +9,7 @@ import { QuantityTable } from './quantities-table.js';
 import { leftText } from './quantities-texts.js';
 import { changeSelection, quantityActions, readQuantities } from './quantities.js';
 import { keepPagerFocus, rateOf } from './results-parts.js';
+import { TableRows } from './results-rows.js';
 import { Trend } from './results-trend.js';
 import { Download, ListDownload, readWinners, WinnerList, Winners } from './results-winners.js';
 import { words } from './results-words.js';
@@ -105,6 +106,7 @@ const view = (t, data) =>
   <main id="main" class="page">
     ${Heading(t, data)}
     <dl id="funnel" class="funnel">${Funnel(t, data)}</dl>
+    ${TableRows(data.results.table_rows)}
     ${hasWinners(data) ? Report(t, data) : Empty(t, data)}
   </main>`;
 

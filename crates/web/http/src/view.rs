@@ -143,9 +143,11 @@ fn described(
         all_taken: campaign.is_all_taken(now).then_some(true),
         only_parts_paused: (phase == Phase::Paused && !campaign.is_paused()).then_some(true),
         redemptions_stopped: campaign.are_redemptions_stopped().then_some(true),
-        recall: campaign
-            .recall_reason()
-            .map(|reason| Recalled { reason: reason.into(), pending: campaign.wins_to_recall() }),
+        recall: campaign.recall_reason().map(|reason| Recalled {
+            reason: reason.into(),
+            pending: campaign.wins_to_recall(),
+            not_found: None,
+        }),
         stopped_parts: if is_lean { None } else { stopped_parts(campaign) },
         can_change: (is_for_staff && !is_lean).then(|| {
             Setting::ALL

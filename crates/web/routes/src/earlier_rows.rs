@@ -14,7 +14,7 @@ use crate::{RouteState, host::Unavailable};
 /// Usual time for which a request waits for the table.
 pub(crate) const WAIT: Duration = Duration::from_secs(2);
 /// The result of a search that takes longer than [`WAIT`] is reused for this multiple of its duration.
-const REUSE_FACTOR: u32 = 100;
+pub(crate) const REUSE_FACTOR: u32 = 100;
 
 /// The results of slow searches. Its lock allows one search at a time.
 #[derive(Default)]

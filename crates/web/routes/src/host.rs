@@ -4,7 +4,7 @@
 mod erasures;
 mod errors;
 
-use std::{io, sync::Arc};
+use std::{collections::BTreeMap, io, sync::Arc};
 
 use dibs_api::{
     hazards::{FoundHazard, Strictness},
@@ -13,7 +13,7 @@ use dibs_api::{
 use dibs_audit::{Audit, AuditError};
 use dibs_flow::{
     BoxFuture,
-    rows::{CampaignKeys, Checkout, Coupon, CouponTable, Reading},
+    rows::{CampaignKeys, Checkout, Coupon, CouponTable, Insertion, OwnRows, TableComparison},
 };
 use dibs_model::{CampaignSpec, Offset, Rank, Timestamp};
 use dibs_relay::RefusedEvents;
@@ -66,8 +66,7 @@ impl Host {
     /// Whether the rows of this campaign can show what the log does not know: a use, or that the shop has
     /// expired them.
     pub(crate) fn reads_rows_of(&self, spec: &CampaignSpec) -> bool {
-        self.table_of(spec)
-            .is_some_and(|table| table.checkout != Checkout::Dibs || table.has_expired_status())
+        self.table_of(spec).is_some_and(CouponTable::has_facts_of_its_own)
     }
 
     /// Where the coupons of this campaign are used.
@@ -92,7 +91,7 @@ pub trait LedgerProbe: Send + Sync {
     fn issued_event(&self, partition: u32, offset: Offset, rank: Rank) -> Box<str>;
 }
 
-/// The shop's own coupon table. No call leaves a row in it.
+/// The shop's own coupon table. Only [`ShopTable::insert_missing_rows`] leaves a row in it.
 pub trait ShopTable: Send + Sync {
     /// Why the table would reject every coupon of a campaign with this `data`, which is JSON.
     fn data_misfit(&self, data: &str) -> Option<String>;
@@ -106,8 +105,36 @@ pub trait ShopTable: Send + Sync {
     /// Whether the table has a row with one of these keys. It can be slow, so only `earlier_rows` calls it.
     fn has_rows(&self, keys: CampaignKeys) -> BoxFuture<'_, Result<bool, Unavailable>>;
 
-    /// Returns one reading for each coupon. Only `usage` calls it, which limits the reads.
-    fn read_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Result<Vec<Reading>, Unavailable>>;
+    /// Compares coupons with their rows. Only `usage` calls it, which limits the reads.
+    fn compare_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Result<TableComparison, Unavailable>>;
+
+    /// Counts the rows that have the keys of these campaigns, and no coupon. It can be slow, so only
+    /// `table_rows` calls it.
+    fn count_other_rows(&self, own: OwnRows) -> BoxFuture<'_, Result<BTreeMap<Arc<str>, u64>, Unavailable>>;
+
+    /// Counts the rows that a rebuild has not found and about which nobody has decided, of one campaign or of
+    /// all.
+    fn count_undecided_rows<'a>(
+        &'a self,
+        campaign: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<BTreeMap<Arc<str>, u64>, Unavailable>>;
+
+    /// Decides that these rows of a campaign stay missing.
+    fn leave_out_rows<'a>(&'a self, campaign: &'a str) -> BoxFuture<'a, Result<(), Unavailable>>;
+
+    /// The largest number of coupons for one call of [`ShopTable::insert_missing_rows`].
+    fn max_inserted_rows(&self) -> usize;
+
+    /// Inserts the missing rows of some coupons of one campaign, within the rate limits. If the table rejects
+    /// one, it inserts none.
+    fn insert_missing_rows(
+        &self,
+        coupons: Vec<Coupon>,
+        is_dry_run: bool,
+    ) -> BoxFuture<'_, Result<Insertion, RowError>>;
+
+    /// Records that a coupon without a row is neither used nor usable, so that it can be cancelled.
+    fn confirm_row_is_gone(&self, coupon: Coupon) -> BoxFuture<'_, Result<(), Unavailable>>;
 }
 
 /// The machine of this node: its disk, its data directory, and what it can run or reach.

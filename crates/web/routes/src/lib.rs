@@ -2,7 +2,7 @@
 //!
 //! The handlers are in `staff` and `shop`, and those of customers in `dibs-http`. `write` carries out what
 //! staff change. Each module uses only those after it in this order: `openapi`, `router`, `table`, `route`,
-//! `staff`, `shop`, `write`, `write_log`, `quantities`, `usage`, `host`.
+//! `staff`, `shop`, `write`, `write_log`, `quantities`, `table_rows`, `usage`, `host`.
 
 mod chunked_body;
 mod downloads;
@@ -15,6 +15,7 @@ mod router;
 mod shop;
 mod staff;
 mod table;
+mod table_rows;
 mod upload;
 mod usage;
 mod workbook;
@@ -76,6 +77,7 @@ pub struct RouteState {
     uploads: Uploads,
     table_reads: TableReads,
     earlier_rows: earlier_rows::EarlierRows,
+    row_counts: table_rows::RowCounts,
     reading_codes: Arc<Mutex<()>>,
     /// Held from the check of an import to its end, so that two campaigns cannot get the same codes at once.
     importing_codes: Arc<Mutex<()>>,
@@ -114,6 +116,7 @@ impl RouteState {
             uploads: Uploads::new(SMALL_FILE_BYTES, IMPORT_BYTES),
             table_reads: TableReads::default(),
             earlier_rows: earlier_rows::EarlierRows::default(),
+            row_counts: table_rows::RowCounts::default(),
             reading_codes: Arc::default(),
             importing_codes: Arc::default(),
             scans: Arc::new(Semaphore::new(SCANS)),

@@ -31,6 +31,9 @@ impl RouteState {
                     shown.adjusted = adjusted::limits(campaign, now);
                 }
             })?;
+            if let Some(recall) = &mut shown.recall {
+                recall.not_found = self.latest_unreachable(id);
+            }
         }
         Ok(shown)
     }

@@ -13,11 +13,11 @@ use std::{
 use dibs_decide::{Campaign, Status, Win};
 use dibs_flow::{
     now,
-    rows::{Checkout, Coupon, Reading, Usage, current_row},
+    rows::{Checkout, Coupon, Reading, TableComparison, Usage, current_row},
 };
 use dibs_model::{CampaignSpec, Rank, Timestamp};
 use tokio::{
-    sync::Semaphore,
+    sync::{AcquireError, OwnedSemaphorePermit, Semaphore},
     time::{Instant, timeout, timeout_at},
 };
 
@@ -111,6 +111,13 @@ impl Uses {
 }
 
 impl TableReads {
+    /// Waits until one more query leaves a connection to the issuers. Hold the result while that query runs.
+    pub(crate) fn reserve_connection(
+        &self,
+    ) -> impl Future<Output = Result<OwnedSemaphorePermit, AcquireError>> + use<> {
+        self.lookups.clone().acquire_owned()
+    }
+
     fn scanner(&self, id: &str) -> Arc<CampaignScanner> {
         let mut scanners = self.scanners.lock().expect("no panic while locked");
         let known = scanners.iter().position(|(own, _)| own == id).and_then(|index| scanners.remove(index));
@@ -198,23 +205,31 @@ impl RouteState {
         (view, self.coupon_to_read(campaign, win))
     }
 
-    /// The permit lasts as long as the query, even if the caller has stopped waiting.
-    async fn read_rows(
+    /// Compares coupons with their rows. The permit lasts as long as the query, even if the caller has
+    /// stopped waiting.
+    pub(crate) async fn compare_rows(
         self: &Arc<RouteState>,
         coupons: Vec<Coupon>,
         is_throttled: bool,
-    ) -> Result<Vec<Reading>, Unavailable> {
+    ) -> Result<TableComparison, Unavailable> {
         let limit = if is_throttled { &self.table_reads.batches } else { &self.table_reads.lookups };
         let permit = limit.clone().acquire_owned().await;
         let app = self.clone();
         let read = tokio::spawn(async move {
             let _permit = permit;
-            let read = app.host.shop_table.read_rows(coupons);
+            let read = app.host.shop_table.compare_rows(coupons);
             if is_throttled { app.flow.throttle_read(read).await } else { read.await }
         });
+        read.await.unwrap_or_else(|error| Err(Unavailable::new(error)))
+    }
 
-        let readings = read.await.unwrap_or_else(|error| Err(Unavailable::new(error)));
-        let readings = readings.inspect_err(|error| {
+    async fn read_rows(
+        self: &Arc<RouteState>,
+        coupons: Vec<Coupon>,
+        is_throttled: bool,
+    ) -> Result<Vec<Reading>, Unavailable> {
+        let comparison = self.compare_rows(coupons, is_throttled).await;
+        let TableComparison { readings, .. } = comparison.inspect_err(|error| {
             tracing::warn!(error = error.to_string(), "the coupon table cannot be read, so uses are unknown")
         })?;
 

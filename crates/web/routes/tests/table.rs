@@ -1,6 +1,6 @@
 //! Tests of the whole table of routes. As unit tests, they would compile all handlers a second time.
 
-use std::{io, sync::Arc};
+use std::{collections::BTreeMap, io, sync::Arc};
 
 use axum::{body::Body, extract::Request};
 use dibs_api::live::{CheckName, RehearsalResult};
@@ -8,7 +8,7 @@ use dibs_audit::{Audit, AuditError};
 use dibs_client::ClientConfig;
 use dibs_flow::{
     BoxFuture, Flow, FlowConfig,
-    rows::{CampaignKeys, Coupon, Reading},
+    rows::{CampaignKeys, Coupon, Insertion, OwnRows, TableComparison},
 };
 use dibs_http::{ApiConfig, App, Timeouts, UserSource, caller::port::Port, wire::names::OPENAPI};
 use dibs_keys::Secret;
@@ -67,7 +67,34 @@ impl ShopTable for Unused {
     fn has_rows(&self, _: CampaignKeys) -> BoxFuture<'_, Result<bool, Unavailable>> {
         unreachable!()
     }
-    fn read_rows(&self, _: Vec<Coupon>) -> BoxFuture<'_, Result<Vec<Reading>, Unavailable>> {
+    fn compare_rows(&self, _: Vec<Coupon>) -> BoxFuture<'_, Result<TableComparison, Unavailable>> {
+        unreachable!()
+    }
+
+    fn count_other_rows(&self, _: OwnRows) -> BoxFuture<'_, Result<BTreeMap<Arc<str>, u64>, Unavailable>> {
+        unreachable!()
+    }
+
+    fn count_undecided_rows(
+        &self,
+        _: Option<&str>,
+    ) -> BoxFuture<'_, Result<BTreeMap<Arc<str>, u64>, Unavailable>> {
+        unreachable!()
+    }
+
+    fn leave_out_rows(&self, _: &str) -> BoxFuture<'_, Result<(), Unavailable>> {
+        unreachable!()
+    }
+
+    fn max_inserted_rows(&self) -> usize {
+        unreachable!()
+    }
+
+    fn insert_missing_rows(&self, _: Vec<Coupon>, _: bool) -> BoxFuture<'_, Result<Insertion, RowError>> {
+        unreachable!()
+    }
+
+    fn confirm_row_is_gone(&self, _: Coupon) -> BoxFuture<'_, Result<(), Unavailable>> {
         unreachable!()
     }
 }

@@ -146,6 +146,7 @@ fn body(path: &str, operation: &Value) -> Option<(String, String)> {
         "/change" => json!({"title": "New"}),
         "/links" | "/links/withdraw" => json!({"link_users": [USER]}),
         "/links/sheet" => json!(USER),
+        "/missing-rows" => json!({"decision": "insert"}),
         "/parts/close" | "/parts/pause" | "/parts/resume" => json!({"per": {"store": "s0"}}),
         "/recall" => json!({"recall_reason": "A mistake"}),
         "/reduce" => json!({"units": 1}),

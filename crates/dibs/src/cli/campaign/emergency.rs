@@ -160,9 +160,22 @@ impl<'a> Request<'a> {
         };
 
         let campaign = describe(&fetch(api, &self.target.id)?.typed);
-        let text = format!("{rows}This would {} {campaign}. People affected: {people}.{coupons}", self.deed);
+        let not_found =
+            describe_not_found(trial.not_found).map(|text| format!(" {text}")).unwrap_or_default();
+        let text = format!(
+            "{rows}This would {} {campaign}. People affected: {people}.{coupons}{not_found}",
+            self.deed
+        );
         Ok((json!(trial), text))
     }
+}
+
+fn describe_not_found(coupons: Option<u64>) -> Option<String> {
+    coupons.filter(|coupons| *coupons > 0).map(|coupons| {
+        format!(
+            "Coupons that the recall cannot find in your coupon table: {coupons}. They may still be usable, and `dibs audit` lists them."
+        )
+    })
 }
 
 pub(super) fn run(command: &EmergencyCommand, api: &ApiClient) -> anyhow::Result<()> {
@@ -180,5 +193,8 @@ pub(super) fn run(command: &EmergencyCommand, api: &ApiClient) -> anyhow::Result
     }
 
     let campaign = api.post(&request.path(), request.key, &request.body)?.into_body()?;
+    if let Some(warning) = describe_not_found(campaign["recall"]["not_found"].as_u64()) {
+        eprintln!("Warning: {warning}");
+    }
     print_body(api, &campaign, super::show::format_campaign)
 }

@@ -28,6 +28,10 @@ pub(crate) struct GrantArgs {
     /// Cancel this unused coupon, and give its unit to the new one
     #[arg(long, value_name = "RANK", conflicts_with_all = ["add_unit", "choice", "quantity", "fact"])]
     replaces: Option<u32>,
+    /// Confirm that your coupon table has lost the replaced coupon's row, and that nobody has used it or can
+    /// use it
+    #[arg(long, requires = "replaces")]
+    old_coupon_is_gone: bool,
     /// Add a unit to the stock, instead of taking a free one
     #[arg(long)]
     add_unit: bool,
@@ -65,6 +69,7 @@ fn send(args: &GrantArgs, api: &ApiClient, dry_run: bool) -> anyhow::Result<Valu
         user: args.user.clone().into(),
         grant_reason: args.reason,
         replaces_rank: args.replaces.map(Rank),
+        old_coupon_is_gone: args.old_coupon_is_gone.then_some(true),
         add_unit: args.add_unit.then_some(true),
         skip_waitlist: args.skip_waitlist.then_some(true),
         choice: by_name(&args.choice),

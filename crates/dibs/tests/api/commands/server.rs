@@ -44,6 +44,7 @@ pub(super) fn use_a_server(shell: &Shell) {
 
     shell.run(&format!("rush --campaign rush --create-stock 3 --users 10 --connections 2 {at}"));
     assert_eq!(shell.json(&format!("campaign show rush {at}"))["won"], 3);
+    shell.expect(&format!("campaign missing-rows --all --leave-out {at}"), "Rows left out: 0.");
     assert_eq!(shell.json(&format!("audit {at}"))["exact"], true);
     server.stop();
 }

@@ -16,6 +16,7 @@ const UPHEAVALS: [fn(&mut Shop, &str); 5] = [
     |shop, _| {
         shop.server.stop();
         shop.replace_tables(|table| format!("INSERT INTO {table} SELECT * FROM old_{table};"));
+        shop.connection.execute_batch("DELETE FROM log_tail WHERE topic = 'earlier-rows'").unwrap();
         shop.server = Shop::start(&shop.folder);
     },
     |shop, table| shop.restart_with(&format!("{HEAD}{table}\ncode = 'code'")),

@@ -195,6 +195,8 @@ fn run_history(seed: u64) {
     }
 
     history.shop.repair();
+    // A rebuild cannot tell a row that has waited from one that the shop has deleted.
+    history.shop.decide_missing_rows(&json!({"decision": "insert"})).expect_status(200);
     history.check_stock();
     history.check_expiries();
     assert_eq!(history.shop.audit()["named"], json!([]), "{:?}", history.story);

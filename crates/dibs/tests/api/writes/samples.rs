@@ -29,6 +29,9 @@ step = [
 ]
 "#;
 
+/// The mapping of a coupon table that only campaigns with `data` fill.
+const TABLE: &str = "table = 'wallet'\nkey = ['code']\nskip_without_data = true\ncolumns = { code = 'code', policy = 'data.policy' }";
+
 /// A valid request.
 pub(super) struct Sample {
     pub(super) path: String,
@@ -66,6 +69,12 @@ pub(super) struct World {
     folder: TempDir,
 }
 
+fn open_ledger(folder: &TempDir) -> rusqlite::Connection {
+    let db = rusqlite::Connection::open(folder.path().join("data/ledger.db")).unwrap();
+    db.busy_timeout(std::time::Duration::from_secs(60)).unwrap();
+    db
+}
+
 impl World {
     pub(super) fn start() -> World {
         let (folder, hooks) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
@@ -83,11 +92,18 @@ impl World {
         back_up(&first, &folder.path().join("data"));
         let receipt = api.claim("lost", USER).expect_status(201)["receipt"].take();
         let public = first.url();
+        let table = file("table.toml", TABLE);
+        open_ledger(&folder)
+            .execute_batch("CREATE TABLE wallet (code TEXT PRIMARY KEY, policy INT)")
+            .unwrap();
         let args =
             ["--test-clock", "--admin-key", ADMIN_KEY, "--kafka-listen", "127.0.0.1:0", "--sagas", &sagas];
-        let args =
-            [&args[..], &["--events", &url, "--webhook-secret-file", &secret, "--public-url", &public]]
-                .concat();
+        let args = [
+            &args[..],
+            &["--events", &url, "--webhook-secret-file", &secret, "--public-url", &public],
+            &["--coupon-table", &table],
+        ]
+        .concat();
         let mut server = Server::start_in(&folder.path().join("data"), &args);
         create_letters(&server.kafka_address());
         server.wait_for_ledger();
@@ -156,6 +172,7 @@ impl World {
     fn sample_of_campaign(&self, id: &str, rest: &str) -> Sample {
         let settings = match rest {
             "publish" => json!({"draft": true}),
+            "missing-rows" => json!({"data": {"policy": 1}}),
             "draw" => json!({"opens_at": self.api().time_in(60), "draw_seconds": 60}),
             "codes" | "codes/remove" => json!({"draft": true, "imported_codes": true}),
             "parts/pause" | "parts/resume" | "parts/close" => json!({"choices": {"item": ["mug", "bag"]}}),
@@ -235,6 +252,15 @@ impl World {
             "redemptions/resume" => {
                 self.post(&format!("{campaign}/redemptions/stop"), &Value::Null);
                 at(Value::Null)
+            }
+            "missing-rows" => {
+                self.post(&format!("{campaign}/claims"), &json!({"user": USER}));
+                self.api().advance(0);
+                open_ledger(&self.folder).execute_batch("DELETE FROM wallet").unwrap();
+                Sample {
+                    probe: None,
+                    ..at(json!({"decision": "insert"})).or(json!({"decision": "leave_out"}))
+                }
             }
             "recall" => at(json!({"recall_reason": "A wrong price"})).or(json!({"recall_reason": "A leak"})),
             "reduce" => at(json!({"units": 1})).or(json!({"units": 2})),

@@ -36,8 +36,10 @@ pub enum Mismatch {
     /// The ledger names another secret.
     #[error(
         "the ledger belongs to another installation: it was written with the secret {ledger}, and this one has {log} \
-         (fingerprints). Nothing was written. Check --ledger and --data: is the data disk mounted? A new installation needs tables \
-         of its own. Several servers must share their log: see --log"
+         (fingerprints). Nothing was written. Check --ledger and --data: is the data disk mounted? If that disk is lost, recover \
+         it first (docs/disaster-recovery.md): a new installation does not know the coupons that were issued, and would issue their \
+         stock again. Only a separate installation, such as staging, needs tables of its own. Several servers must share their log: \
+         see --log"
     )]
     Installation {
         /// The beginning of the fingerprint in the ledger.

@@ -8,22 +8,24 @@ use std::{
 
 use dibs_coupon::Codes;
 use dibs_decide::State;
-use dibs_ledger::{Lease, Ledger, LedgerBatch, LedgerError, Piece, TailChange, Track};
+use dibs_ledger::{Lease, Ledger, LedgerBatch, LedgerError};
 use dibs_log::{
     PartitionLog,
     records::{CHUNK_BYTES, RecordError},
 };
-use dibs_model::{Offset, Timestamp};
+use dibs_model::Offset;
 
 use super::{
-    IssueError, Issuer, IssuerStorage, backoff::Backoff, empty_batch, storage::OpenStorage,
-    throttle::Throttle, waiting::Backlog,
+    IssueError, Issuer, IssuerStorage,
+    backoff::Backoff,
+    empty_batch,
+    rebuild::{end_of_earlier_rows, end_of_rebuild, note_earlier_rows},
+    storage::OpenStorage,
+    throttle::Throttle,
+    waiting::Backlog,
 };
 use crate::{
-    continuity::{
-        identity::{CompareError, Mismatch, Origin, compare_unnamed, identity_of},
-        tail::last_piece,
-    },
+    continuity::identity::{CompareError, Mismatch, Origin, compare_unnamed, identity_of},
     storage::{
         remote::{RemoteLog, end_offset},
         snapshot::{initial_state, state_up_to},
@@ -52,6 +54,8 @@ impl<L: Ledger> Issuer<L> {
             storage.as_ref().and_then(|storage| storage.known_end).unwrap_or(log.high_watermark());
         let (lease, origin) = acquire(&*ledger, &log, storage.as_ref(), &codes.installation()).await?;
         let known_end = end_of_rebuild(&*ledger, lease, known_end).await.map_err(IssueError::Ledger)?;
+        let earlier_rows_end =
+            end_of_earlier_rows(&*ledger, place.number).await.map_err(IssueError::Ledger)?;
 
         let is_in_cluster = storage.as_ref().is_some_and(|storage| storage.cluster.is_some());
         let task = storage.as_ref().map(|storage| storage.task.clone()).unwrap_or_default();
@@ -59,7 +63,7 @@ impl<L: Ledger> Issuer<L> {
 
         // A coupon that a later record cancels must get no row in the shop's table. Finding those needs a
         // separate pass over the rest of the log.
-        let must_look_ahead = ledger.has_coupon_table() && lease.next_offset < log.high_watermark();
+        let must_look_ahead = ledger.table_settings().is_some() && lease.next_offset < log.high_watermark();
         let state_to_look_ahead = must_look_ahead.then(|| state_before(lease, &log, storage.as_ref()));
 
         let storage = match storage {
@@ -89,6 +93,7 @@ impl<L: Ledger> Issuer<L> {
             lease,
             throttle,
             known_end,
+            earlier_rows_end,
             backlog: Backlog::new(&waiting),
             postponed: BTreeMap::new(),
             cancelled_ahead: BTreeSet::new(),
@@ -150,23 +155,6 @@ fn state_before(lease: Lease, log: &Arc<PartitionLog>, storage: Option<&IssuerSt
     }
 }
 
-/// Returns [`LedgerBatch::known_end`]. An empty ledger stores the given one, because a restart can interrupt
-/// its rebuild.
-async fn end_of_rebuild<L: Ledger>(
-    ledger: &L,
-    lease: Lease,
-    known_end: Offset,
-) -> Result<Offset, LedgerError> {
-    // The tail's table can hold a range of offsets, so an empty piece stores the end there.
-    let track = Track { topic: "rebuild".into(), partition: lease.partition };
-    if lease.next_offset == 0 && known_end > 0 {
-        let piece =
-            Piece { offsets: 0..known_end, erasures: 0, written_at: Timestamp(0), content: "".into() };
-        ledger.change_tail(track.clone(), vec![TailChange::Put(piece)]).await?;
-    }
-    Ok(last_piece(ledger, &track).await?.map_or(0, |piece| piece.offsets.end))
-}
-
 /// Acquires the partition of a ledger that was written from this log. Retries while the ledger is not
 /// available.
 async fn acquire<L: Ledger>(
@@ -199,6 +187,8 @@ async fn try_acquire<L: Ledger>(
 ) -> Result<(Lease, Origin), IssueError> {
     // Check first, because `acquire` would fence the issuer of a ledger that belongs to another log.
     check_origin(ledger, log, storage, installation).await?;
+    let earlier_rows_end = storage.map_or(0, |storage| storage.earlier_rows_end);
+    note_earlier_rows(ledger, log.partition(), earlier_rows_end).await.map_err(IssueError::Ledger)?;
     let lease = ledger.acquire(log.partition()).await.map_err(IssueError::Ledger)?;
 
     // Check again, because the previous issuer could write until it was fenced.

@@ -49,6 +49,8 @@ pub struct IssuerStorage {
     /// The [`known_end`](dibs_ledger::LedgerBatch::known_end) of an empty ledger. `None` stands for the end
     /// of the log.
     pub(crate) known_end: Option<Offset>,
+    /// The [`earlier_rows_end`](dibs_ledger::LedgerBatch::earlier_rows_end) of a new ledger.
+    pub(crate) earlier_rows_end: Offset,
     pub(crate) shared_ledger: Option<Arc<SharedLedger>>,
     pub(crate) task: Task,
 }

@@ -235,7 +235,8 @@ impl<L: Ledger> Supervisor<L> {
         let task = partition.issuance.task.clone();
 
         let Supervisor { ledger, codes, throttle, storage, failed: _ } = self.clone();
-        let storage = IssuerStorage { known_end, task, ..storage };
+        let earlier_rows_end = partition.end_of_earlier_rows(ledger.table_settings().is_some());
+        let storage = IssuerStorage { known_end, earlier_rows_end, task, ..storage };
         let place = partition.place;
         let log = partition.log.clone();
         async move {

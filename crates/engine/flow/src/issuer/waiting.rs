@@ -327,6 +327,7 @@ impl<L: Ledger> Issuer<L> {
         let coupons = batch.changes.iter().filter(|(_, change)| change.coupon().is_some()).count();
         self.wait_for_throttle(coupons as u64, partition).await?;
         self.expect_rows_in_outbox();
+        batch.earlier_rows_end = self.earlier_rows_end;
         self.commit(batch, partition).await?;
 
         self.backlog.apply(batch);

@@ -41,6 +41,9 @@ pub struct Work {
     /// Whether both numbers are unknown, because the shop's table could not be read.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_use_unknown: bool,
+    /// The number of coupons that a recall cannot cancel, because their rows are not found.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_found: Option<u64>,
     /// The fields that get another value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<Difference>,

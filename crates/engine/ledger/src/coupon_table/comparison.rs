@@ -1,18 +1,18 @@
 //! Reads the rows of coupons in the shop's table: whether they are used, what the shop has changed, and what
 //! contradicts the log.
 //!
-//! A [`Reading`] is what a row says about its coupon. Its `is_kept` means that Dibs could not cancel the
-//! coupon in the table. In each function, `expected` are the column values that the log says, and `stored`
-//! those of the row.
+//! In each function, `expected` are the column values that the log says, and `stored` those of the row.
 
-use dibs_model::{Timestamp, alias::is_alias};
+use dibs_model::alias::is_alias;
 use dibs_sql::TextRow;
 
 use super::{
     column::{Column, ColumnValue},
+    count::OwnRows,
     layout::TableLayout,
-    placement::Placement,
-    rows::{Before, Lookup, Update},
+    placement::{Absence, Placement},
+    reading::{Reading, RowState},
+    rows::{Before, Lookup, Update, is_erased_in},
     source::Source,
     uncancelled::UncancelledRows,
     usage::Usage,
@@ -24,7 +24,8 @@ use crate::rows::{Coupon, CouponStatus};
 pub struct TableComparison {
     /// One for each coupon, in their order. Empty without a table.
     pub readings: Vec<Reading>,
-    /// Coupons that were not compared, because their campaign has no `data` or their winner was erased.
+    /// Coupons that were not compared, because their campaign has no `data` or an erasure has changed their
+    /// key.
     pub skipped: u64,
     /// Coupons that the shop has used in its table, without Dibs.
     pub used_in_shop: u64,
@@ -34,32 +35,8 @@ pub struct TableComparison {
     pub differences: Vec<String>,
     /// Only for a table that cannot show a cancellation.
     pub uncancelled_rows: UncancelledRows,
-}
-
-/// What the shop's table says about a coupon. The default is that of a coupon which has yet to get its row.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Reading {
-    /// Whether it is used.
-    pub usage: Usage,
-    /// The time of the use, if a column has it.
-    pub used_at: Option<Timestamp>,
-    /// The expiry, if the shop has changed it. It can be [`Timestamp::NEVER`].
-    pub valid_until: Option<Timestamp>,
-    /// Whether `valid_until` differs only because an extension has skipped the row. The next one can move it.
-    pub is_expiry_skipped: bool,
-    /// Whether a [withdrawal](crate::Ledger::withdraw) would leave the coupon valid, once the ledger has it.
-    pub is_kept: bool,
-}
-
-impl Reading {
-    /// The reading of a coupon whose row cannot be read.
-    pub const UNKNOWN: Reading = Reading {
-        usage: Usage::Unknown,
-        used_at: None,
-        valid_until: None,
-        is_expiry_skipped: false,
-        is_kept: true,
-    };
+    /// How many of the coupons have their rows.
+    pub own_rows: OwnRows,
 }
 
 /// Compares coupons. The caller runs the two queries of each [`Lookup`], and passes their results to
@@ -87,11 +64,10 @@ impl TableLayout {
                 result.skipped += 1;
                 continue;
             }
-            // The shop's row still has the user id that an erasure has replaced.
-            if is_alias(&coupon.user) {
+            if self.key.is_erased_in(&coupon) {
                 result.skipped += 1;
-                result.readings[position] =
-                    Reading { is_kept: self.key.has(&Source::User), ..Reading::UNKNOWN };
+                result.readings[position] = Reading::UNKNOWN;
+                result.own_rows.add_erased(&coupon);
                 continue;
             }
 
@@ -129,33 +105,24 @@ impl TableLayout {
         let coupon = &update.coupon;
         let is_cancelled = coupon.status == CouponStatus::Cancelled;
 
-        // The placement is the ledger's record of whether the coupon has ever got a row.
-        let has_had_row = update.placement != Placement::Absent;
-        let without_row =
-            if has_had_row { Reading::UNKNOWN } else { Reading { is_kept: true, ..Reading::default() } };
+        let without_row = Reading::without_row(update);
 
         // If the coupon was cancelled before it had a row, any row with its key belongs to another coupon.
         let rows = if update.placement == Placement::Never { &[] } else { rows };
-        let stored = match rows {
-            [stored] => stored,
-            [] if matches!(update.placement, Placement::Here(_) | Placement::Unrecorded) => {
-                result.shop_changes.push(self.describe(coupon, "the row was deleted"));
-                return Reading::UNKNOWN;
-            }
-            [] if is_cancelled => return without_row,
-            [] => {
-                result.differences.push(self.describe(coupon, &format!("no row for {}", coupon.user)));
-                return without_row;
-            }
-            several => {
-                result.differences.push(self.describe(coupon, &format!("{} rows", several.len())));
-                return Reading::UNKNOWN;
-            }
+        let is_left_without_row = matches!(update.placement, Placement::Missing(_))
+            && !rows.iter().any(|row| self.is_row_of(update, expected, row));
+        if rows.is_empty() || is_left_without_row {
+            self.report_missing_row(update, result);
+            return without_row;
+        }
+        let [stored] = rows else {
+            result.differences.push(self.describe(coupon, &format!("{} rows", rows.len())));
+            return Reading { row: RowState::Found, ..Reading::UNKNOWN };
         };
 
         if self.is_replaced(update, expected, stored) {
             result.shop_changes.push(self.describe(coupon, "another row has taken its key"));
-            return Reading::UNKNOWN;
+            return without_row;
         }
         // This table cannot show a cancellation, so the row of a cancelled coupon still looks valid.
         if is_cancelled && self.has_cancellation_obstacle {
@@ -173,15 +140,36 @@ impl TableLayout {
         self.reading_of(update, expected, stored)
     }
 
+    /// Reports a missing row, either as a change by the shop or as a difference.
+    fn report_missing_row(&self, update: &Update, result: &mut TableComparison) {
+        let coupon = &update.coupon;
+        match update.placement {
+            Placement::Missing(Absence::Undecided) => {
+                let what = format!(
+                    "the rebuild has found no row for {}. See `dibs campaign missing-rows {}`",
+                    coupon.user, coupon.campaign
+                );
+                result.differences.push(self.describe(coupon, &what));
+            }
+            Placement::Here(_) | Placement::Unrecorded | Placement::Missing(_) => {
+                result.shop_changes.push(self.describe(coupon, "the row was deleted"));
+            }
+            _ if coupon.status == CouponStatus::Cancelled || is_alias(&coupon.user) => {}
+            _ => result.differences.push(self.describe(coupon, &format!("no row for {}", coupon.user))),
+        }
+    }
+
     /// What the coupon's own row says.
     fn reading_of(&self, update: &Update, expected: &[ColumnValue], stored: &[ColumnValue]) -> Reading {
         let mut columns = self.columns.iter().zip(stored);
+        let usage = self.usage(stored);
         Reading {
-            usage: self.usage(stored),
-            used_at: self.used_at(stored),
+            usage,
+            row: if self.is_refunded(stored) { RowState::Refunded } else { RowState::Found },
+            used_at: if usage == Usage::Used { self.used_at(stored) } else { None },
             valid_until: self.expiry_of_shop(update, expected, stored),
             is_expiry_skipped: columns.any(|(column, value)| update.is_skipped_expiry(column, value)),
-            is_kept: !self.is_unused(stored, false),
+            is_kept: !self.is_unused(&update.coupon, stored, false),
         }
     }
 
@@ -243,6 +231,9 @@ impl TableLayout {
             list.push(format!("{} is {found}, the log says {wanted}", column.name));
         }
 
+        if shop_owns_state && self.is_refunded(stored) {
+            changed_by_shop.push("its status says unused, so its use is unknown".to_owned());
+        }
         if !changed_by_shop.is_empty() {
             result.shop_changes.push(self.describe(coupon, &changed_by_shop.join("; ")));
         }
@@ -260,7 +251,8 @@ impl TableLayout {
         stored: &[ColumnValue],
         shop_owns_state: bool,
     ) -> bool {
-        if !column.source.follows_log() {
+        let is_kept_trace = column.source.is_of_use() && self.keeps_trace_of_use(coupon);
+        if !column.source.follows_log() || is_erased_in(column, coupon) || is_kept_trace {
             return false;
         }
 
@@ -294,8 +286,10 @@ impl Comparing {
         let layout = lookup.layout;
         let found = lookup.by_key(found);
         for ((update, expected), position) in lookup.rows.iter().zip(&mut self.positions) {
-            let rows = found.get(&expected[..layout.key.len()]).map_or(&[][..], Vec::as_slice);
-            self.result.readings[position] = layout.compare(update, expected, rows, &mut self.result);
+            let rows = layout.rows_of(update, expected, &found);
+            let reading = layout.compare(update, expected, rows, &mut self.result);
+            self.result.readings[position] = reading;
+            self.result.own_rows.add(&update.coupon, layout.group_of(expected), reading);
         }
     }
 }

@@ -3,18 +3,45 @@
 //!
 //! In each function, `expected` are the values that the log says, and `stored` those of the row.
 
+use std::slice;
+
 use dibs_model::alias::is_alias;
 
 use super::{
     column::{Column, ColumnValue, Kind},
     key::KEY_ADVICE,
     layout::TableLayout,
-    rows::Update,
+    rows::{RowsByKey, Update},
     source::Source,
     written::digest,
 };
 
 impl TableLayout {
+    /// Returns the rows that have the key of a coupon. If the shop has added some, it returns only the row
+    /// that Dibs has written. That needs a generated id, without which no statement could select it.
+    pub(super) fn rows_of<'r>(
+        &self,
+        update: &Update,
+        expected: &[ColumnValue],
+        found: &'r RowsByKey,
+    ) -> &'r [Vec<ColumnValue>] {
+        let rows = found.get(&expected[..self.key.len()]).map_or(&[][..], Vec::as_slice);
+        if rows.len() < 2 || self.id.is_none() || update.is_first_write {
+            return rows;
+        }
+        if let Some(own) = rows.iter().find(|row| self.has_same_id(update, row) == Some(true)) {
+            return slice::from_ref(own);
+        }
+
+        // A rebuilt ledger remembers no id.
+        let proven = Vec::from_iter(rows.iter().filter(|row| self.proves_win(update, expected, row)));
+        match proven[..] {
+            [own] => slice::from_ref(own),
+            _ if rows.iter().all(|row| self.is_replaced(update, expected, row)) => &[],
+            _ => rows,
+        }
+    }
+
     /// Returns the row of a coupon among the `rows` that have its key. The error says why Dibs must not write
     /// to them.
     pub(super) fn own_row<'r>(
@@ -65,7 +92,7 @@ impl TableLayout {
 
         let mut columns = self.columns.iter().zip(expected.iter().zip(stored));
         let differing = columns.find(|(column, (expected, stored))| match column.source {
-            _ if expected == stored => false,
+            _ if expected == stored || update.has_written(column, stored) => false,
             Source::ClaimedAt => !column.is_auto_updated,
             Source::User => !is_alias(&update.coupon.user),
             Source::Campaign | Source::Rank => stored.is_some(),
@@ -133,7 +160,7 @@ impl TableLayout {
         let is_proof = |(column, (expected, stored)): (&Column, (&ColumnValue, &ColumnValue))| {
             let is_unique = matches!(column.source, Source::Code | Source::NewId)
                 || column.source == Source::ClaimedAt && column.kind != Kind::Date;
-            is_unique && expected.is_some() && expected == stored
+            is_unique && stored.is_some() && (expected == stored || update.has_written(column, stored))
         };
         self.has_same_id(update, stored) == Some(true)
             || self.columns.iter().zip(expected.iter().zip(stored)).any(is_proof)

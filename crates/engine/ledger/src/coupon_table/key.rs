@@ -1,9 +1,12 @@
 //! The key of the shop's table, and when two coupons can have the same one.
 
-use dibs_model::{CampaignSpec, Keys, allotment::Limit};
+use std::collections::BTreeSet;
+
+use dibs_model::{CampaignSpec, Keys, alias::is_alias, allotment::Limit};
 use serde_json::Value as Json;
 
 use super::source::{Source, scalar_text};
+use crate::rows::Coupon;
 
 /// What to do about a coupon whose key is taken. Removing the other row is no option, because the shop may
 /// have used it.
@@ -17,7 +20,24 @@ pub struct TableKey(Vec<Source>);
 /// The keys that the coupons of one campaign can have: the possible values of some key columns, by their
 /// index.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CampaignKeys(pub(super) Vec<(usize, Vec<String>)>);
+pub struct CampaignKeys(pub(super) Vec<(usize, BTreeSet<String>)>);
+
+impl CampaignKeys {
+    /// Whether the values of a row can fit both campaigns, such as a policy that they share.
+    pub fn overlaps(&self, other: &CampaignKeys) -> bool {
+        let mut columns = self.0.iter().zip(&other.0);
+        columns.all(|((_, own), (_, theirs))| !own.is_disjoint(theirs))
+    }
+
+    /// Adds the values of another campaign.
+    #[must_use]
+    pub fn union(mut self, other: CampaignKeys) -> CampaignKeys {
+        for ((_, own), (_, theirs)) in self.0.iter_mut().zip(other.0) {
+            own.extend(theirs);
+        }
+        self
+    }
+}
 
 impl TableKey {
     /// Checks that a key never changes, and that it differs between users and between campaigns.
@@ -34,8 +54,7 @@ impl TableKey {
 
         let key = TableKey(columns.iter().map(|(_, source)| source.clone()).collect());
         let names_winner = key.has(&User) || key.has(&Rank);
-        let names_campaign = key.0.iter().any(|source| matches!(source, Campaign | DataField(_) | Choice(_)));
-        if key.has(&Code) || names_winner && names_campaign {
+        if key.has(&Code) || names_winner && key.names_campaign() {
             return Ok(key);
         }
         Err("key must identify one coupon: by code, or by user or rank together with campaign, data.NAME or choice.NAME"
@@ -49,6 +68,26 @@ impl TableKey {
 
     pub(super) fn has(&self, source: &Source) -> bool {
         self.0.contains(source)
+    }
+
+    /// The indexes of the columns whose values tell the campaign of a row.
+    pub(super) fn campaign_columns(&self) -> impl Iterator<Item = usize> {
+        use Source::{Campaign, Choice, DataField};
+        (0..self.len()).filter(|index| matches!(self.0[*index], Campaign | DataField(_) | Choice(_)))
+    }
+
+    fn names_campaign(&self) -> bool {
+        self.campaign_columns().next().is_some()
+    }
+
+    /// Whether it has the code, which no row from before a win can have.
+    pub fn has_code(&self) -> bool {
+        self.has(&Source::Code)
+    }
+
+    /// Whether an erasure has replaced a value of a coupon's key. The shop's row still has the old one.
+    pub(super) fn is_erased_in(&self, coupon: &Coupon) -> bool {
+        self.has(&Source::User) && is_alias(&coupon.user)
     }
 
     /// Whether it names the winner instead of the win.
@@ -86,13 +125,13 @@ impl TableKey {
         self.is_per_user() && spec.per_user_limit != 1 && !allotment.limits().iter().any(allows_one_per_key)
     }
 
-    /// The keys of a campaign. `None` if they contain the code, which no earlier row can have.
+    /// The keys of a campaign. `None` if a key does not tell its campaign.
     pub fn of_campaign(&self, id: &str, spec: &CampaignSpec) -> Option<CampaignKeys> {
         let data = spec.data.parse::<Json>().unwrap_or_default();
         let values = |source: &Source| match source {
-            Source::Campaign => Some(vec![id.to_owned()]),
-            Source::Constant(value) => Some(vec![value.clone()]),
-            Source::DataField(name) => Some(Vec::from_iter(scalar_text(&data[name]))),
+            Source::Campaign => Some(BTreeSet::from([id.to_owned()])),
+            Source::Constant(value) => Some(BTreeSet::from([value.clone()])),
+            Source::DataField(name) => Some(BTreeSet::from_iter(scalar_text(&data[name]))),
             Source::Choice(name) => {
                 let choices = spec.allotment.choices().filter(|axis| axis.name() == name);
                 Some(choices.flat_map(|axis| axis.parts()).map(|(value, _)| value.to_owned()).collect())
@@ -100,7 +139,7 @@ impl TableKey {
             _ => None,
         };
         let columns = self.0.iter().enumerate().filter_map(|(index, source)| Some((index, values(source)?)));
-        (!self.has(&Source::Code)).then(|| CampaignKeys(columns.collect()))
+        self.names_campaign().then(|| CampaignKeys(columns.collect()))
     }
 
     /// Returns a test of whether a coupon of another campaign can have the same key as one of `own`. That

@@ -5,7 +5,7 @@ use jiff::tz::TimeZone;
 
 use super::{
     column::{Column, Kind},
-    key::{CampaignKeys, TableKey},
+    key::TableKey,
     settings::CouponTable,
     source::Source,
     statuses::ShopStatuses,
@@ -324,19 +324,6 @@ impl TableLayout {
             self.columns.iter().filter_map(|column| Some((column.sequence_probe()?, Some(&*column.name)))),
         );
         probes
-    }
-
-    /// A query that returns a row if the table has one of these keys. `None` if their values do not fit the
-    /// columns.
-    pub(crate) fn any_row_query(&self, CampaignKeys(columns): &CampaignKeys) -> Option<String> {
-        let condition = |(index, values): &(usize, Vec<String>)| {
-            let column = &self.columns[*index];
-            let converted = values.iter().filter_map(|value| column.convert_text(value.clone()).ok());
-            let literals = Vec::from_iter(converted.map(|value| column.literal(Some(&value))));
-            (!literals.is_empty()).then(|| format!("{} IN ({})", column.quoted(), literals.join(", ")))
-        };
-        let conditions: Vec<String> = columns.iter().map(condition).collect::<Option<_>>()?;
-        Some(format!("SELECT 1 FROM {} WHERE {} LIMIT 1", self.quoted, conditions.join(" AND ")))
     }
 
     /// Explains why one of the probes has failed.

@@ -29,6 +29,34 @@ impl Written {
     pub(super) fn without_row() -> Written {
         Written::default()
     }
+
+    pub(super) fn to_json(&self) -> String {
+        serde_json::to_string(self).expect("it has only strings")
+    }
+}
+
+/// Why Dibs leaves a coupon without a row. A row that comes back is the coupon's own again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Absence {
+    /// A rebuild has found no row. The shop may have deleted it, or it was never written.
+    Undecided,
+    /// An operator has decided that it stays away.
+    LeftOut,
+    /// Staff have confirmed that the coupon is neither used nor usable. It can be cancelled without a row.
+    Gone,
+}
+
+impl Absence {
+    pub(super) const ALL: [Absence; 3] = [Absence::Undecided, Absence::LeftOut, Absence::Gone];
+
+    /// Its value in the column `written`. It is no JSON, so release 0.6.0 inserts no row for it either.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Absence::Undecided => "undecided",
+            Absence::LeftOut => "left out",
+            Absence::Gone => "gone",
+        }
+    }
 }
 
 /// What `placed_coupons` says about a coupon.
@@ -39,6 +67,8 @@ pub(super) enum Placement {
     Absent,
     /// It was cancelled before it had a row. Any row with its key belongs to another coupon.
     Never,
+    /// It has no row, although it may have had one.
+    Missing(Absence),
     /// It has got a row from an earlier release.
     Unrecorded,
     /// It has got a row in another table, or one that may lack the values of the present key.
@@ -55,6 +85,11 @@ impl Placement {
     /// A later rewrite of the campaign's coupons must not insert rank 7 again as unused.
     pub(super) fn needs_row(&self) -> bool {
         matches!(self, Placement::Absent | Placement::Elsewhere { is_movable: true })
+    }
+
+    /// Whether the ledger knows of a row that the coupon has had.
+    pub(super) fn knows_row(&self) -> bool {
+        matches!(self, Placement::Unrecorded | Placement::Elsewhere { .. } | Placement::Here(_))
     }
 
     pub(super) fn written(&self) -> Option<&Written> {

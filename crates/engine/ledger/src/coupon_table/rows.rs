@@ -67,6 +67,8 @@ pub(super) struct Update {
     pub(super) is_new: bool,
     /// Whether no other ledger can have written the row either.
     pub(super) is_first_write: bool,
+    /// Whether the coupon is older than [`LedgerBatch::earlier_rows_end`].
+    pub(super) may_have_had_row: bool,
     repeat: Option<Repeat>,
 }
 
@@ -80,8 +82,14 @@ impl Update {
             is_rewrite: false,
             is_new: false,
             is_first_write: false,
+            may_have_had_row: false,
             repeat: None,
         }
+    }
+
+    /// The update that inserts a row which no ledger has written.
+    pub(super) fn of_new_row(coupon: Coupon, was: Before) -> Update {
+        Update { is_new: true, is_first_write: true, ..Update::of(coupon, was) }
     }
 
     /// Whether this update writes a column of an existing row. Issuing never resets its state, or a coupon
@@ -107,17 +115,17 @@ impl Update {
             Source::ValidUntil | Source::Data | Source::DataField(_) => {
                 self.is_rewrite || column.is_state_of(&self.coupon)
             }
-            Source::User | Source::Campaign | Source::Rank | Source::ClaimedAt | Source::Constant(_) => false,
-            Source::Round | Source::RoundRank | Source::Quantity | Source::Choice(_) | Source::Fact(_) => {
-                false
-            }
+            Source::Campaign | Source::Rank | Source::ClaimedAt | Source::Quantity => self.is_rewrite,
+            Source::Round | Source::RoundRank | Source::Choice(_) | Source::Fact(_) => self.is_rewrite,
+            // The ledger does not remember these values, so it cannot tell whether the shop has changed them.
+            Source::User | Source::Constant(_) => false,
         }
     }
 }
 
 /// Whether an erasure has replaced the value for a column. The shop's row keeps the old one, and a numeric
 /// column has no place for the new one.
-fn is_erased_in(column: &Column, coupon: &Coupon) -> bool {
+pub(super) fn is_erased_in(column: &Column, coupon: &Coupon) -> bool {
     match column.source {
         Source::User | Source::Order => is_alias(&coupon.user),
         Source::RedeemedBy => coupon.redeemed_by.as_deref() == Some(REDEEMER) && is_alias(&coupon.user),
@@ -132,9 +140,11 @@ pub(crate) struct Updates(BTreeMap<(Arc<str>, Rank), Update>);
 impl Updates {
     /// Issues one coupon, or cancels it if that is its status.
     pub(crate) fn of_one(coupon: &Coupon) -> Updates {
-        let is_new = coupon.status == CouponStatus::Issued;
-        let update =
-            Update { is_new, is_first_write: is_new, ..Update::of(coupon.clone(), Before::unused(coupon)) };
+        let was = Before::unused(coupon);
+        let update = match coupon.status {
+            CouponStatus::Issued => Update::of_new_row(coupon.clone(), was),
+            _ => Update::of(coupon.clone(), was),
+        };
         Updates(BTreeMap::from([((coupon.campaign.clone(), coupon.rank), update)]))
     }
 
@@ -157,11 +167,13 @@ impl Updates {
         // While a ledger is rebuilt, the records below `known_end` are replayed. The earlier ledger may have
         // written their rows already.
         let is_replayed = offset < batch.known_end && matches!(change, Change::Issued(_));
+        let issued_at = if matches!(change, Change::Issued(_)) { offset } else { coupon.offset };
         let mut update = Update {
             was: was.unwrap_or(Before::unused(&coupon)),
             placement: Placement::Absent,
             is_new: was.is_none(),
             is_first_write: was.is_none() && !is_replayed,
+            may_have_had_row: issued_at < batch.earlier_rows_end,
             is_rewrite: matches!(change, Change::Rewritten { .. }),
             is_cancelled: coupon.status == CouponStatus::Cancelled
                 || batch.cancelled_later.contains(&coupon.offset),
@@ -174,6 +186,7 @@ impl Updates {
             update.was = earlier.was;
             update.is_new = earlier.is_new;
             update.is_first_write = earlier.is_first_write;
+            update.may_have_had_row = earlier.may_have_had_row;
             update.is_rewrite |= earlier.is_rewrite;
         }
         self.0.insert(key, update);
@@ -185,9 +198,12 @@ pub(crate) struct Lookup<'a> {
     pub(super) layout: &'a TableLayout,
     /// Each with the values that the log gives all columns.
     pub(super) rows: Vec<(Update, Vec<ColumnValue>)>,
-    /// The cancelled coupons that [`Lookup::keep_writable`] has found without a row.
-    pub(super) without_row: Vec<Coupon>,
+    /// The coupons that [`Lookup::keep_writable`] leaves without a row, each with the record of that.
+    pub(super) without_row: Vec<(Coupon, String)>,
 }
+
+/// Rows of the shop's table, by the values of their key.
+pub(super) type RowsByKey = HashMap<Vec<ColumnValue>, Vec<Vec<ColumnValue>>>;
 
 /// The statements that write some coupons.
 pub(crate) struct Writes {
@@ -196,19 +212,26 @@ pub(crate) struct Writes {
     written: Vec<(usize, usize)>,
 }
 
-/// By the index of a column, the rows in which it changes, each with the value that it has now.
-type Changed<'r> = BTreeMap<usize, Vec<(&'r [ColumnValue], &'r ColumnValue)>>;
+/// An existing row that a statement changes.
+#[derive(Clone)]
+struct ChangedRow<'r> {
+    /// Selects only this row.
+    condition: String,
+    expected: &'r [ColumnValue],
+    stored: &'r [ColumnValue],
+}
+
+/// By the index of a column, the rows in which it changes.
+type Changed<'r> = BTreeMap<usize, Vec<ChangedRow<'r>>>;
 
 impl TableLayout {
     /// Computes the column values for each update, and groups the updates into lookups, which each find their
     /// rows with one query. Skips coupons that need no row, and fails for one that the table cannot take.
     pub(crate) fn lookups(&self, updates: Updates) -> Result<Vec<Lookup<'_>>, Poison> {
-        let has_user_key = self.key.has(&Source::User);
         let mut rows = Vec::new();
         let mut keys = BTreeSet::new();
         for update in updates.0.into_values() {
-            // The shop's row has the user id from before the erasure, so the key cannot find it.
-            if has_user_key && is_alias(&update.coupon.user) {
+            if self.key.is_erased_in(&update.coupon) {
                 continue;
             }
             if !self.takes(&update.coupon) {
@@ -337,7 +360,7 @@ impl TableLayout {
             }
 
             let belongs_to_shop = if column.is_state_of(&update.coupon) {
-                has_state_of_shop
+                has_state_of_shop || column.source.is_of_use() && self.keeps_trace_of_use(&update.coupon)
             } else {
                 // The shop owns the expiry of a row that it has marked as expired, and any value that it has
                 // changed. An old expiry that Dibs itself has skipped is no such change.
@@ -414,14 +437,15 @@ impl<'a> Lookup<'a> {
         // Each value to write, as (index of the coupon, index of the column).
         let mut written = Vec::new();
         for (row, (update, expected)) in self.rows.iter().enumerate() {
-            let Some(rows) = found.get(&expected[..layout.key.len()]) else {
+            let rows = layout.rows_of(update, expected, &found);
+            if rows.is_empty() {
                 // An erased winner gets no new row.
                 if !is_alias(&update.coupon.user) {
                     new_rows.push(&expected[..]);
                     written.extend((0..expected.len()).map(|index| (row, index)));
                 }
                 continue;
-            };
+            }
 
             let stored =
                 layout.own_row(update, expected, rows).map_err(|problem| layout.refusal(&problem))?;
@@ -434,8 +458,9 @@ impl<'a> Lookup<'a> {
             // `updated_at` changes only together with another column.
             let stamps =
                 (0..expected.len()).filter(|index| layout.columns[*index].source == Source::UpdatedAt);
+            let changed_row = ChangedRow { condition: self.condition_for(stored, &found), expected, stored };
             for index in columns.into_iter().chain(stamps) {
-                changed.entry(index).or_default().push((expected, &stored[index]));
+                changed.entry(index).or_default().push(changed_row.clone());
             }
         }
 
@@ -450,15 +475,13 @@ impl<'a> Lookup<'a> {
         let layout = self.layout;
         let found = self.by_key(found);
         for &(row, index) in &writes.written {
-            let (_, expected) = &self.rows[row];
+            let (update, expected) = &self.rows[row];
             let column = &layout.columns[index];
-            let problem = match found.get(&expected[..layout.key.len()]).map(Vec::as_slice) {
-                None => "the database has accepted the row, but has not stored it with its key".into(),
-                Some([stored]) if stored[index] == expected[index] || !column.source.follows_log() => {
-                    continue;
-                }
-                Some([_]) => format!("the database has stored another value in the column {}", column.name),
-                Some(_) => "the database has stored several rows with the key of this coupon".into(),
+            let problem = match layout.rows_of(update, expected, &found) {
+                [] => "the database has accepted the row, but has not stored it with its key".into(),
+                [stored] if stored[index] == expected[index] || !column.source.follows_log() => continue,
+                [_] => format!("the database has stored another value in the column {}", column.name),
+                _ => "the database has stored several rows with the key of this coupon".into(),
             };
             return Err(
                 layout.refusal(&format!("{problem}. Look at its triggers, and at the type of the column"))
@@ -468,8 +491,8 @@ impl<'a> Lookup<'a> {
     }
 
     /// Converts the result of a query, and groups its rows by their keys.
-    pub(super) fn by_key(&self, found: &[TextRow]) -> HashMap<Vec<ColumnValue>, Vec<Vec<ColumnValue>>> {
-        let mut rows: HashMap<_, Vec<_>> = HashMap::new();
+    pub(super) fn by_key(&self, found: &[TextRow]) -> RowsByKey {
+        let mut rows = RowsByKey::new();
         for row in found {
             let columns = self.layout.columns.iter().chain(&self.layout.id);
             let stored: Vec<ColumnValue> = row
@@ -485,7 +508,7 @@ impl<'a> Lookup<'a> {
     /// Builds one `UPDATE` for all changed columns, so that the shop's constraints and triggers never see
     /// half a change. Returns `None` if no row changes.
     fn update_statement(&self, changed: &Changed<'_>) -> Option<String> {
-        let rows: BTreeSet<&[ColumnValue]> = changed.values().flatten().map(|(row, _)| *row).collect();
+        let rows: BTreeSet<&str> = changed.values().flatten().map(|row| &*row.condition).collect();
         if rows.is_empty() {
             return None;
         }
@@ -507,34 +530,46 @@ impl<'a> Lookup<'a> {
             }
         }
 
-        let keys: Vec<String> = rows.iter().map(|row| format!("({})", self.key_of(row))).collect();
+        let keys: Vec<String> = rows.iter().map(|condition| format!("({condition})")).collect();
         let table = &self.layout.quoted;
         Some(format!("UPDATE {table} SET {} WHERE {}", assignments.join(", "), keys.join(" OR ")))
     }
 
     /// The assignment of one column, with a `CASE` for each row in which it changes.
-    fn assignment(&self, index: usize, rows: &[(&[ColumnValue], &ColumnValue)]) -> String {
+    fn assignment(&self, index: usize, rows: &[ChangedRow<'_>]) -> String {
         let column = &self.layout.columns[index];
         let name = column.quoted();
 
         let mut cases = Vec::new();
-        for (row, stored) in rows {
+        for ChangedRow { condition, expected, stored } in rows {
             // Compare-and-set, so that a concurrent use is not overwritten and the coupon spent twice.
             // Example: Dibs reads the row of rank 7, and the shop marks it as used 5 ms later.
             // The update keeps that status, the verification fails, and the coupon is retried.
-            let guard = match stored {
+            let guard = match &stored[index] {
                 _ if !column.needs_guard() => String::new(),
                 Some(value) => format!(" AND {name} = {}", column.literal(Some(value))),
                 None => format!(" AND {name} IS NULL"),
             };
-            let value = column.literal(row[index].as_deref());
-            cases.push(format!("WHEN {}{guard} THEN {value}", self.key_of(row)));
+            let value = column.literal(expected[index].as_deref());
+            cases.push(format!("WHEN {condition}{guard} THEN {value}"));
         }
 
         // Without the addition, MySQL would treat a BIT as a string here.
         let is_bit = column.kind == Kind::Bool && column.dialect != Dialect::Postgres;
         let addition = if is_bit { " + 0" } else { "" };
         format!("{name} = CASE {} ELSE {name}{addition} END", cases.join(" "))
+    }
+
+    /// The condition for one of the `found` rows: its key, and its id if other rows have that key too.
+    fn condition_for(&self, stored: &[ColumnValue], found: &RowsByKey) -> String {
+        let layout = self.layout;
+        let key = self.key_of(stored);
+        match &layout.id {
+            Some(id) if found[&stored[..layout.key.len()]].len() > 1 => {
+                format!("{key} AND {}", id.equals(stored[layout.columns.len()].as_deref()))
+            }
+            _ => key,
+        }
     }
 
     /// The condition for exactly one key.

@@ -24,6 +24,10 @@ const NO_USE: &str = "your checkout uses coupons in your coupon table, but no ma
     used_at = \"redeemed_at\" to [columns]. To mark a row as cancelled, Dibs also needs cancelled_at = \"cancelled_at\", or \
     valid_until with checkout_reads_expiry = true. Then restart Dibs";
 
+const USES_ARE_LOST: &str = "the key of your coupon table has the user id, so Dibs cannot find the rows of erased winners. The \
+    results then count their used, unused and expired coupons as unknown, and a recall cannot cancel them. Save the results \
+    before an erasure, or use key = [\"code\"]";
+
 /// The settings of a shop's coupon table. docs/coupon-table.md describes their file.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(try_from = "RawSettings")]
@@ -112,6 +116,11 @@ impl CouponTable {
         (self.has_state() && !self.can_cancel()).then_some(obstacle)
     }
 
+    /// Whether a row can show what the log does not know: a use, or that the shop has expired it.
+    pub fn has_facts_of_its_own(&self) -> bool {
+        self.checkout != Checkout::Dibs || self.has_expired_status()
+    }
+
     /// Whether the mapping declares a status with which the shop marks expired rows.
     pub fn has_expired_status(&self) -> bool {
         !self.shop_statuses.expired.is_empty()
@@ -153,6 +162,11 @@ impl CouponTable {
             .has(|source| matches!(source, Source::Status { issued, .. } if issued.parse::<bool>().is_err()));
         (self.checkout != Checkout::Dibs && has_many_statuses && self.shop_statuses.used.is_empty())
             .then_some(UNDECLARED_STATUSES)
+    }
+
+    /// Warns if an erasure takes counts from the results.
+    pub fn erasure_warning(&self) -> Option<&'static str> {
+        (self.has_facts_of_its_own() && self.key.has(&Source::User)).then_some(USES_ARE_LOST)
     }
 
     /// Follows from the columns, unless `checkout_in_shop` declares it.

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use dibs_model::{Canceller, Timestamp, alias::is_alias};
+use dibs_model::{Canceller, Timestamp};
 use dibs_sql::{Dialect, TextRow};
 
 use super::{
     column::{Column, ColumnValue, DataFields, Kind},
     layout::TableLayout,
     listed::Listed,
+    placement::{Absence, Placement},
     rows::{Before, Lookup, Update},
     source::Source,
     written::PLACED,
@@ -32,7 +33,7 @@ pub enum Usage {
     Expired,
     /// The row shows a cancellation.
     Cancelled,
-    /// The row was deleted, cannot be found or has an undeclared status, or the table cannot be read.
+    /// The row cannot be found or read, has an undeclared status, or contradicts itself.
     Unknown,
 }
 
@@ -136,13 +137,33 @@ impl TableLayout {
             Source::CancelledAt => stored.is_some(),
             _ => column.expires_on_cancel && *stored == Some(column.cancelled_expiry()),
         };
+        let has_trace = self.has_trace_of_use(row);
         match self.usage_by_status(row) {
-            _ if self.has_trace_of_use(row) => Usage::Used,
+            usage if has_trace && (usage == Usage::Unknown || !self.has_status_for_use()) => Usage::Used,
             Usage::Unused | Usage::Expired if self.columns.iter().zip(row).any(shows_cancellation) => {
                 Usage::Cancelled
             }
+            Usage::Unused if has_trace => Usage::Unknown,
             usage => usage,
         }
+    }
+
+    /// Whether the mapping declares that the shop's checkout sets the status. Otherwise the status may stay
+    /// the same after a use.
+    fn has_status_for_use(&self) -> bool {
+        !self.shop_statuses.used.is_empty()
+    }
+
+    /// Whether a row is usable by its status, but has the time, the redeemer or the order of a use. A refund
+    /// that resets only the status leaves such a row.
+    pub(super) fn is_refunded(&self, row: &[ColumnValue]) -> bool {
+        self.usage_by_status(row) == Usage::Unused && self.usage(row) == Usage::Unknown
+    }
+
+    /// Whether Dibs cancels this coupon's row in spite of a trace of a use, and leaves that trace. Only a
+    /// recall does, because it sells no unit again.
+    pub(super) fn keeps_trace_of_use(&self, coupon: &Coupon) -> bool {
+        self.has_status_for_use() && coupon.details.cancelled_by == Some(Canceller::Recall)
     }
 
     pub(super) fn used_at(&self, row: &[ColumnValue]) -> Option<Timestamp> {
@@ -180,9 +201,10 @@ impl TableLayout {
     /// Undoing the redemption of 12:00 leaves the row used.
     pub(super) fn has_state_of_shop(&self, update: &Update, row: &[ColumnValue]) -> bool {
         let was_unused = update.was.status != CouponStatus::Redeemed && !update.is_rewrite;
+        let has_foreign_use = was_unused && self.has_trace_of_use(row)
+            || !update.is_rewrite && self.has_foreign_time_of_use(update, row);
         self.has_foreign_status(row, was_unused)
-            || was_unused && self.has_trace_of_use(row)
-            || !update.is_rewrite && self.has_foreign_time_of_use(update, row)
+            || has_foreign_use && !self.keeps_trace_of_use(&update.coupon)
     }
 
     /// Whether a row has a status that Dibs cannot have written. For an unused coupon, `redeemed` is one.
@@ -215,9 +237,8 @@ impl TableLayout {
     pub(crate) fn withdrawing<'a>(&'a self, coupons: &'a [Coupon], tables: [String; 3]) -> Withdrawing<'a> {
         let mut rows = Vec::new();
         for coupon in coupons {
-            let is_key_erased = self.key.has(&Source::User) && is_alias(&coupon.user);
             if self.takes(coupon)
-                && !is_key_erased
+                && !self.key.is_erased_in(coupon)
                 && let Ok(expected) = self.values_for(coupon)
             {
                 rows.push((Update::of(coupon.clone(), Before::unused(coupon)), expected));
@@ -228,7 +249,7 @@ impl TableLayout {
 
     /// Whether a row can be cancelled, or is cancelled already. `is_withdrawn` tells whether Dibs has done
     /// that before.
-    pub(super) fn is_unused(&self, row: &[ColumnValue], is_withdrawn: bool) -> bool {
+    pub(super) fn is_unused(&self, coupon: &Coupon, row: &[ColumnValue], is_withdrawn: bool) -> bool {
         let is_available = match self.status(row) {
             Some((
                 column @ Column { source: Source::Status { issued, redeemed, cancelled }, .. },
@@ -243,7 +264,7 @@ impl TableLayout {
             }
             _ => true,
         };
-        is_available && self.can_cancel && !self.has_trace_of_use(row)
+        is_available && self.can_cancel && (!self.has_trace_of_use(row) || self.keeps_trace_of_use(coupon))
     }
 
     /// Returns why a coupon cannot be withdrawn (cancelled in the shop's table), or `None` if it can. `rows`
@@ -266,7 +287,7 @@ impl TableLayout {
         if !self.can_cancel {
             return Some("the table cannot show a cancellation");
         }
-        if !self.is_unused(row, is_withdrawn) {
+        if !self.is_unused(&update.coupon, row, is_withdrawn) {
             return Some("its row does not show it as unused");
         }
 
@@ -332,9 +353,11 @@ impl<'a> Withdrawing<'a> {
             if !stored.has(coupon) {
                 return false;
             }
-            let found = by_key.get(&expected[..layout.key.len()]).map_or(&[][..], Vec::as_slice);
+            let found = layout.rows_of(update, expected, &by_key);
+            let is_gone = update.placement == Placement::Missing(Absence::Gone)
+                && !found.iter().any(|row| layout.is_row_of(update, expected, row));
             let obstacle = layout.withdrawal_obstacle(update, expected, found, withdrawn.has(coupon));
-            obstacles.insert((coupon.campaign.clone(), coupon.rank), obstacle);
+            obstacles.insert((coupon.campaign.clone(), coupon.rank), if is_gone { None } else { obstacle });
             obstacle.is_none()
         });
 

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use dibs_model::alias::is_alias;
 use dibs_sql::{Dialect, TextRow};
 use twox_hash::XxHash3_64;
 
@@ -12,7 +13,7 @@ use super::{
     column::{Column, ColumnValue, DataFields},
     layout::TableLayout,
     listed::Listed,
-    placement::{Placement, Written},
+    placement::{Absence, Placement, Written},
     rows::{Lookup, Update},
     source::Source,
 };
@@ -64,6 +65,17 @@ impl Update {
         column.source == Source::ValidUntil && skipped.is_some_and(|own| *own == digest(stored.as_deref()))
     }
 
+    /// Whether the ledger remembers that Dibs has written this value into a column. After a corrected
+    /// mapping, it is no longer the value that the log says.
+    pub(super) fn has_written(&self, column: &Column, value: &ColumnValue) -> bool {
+        let Some(written) = self.placement.written() else { return false };
+        match written.columns.get(&column.name) {
+            Some(own) => *own == digest(value.as_deref()),
+            // The column was not mapped then.
+            None => column.is_remembered() && value.is_none(),
+        }
+    }
+
     /// Whether a column no longer has what Dibs has written into it.
     pub(super) fn is_changed_by_shop(
         &self,
@@ -91,6 +103,32 @@ impl TableLayout {
         };
         written.table == digest(Some(&self.name))
             && self.columns[..self.key.len()].iter().zip(expected).all(is_written)
+    }
+
+    /// What `placed_coupons` must say about a coupon that has no row and gets none now. `None` for any other
+    /// coupon. `rows` are those with its key.
+    fn record_without_row(
+        &self,
+        update: &Update,
+        expected: &[ColumnValue],
+        rows: &[Vec<ColumnValue>],
+    ) -> Option<String> {
+        if update.placement.knows_row() || update.placement == Placement::Never {
+            return None;
+        }
+        let has_own_row = self.own_row(update, expected, rows).is_ok();
+
+        if update.is_cancelled {
+            let may_be_of_earlier_coupon = self.repeats_key(update);
+            return (!has_own_row || may_be_of_earlier_coupon).then(|| Written::without_row().to_json());
+        }
+
+        // An erased winner gets no new row, so there is nothing to decide.
+        let is_undecided = update.may_have_had_row
+            && update.placement == Placement::Absent
+            && !has_own_row
+            && !is_alias(&update.coupon.user);
+        is_undecided.then(|| Absence::Undecided.name().to_owned())
     }
 
     /// See [`Written::columns`]. `row` is the row after the writes.
@@ -158,6 +196,11 @@ impl Lookup<'_> {
                 .map(Some);
             let Some(record) = by_win.get(&win[..]) else { continue };
 
+            if let Some(absence) = Absence::ALL.into_iter().find(|own| record.as_deref() == Some(own.name()))
+            {
+                *placement = Placement::Missing(absence);
+                continue;
+            }
             *placement = match record.as_deref().and_then(|text| serde_json::from_str::<Written>(text).ok()) {
                 Some(written) if written == Written::without_row() => Placement::Never,
                 Some(written)
@@ -175,7 +218,7 @@ impl Lookup<'_> {
     }
 
     /// Drops the updates that must not be written: those whose rows the shop has deleted or replaced, and
-    /// those of cancelled coupons without a row.
+    /// those of cancelled coupons and of earlier wins without a row.
     ///
     /// `found` are the rows of the shop's table. `placed` are the ledger's records of which coupons have got
     /// a row.
@@ -184,20 +227,17 @@ impl Lookup<'_> {
         let layout = self.layout;
         let found = self.by_key(found);
         for (update, expected) in std::mem::take(&mut self.rows) {
-            let rows = found.get(&expected[..layout.key.len()]).map_or(&[][..], Vec::as_slice);
-
-            // The coupon was cancelled before it got a row, and no row with its key is certainly its own.
-            // `record` will note that it has none.
-            if update.is_cancelled
-                && update.placement == Placement::Absent
-                && (layout.repeats_key(&update) || layout.own_row(&update, &expected, rows).is_err())
-            {
-                self.without_row.push(update.coupon);
+            let rows = layout.rows_of(&update, &expected, &found);
+            if let Some(record) = layout.record_without_row(&update, &expected, rows) {
+                self.without_row.push((update.coupon, record));
                 continue;
             }
 
             let is_writable = match rows {
                 _ if update.placement == Placement::Never => false,
+                _ if matches!(update.placement, Placement::Missing(_)) => {
+                    layout.own_row(&update, &expected, rows).is_ok()
+                }
                 [] => update.placement.needs_row() && !update.is_cancelled,
                 [stored] => !layout.is_replaced(&update, &expected, stored),
                 _ => true,
@@ -214,7 +254,6 @@ impl Lookup<'_> {
     /// Returns `None` if all records are up to date.
     pub(crate) fn record(&self, table: &str, found: &[TextRow]) -> Option<String> {
         let layout = self.layout;
-        let dialect = layout.dialect();
         let found = self.by_key(found);
         let of_table = Written {
             place: layout.place(),
@@ -223,11 +262,9 @@ impl Lookup<'_> {
             ..Written::default()
         };
 
-        let mut values = Vec::new();
+        let mut records = Vec::new();
         for (update, expected) in &self.rows {
-            let Some(row) = found.get(&expected[..layout.key.len()]).and_then(|rows| rows.first()) else {
-                continue;
-            };
+            let Some(row) = layout.rows_of(update, expected, &found).first() else { continue };
             let written = Written {
                 id: layout.id_of(row),
                 columns: layout.written_digests(update, expected, row),
@@ -235,33 +272,28 @@ impl Lookup<'_> {
                 ..of_table.clone()
             };
             if update.placement.written() != Some(&written) {
-                values.push(placed_row(dialect, &update.coupon, &written));
+                records.push((&update.coupon, written.to_json()));
             }
         }
-        for coupon in &self.without_row {
-            values.push(placed_row(dialect, coupon, &Written::without_row()));
-        }
-        if values.is_empty() {
-            return None;
-        }
-
-        let values = values.join(", ");
-        let replace = if dialect.is_mysql() {
-            "ON DUPLICATE KEY UPDATE written = VALUES(written)"
-        } else {
-            "ON CONFLICT (campaign_id, rank_no, claimed_ms) DO UPDATE SET written = excluded.written"
-        };
-        Some(format!(
-            "INSERT INTO {table} (campaign_id, rank_no, claimed_ms, written) VALUES {values} {replace}"
-        ))
+        records.extend(self.without_row.iter().map(|(coupon, record)| (coupon, record.clone())));
+        (!records.is_empty()).then(|| store_records(layout.dialect(), table, &records))
     }
 }
 
-/// The values of a row of [`PLACED`], for an `INSERT`.
-fn placed_row(dialect: Dialect, coupon: &Coupon, written: &Written) -> String {
-    let campaign = dialect.quote_text(&coupon.campaign);
-    let json = dialect.quote_text(&serde_json::to_string(written).expect("it has only strings"));
-    format!("({campaign}, {}, {}, {json})", coupon.rank, coupon.timestamp.0)
+/// The statement that inserts or replaces the records of coupons. `table` is the quoted name of [`PLACED`].
+pub(super) fn store_records(dialect: Dialect, table: &str, records: &[(&Coupon, String)]) -> String {
+    let values = records.iter().map(|(coupon, record)| {
+        let [campaign, record] = [&*coupon.campaign, record].map(|text| dialect.quote_text(text));
+        format!("({campaign}, {}, {}, {record})", coupon.rank, coupon.timestamp.0)
+    });
+    let values = Vec::from_iter(values).join(", ");
+
+    let replace = if dialect.is_mysql() {
+        "ON DUPLICATE KEY UPDATE written = VALUES(written)"
+    } else {
+        "ON CONFLICT (campaign_id, rank_no, claimed_ms) DO UPDATE SET written = excluded.written"
+    };
+    format!("INSERT INTO {table} (campaign_id, rank_no, claimed_ms, written) VALUES {values} {replace}")
 }
 
 #[cfg(test)]

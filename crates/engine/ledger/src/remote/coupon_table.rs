@@ -5,7 +5,7 @@ use dibs_sql::{Application, Connection, Dialect, SqlError, TextRow};
 use super::{Core, fault::Fault, migrate::TABLES, tables::quoted};
 use crate::{
     coupon_table::{
-        CampaignKeys, CouponTable, Judged, LISTS, Lookup, PLACED, ROWS_PER_STATEMENT, TableComparison,
+        CouponTable, Insertion, Judged, LISTS, Lookup, PLACED, ROWS_PER_STATEMENT, TableComparison,
         TableLayout, Updates, Withdrawal, catalog_query,
     },
     diagnostics,
@@ -121,13 +121,64 @@ impl Core {
             let found = db.query_texts(&lookup.query()).await.map_err(Fault::of_table)?;
             let placed = db.query_texts(&lookup.placed_query(&placed_table)).await?;
             lookup.keep_writable(&found, &placed);
-
-            let found = write_rows(db, &lookup, found).await?;
-            if let Some(record) = lookup.record(&placed_table, &found) {
-                db.run(&record).await.map_err(LedgerError::from)?;
-            }
+            write_and_record(db, &lookup, found, &placed_table).await?;
         }
         Ok(())
+    }
+
+    /// See [`crate::AnyLedger::insert_missing_rows`].
+    pub(super) async fn insert_missing_rows(
+        &self,
+        coupons: &[Coupon],
+        is_dry_run: bool,
+    ) -> Result<Result<Insertion, Poison>, LedgerError> {
+        self.prepare().await?;
+        let Some(layout) = self.coupon_table() else { return Ok(Ok(Insertion::default())) };
+        let _permit = self.writers.acquire().await.expect("the semaphore is never closed");
+        match self.try_insert_missing(layout, coupons, is_dry_run).await {
+            Ok(insertion) => Ok(Ok(insertion)),
+            Err(fault) => self.find_rejection(fault).await.map(Err),
+        }
+    }
+
+    async fn try_insert_missing(
+        &self,
+        layout: &TableLayout,
+        coupons: &[Coupon],
+        is_dry_run: bool,
+    ) -> Result<Insertion, Fault> {
+        let mut db = self.session().await?;
+        db.begin().await?;
+        let stored = self.lock_coupons(&mut db, coupons).await?;
+        self.act_as_shop(&mut db).await?;
+
+        let mut insertion = Insertion::default();
+        if let Some(mut lookup) = layout.inserting(coupons, stored) {
+            let placed_table = quoted(&self.url, PLACED);
+            let found = db.query_texts(&lookup.query()).await.map_err(Fault::of_table)?;
+            let placed = db.query_texts(&lookup.placed_query(&placed_table)).await?;
+            insertion = lookup.keep_missing(&found, &placed);
+            if !is_dry_run {
+                write_and_record(&mut db, &lookup, found, &placed_table).await?;
+            }
+        }
+
+        db.stop_acting().await?;
+        db.run("COMMIT").await.map_err(LedgerError::from)?;
+        db.release();
+        Ok(insertion)
+    }
+
+    /// Returns why the table has rejected a row, or the error if no row is to blame.
+    async fn find_rejection(&self, fault: Fault) -> Result<Poison, LedgerError> {
+        match fault {
+            Fault::Row(reason) => Ok(reason),
+            Fault::Table(SqlError::Broken(reason)) => {
+                self.probe_table().await.map(|()| Poison::Refused(reason))
+            }
+            Fault::Table(error) => Err(error.into()),
+            Fault::Ledger(error) => Err(error),
+        }
     }
 
     /// See [`crate::AnyLedger::try_rows`].
@@ -142,12 +193,7 @@ impl Core {
         let _permit = self.writers.acquire().await.expect("the semaphore is never closed");
         match self.write_and_roll_back(layout, coupons).await {
             Ok(()) => Ok(None),
-            Err(Fault::Row(reason)) => Ok(Some(reason)),
-            Err(Fault::Table(SqlError::Broken(reason))) => {
-                self.probe_table().await.map(|()| Some(Poison::Refused(reason)))
-            }
-            Err(Fault::Table(error)) => Err(error.into()),
-            Err(Fault::Ledger(error)) => Err(error),
+            Err(fault) => self.find_rejection(fault).await.map(Some),
         }
     }
 
@@ -162,18 +208,16 @@ impl Core {
         Ok(())
     }
 
-    /// See [`crate::AnyLedger::has_rows`].
-    pub(super) async fn has_rows(&self, keys: &CampaignKeys) -> Result<bool, LedgerError> {
-        self.prepare().await?;
-        let Some(query) = self.coupon_table().and_then(|layout| layout.any_row_query(keys)) else {
-            return Ok(false);
-        };
+    pub(super) async fn query_as_shop(&self, queries: &[String]) -> Result<Vec<Vec<TextRow>>, LedgerError> {
         let mut session = self.session().await?;
         self.begin_as_shop(&mut session).await?;
-        let found = session.query_texts(&query).await?;
+        let mut results = Vec::new();
+        for query in queries {
+            results.push(session.query_texts(query).await?);
+        }
         roll_back(&mut session).await?;
         session.release();
-        Ok(!found.is_empty())
+        Ok(results)
     }
 
     /// Fails unless the table takes statements that concern no row.
@@ -298,6 +342,20 @@ async fn ask(db: &mut Connection, query: &str) -> Result<Vec<TextRow>, SqlError>
 async fn roll_back(db: &mut Connection) -> Result<(), SqlError> {
     db.stop_acting().await?;
     db.run("ROLLBACK").await
+}
+
+/// Writes rows, and records in `placed_table` what they have now.
+async fn write_and_record(
+    db: &mut Connection,
+    lookup: &Lookup<'_>,
+    found: Vec<TextRow>,
+    placed_table: &str,
+) -> Result<(), Fault> {
+    let found = write_rows(db, lookup, found).await?;
+    if let Some(record) = lookup.record(placed_table, &found) {
+        db.run(&record).await.map_err(LedgerError::from)?;
+    }
+    Ok(())
 }
 
 /// `found` is the result of the lookup's query. Returns that result after the writes.

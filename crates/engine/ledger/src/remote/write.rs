@@ -192,6 +192,24 @@ impl Core {
         written
     }
 
+    /// Reads the ledger's rows of some coupons of one partition, in an open transaction. The issuer cannot
+    /// change them until that ends.
+    pub(super) async fn lock_coupons(
+        &self,
+        db: &mut Connection,
+        coupons: &[Coupon],
+    ) -> Result<Vec<Coupon>, Fault> {
+        let Some(first) = coupons.first() else { return Ok(Vec::new()) };
+        let mut ranks = BTreeMap::<&str, BTreeSet<Rank>>::new();
+        for coupon in coupons {
+            ranks.entry(&coupon.campaign).or_default().insert(coupon.rank);
+        }
+
+        let mut writer = Writer { db, url: &self.url };
+        writer.lock_position(first.partition).await?;
+        writer.read_coupons(&ranks).await
+    }
+
     /// Reserves a time slot of this duration in the rate limit that all processes share. Returns how long the
     /// caller must wait for its slot.
     pub(super) async fn reserve(&self, duration: Duration) -> Result<Duration, LedgerError> {

@@ -5,11 +5,14 @@ use std::path::Path;
 use dibs_sql::{Dialect, TextRow, sqlite_error};
 use rusqlite::{Connection, Result, TransactionBehavior, types::ValueRef};
 
-use super::faults::{Fault, name_of, open_error};
+use super::{
+    faults::{Fault, name_of, open_error},
+    read,
+};
 use crate::{
     coupon_table::{
-        CouponTable, Judged, LISTS, Lookup, PLACED, ROWS_PER_STATEMENT, TableComparison, TableLayout,
-        Updates, Withdrawal, catalog_query,
+        CouponTable, Insertion, Judged, LISTS, Lookup, PLACED, ROWS_PER_STATEMENT, TableComparison,
+        TableLayout, Updates, Withdrawal, catalog_query,
     },
     error::{LedgerError, OpenError},
     rows::Coupon,
@@ -105,8 +108,36 @@ pub(super) fn write(db: &Connection, mut lookup: Lookup<'_>) -> Result<(), Fault
     let found = query_texts(db, &lookup.query())?;
     let placed = query_texts(db, &lookup.placed_query(PLACED))?;
     lookup.keep_writable(&found, &placed);
+    write_and_record(db, &lookup, found)
+}
 
-    let found = write_rows(db, &lookup, found)?;
+/// See [`crate::AnyLedger::insert_missing_rows`].
+pub(super) fn insert_missing(
+    db: &mut Connection,
+    layout: &TableLayout,
+    coupons: &[Coupon],
+    is_dry_run: bool,
+) -> Result<Insertion, Fault> {
+    let tx = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
+    let mut stored = Vec::new();
+    for coupon in coupons {
+        stored.extend(read::coupon_by_rank(&tx, &coupon.campaign, coupon.rank)?);
+    }
+    let Some(mut lookup) = layout.inserting(coupons, stored) else { return Ok(Insertion::default()) };
+
+    let found = query_texts(&tx, &lookup.query())?;
+    let placed = query_texts(&tx, &lookup.placed_query(PLACED))?;
+    let insertion = lookup.keep_missing(&found, &placed);
+    if !is_dry_run {
+        write_and_record(&tx, &lookup, found)?;
+        tx.commit()?;
+    }
+    Ok(insertion)
+}
+
+/// Writes rows, and records in the ledger what they have now.
+fn write_and_record(db: &Connection, lookup: &Lookup<'_>, found: Vec<TextRow>) -> Result<(), Fault> {
+    let found = write_rows(db, lookup, found)?;
     if let Some(record) = lookup.record(PLACED, &found) {
         db.execute_batch(&record)?;
     }

@@ -1,6 +1,6 @@
 //! Queries.
 
-use dibs_model::{Offset, Partition, Timestamp};
+use dibs_model::{Offset, Partition, Rank, Timestamp};
 use rusqlite::{Connection, OptionalExtension, Params, Result, Row, params, types::Type};
 
 use crate::{
@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Columns of a coupon, in the order that [`coupon`] expects.
-pub(super) const COUPON: &str = "campaign_id, rank_no, user_id, code, status, log_partition, log_offset, \
+const COUPON: &str = "campaign_id, rank_no, user_id, code, status, log_partition, log_offset, \
                                  claimed_at, redeemed_by, redeemed_at, valid_until, round_no, round_rank, quantity, choice, facts, \
                                  (SELECT data FROM campaigns WHERE campaign_id = coupons.campaign_id)";
 
@@ -45,6 +45,11 @@ pub(super) fn coupons_claimed(
          ORDER BY log_offset LIMIT ?3"
     );
     query_rows(db, &sql, params![partition, clamp(from), limit], coupon)
+}
+
+pub(super) fn coupon_by_rank(db: &Connection, campaign: &str, rank: Rank) -> Result<Option<Coupon>> {
+    let sql = format!("SELECT {COUPON} FROM coupons WHERE campaign_id = ?1 AND rank_no = ?2");
+    db.prepare_cached(&sql)?.query_row(params![campaign, rank], coupon).optional()
 }
 
 pub(super) fn campaigns(db: &Connection, after: &str, limit: u32) -> Result<Vec<(Campaign, Counts)>> {
@@ -117,7 +122,7 @@ pub(super) fn waiting(db: &Connection, partition: Partition) -> Result<Vec<Waiti
     })
 }
 
-pub(super) fn coupon(row: &Row<'_>) -> Result<Coupon> {
+fn coupon(row: &Row<'_>) -> Result<Coupon> {
     Ok(Coupon {
         campaign: row.get(0)?,
         rank: row.get(1)?,

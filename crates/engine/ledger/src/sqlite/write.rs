@@ -435,9 +435,7 @@ impl<'t> RowWriter<'t> {
 
     /// Reads a coupon of this partition. Those of other partitions belong to other writers.
     fn read_coupon(&self, campaign: &str, rank: Rank) -> Result<Option<Coupon>> {
-        let sql = format!("SELECT {} FROM coupons WHERE campaign_id = ?1 AND rank_no = ?2", read::COUPON);
-        let found =
-            self.tx.prepare_cached(&sql)?.query_row(params![campaign, rank], read::coupon).optional()?;
+        let found = read::coupon_by_rank(self.tx, campaign, rank)?;
         Ok(found.filter(|coupon| coupon.partition == self.encoder.batch.partition))
     }
 

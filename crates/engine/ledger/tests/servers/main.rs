@@ -10,6 +10,7 @@ mod generated_tables;
 mod load;
 mod odd_tables;
 mod proxy;
+mod row_counts;
 mod setup;
 
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -11,7 +11,7 @@ use dibs_api::{
 use dibs_decide::{Campaign, Status, Till};
 use dibs_flow::{
     Outcome, Work, now,
-    rows::{Checkout, Coupon, Reading, Usage, row_with_details},
+    rows::{Checkout, Coupon, Reading, RowState, Usage, row_with_details},
 };
 use dibs_model::{CampaignId, Canceller, Command, Rank, Timestamp, Verdict, limits::REDEEMER_BYTES};
 use hyper::{Method, StatusCode};
@@ -166,17 +166,7 @@ async fn check_row_is_unused(
     id: &CampaignId,
     rank: Rank,
 ) -> Result<Option<Verdict>, Problem> {
-    let mut usage = read_usage(app, id, rank).await;
-    if usage == Usage::Used {
-        // The row may still show a redemption that the log has undone. Wait until the issuer has written
-        // everything that is in the log now, and read the row again.
-        let partition = app.flow.partition(id.as_str());
-        let end = partition.state().next_offset();
-        let is_written = tokio::time::timeout(WAIT, partition.issuance.reached(end)).await.is_ok();
-        usage = if is_written { read_usage(app, id, rank).await } else { Usage::Unknown };
-    }
-
-    match usage {
+    match read_current_usage(app, id, rank).await {
         Usage::Unused => Ok(None),
         Usage::Used => Err(Problem::new(ProblemType::AlreadyRedeemed).detail("the shop has used it in its own table")),
         Usage::Expired => Err(Problem::new(ProblemType::CouponExpired)),
@@ -186,6 +176,21 @@ async fn check_row_is_unused(
              checkout_in_shop = false for the coupon table",
         )),
     }
+}
+
+/// What the row says about a coupon that the log knows as unused.
+async fn read_current_usage(app: &Arc<RouteState>, id: &CampaignId, rank: Rank) -> Usage {
+    let usage = read_usage(app, id, rank).await;
+    if usage != Usage::Used {
+        return usage;
+    }
+
+    // The row may still show a redemption that the log has undone. Wait until the issuer has written
+    // everything that is in the log now, and read the row again.
+    let partition = app.flow.partition(id.as_str());
+    let end = partition.state().next_offset();
+    let is_written = tokio::time::timeout(WAIT, partition.issuance.reached(end)).await.is_ok();
+    if is_written { read_usage(app, id, rank).await } else { Usage::Unknown }
 }
 
 async fn read_usage(app: &Arc<RouteState>, id: &CampaignId, rank: Rank) -> Usage {
@@ -233,6 +238,9 @@ pub(crate) async fn unredeem(write: Arc<Write>) -> Result<PreparedWrite, Problem
     }
 
     let command = undo_command(&write, &id, rank, order.clone(), by.clone());
+    if !write.has_sent(id.as_str(), &command) {
+        check_use_is_in_log(&write.app, &id, rank, order.as_deref()).await?;
+    }
     let refusal = write.predict(id.as_str(), &command)?;
     let new_status = refusal.is_none().then_some(Status::Won);
     let work = work_on(&write, "unredeem", &id, rank, new_status)?;
@@ -242,6 +250,37 @@ pub(crate) async fn unredeem(write: Arc<Write>) -> Result<PreparedWrite, Problem
     let dry_run = step(true);
     let effect = step(false);
     Ok(PreparedWrite::new(work, dry_run, effect).forget_answer())
+}
+
+/// Rejects the undo of a use that the shop records in its own table. Dibs would call the coupon unused, and
+/// its row would stay used.
+async fn check_use_is_in_log(
+    app: &Arc<RouteState>,
+    id: &CampaignId,
+    rank: Rank,
+    order: Option<&str>,
+) -> Result<(), Problem> {
+    let (checkout, is_unused_in_log, is_retry) = app.read_campaign(id.as_str(), |campaign, _| {
+        let is_unused = campaign.win_by_rank(rank).is_some_and(|win| win.status == Status::Won);
+        (
+            app.host.checkout_of(campaign.spec()),
+            is_unused,
+            order.is_some() && order == campaign.undone_order(rank),
+        )
+    })?;
+    if checkout == Checkout::Dibs || !is_unused_in_log {
+        return Ok(());
+    }
+
+    // Where Dibs can have redeemed the coupon, the undo is right unless the shop has used it since.
+    let may_be_of_dibs = checkout == Checkout::Undeclared || is_retry;
+    if may_be_of_dibs && read_current_usage(app, id, rank).await != Usage::Used {
+        return Ok(());
+    }
+    Err(Problem::new(ProblemType::CheckoutInShop).detail(
+        "Dibs has not redeemed this coupon, so it cannot undo its use. Reset its row in your coupon table. See \"Refund an order\" \
+         in docs/coupon-table.md",
+    ))
 }
 
 fn undo_command(
@@ -421,22 +460,42 @@ pub(crate) async fn explain_in_use(app: &Arc<RouteState>, id: &str, rank: Rank) 
         .campaign(id)
         .is_some_and(|campaign| campaign.redemption(rank).is_some());
 
-    let detail = if is_redeemed {
-        "the coupon is redeemed. Undo its use first, with unredeem"
-    } else {
-        match read_row(app, coupon).await.map(|reading| reading.usage) {
-            Ok(Usage::Used) => "your shop has used the coupon in its own table",
-            Ok(Usage::Expired) => {
-                "your shop has marked the coupon's row as expired, and Dibs leaves such a row as it is. Set that row's status back to \
-                 unused, and try again"
-            }
-            _ => {
-                "your coupon table does not show the coupon as unused. `dibs audit` lists what has happened to its row"
-            }
+    if is_redeemed {
+        return app.with_cancellation_obstacle(
+            problem.detail("the coupon is redeemed. Undo its use first, with unredeem"),
+        );
+    }
+
+    let reading = read_row(app, coupon).await.unwrap_or(Reading::UNKNOWN);
+    let detail = match (reading.row, reading.usage) {
+        (RowState::Missing, _) => return row_is_missing(),
+        (RowState::Refunded, _) => {
+            "the status of its row says unused, but the row still has the time or the order of a use. If you have refunded that \
+             order, clear those columns, and try again"
+        }
+        (_, Usage::Used) => "your shop has used the coupon in its own table",
+        (_, Usage::Expired) => {
+            "your shop has marked the coupon's row as expired, and Dibs leaves such a row as it is. Set that row's status back to \
+             unused, and try again"
+        }
+        _ => {
+            "your coupon table does not show the coupon as unused. `dibs audit` lists what has happened to its row"
         }
     };
-
     app.with_cancellation_obstacle(problem.detail(detail))
+}
+
+/// The rejection of a coupon that may have been used before its row left the shop's table.
+pub(crate) fn row_is_missing() -> Problem {
+    Problem::new(ProblemType::InUse)
+        .detail(
+            "your coupon table lacks its row, which may be used, archived or moved to another member. If you have \
+             checked that it is none of these, grant a replacement with --old-coupon-is-gone (old_coupon_is_gone)",
+        )
+        .with(|members| {
+            members.title = "The coupon may have been used".into();
+            members.row_missing = Some(true);
+        })
 }
 
 /// Whether the replacement of a coupon waits for the shop's table.

@@ -7,5 +7,6 @@ pub(crate) mod draw;
 pub(crate) mod grants;
 pub(crate) mod intake;
 pub(crate) mod links;
+pub(crate) mod missing_rows;
 pub(crate) mod pauses;
 pub(crate) mod take_over;

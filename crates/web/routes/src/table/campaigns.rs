@@ -16,6 +16,7 @@ use dibs_api::{
     people::{OfUser, Person, PersonSearch, PressesOfUser},
     results::{LeanResults, Results, ResultsBy, WinnerFilter, WinnerPage},
     settings::ChangeCampaign,
+    table_rows::{DecideMissingRows, DecidedRows},
 };
 use dibs_console::Offer;
 
@@ -35,7 +36,7 @@ use crate::{
         monitoring::{checks, rehearsal},
         planning::{edits, pages},
         reports::{journal, live, overview, people, presses, results, winners},
-        running::{campaigns, codes, draw, grants, links, pauses},
+        running::{campaigns, codes, draw, grants, links, missing_rows, pauses},
     },
     wire::problem::ProblemType::{
         AdminKeyRequired, AuditFailed, CampaignConflict, CancellationPending, Closed, CodesInUse,
@@ -150,6 +151,12 @@ fn running() -> Vec<Route> {
             .problems(&[SoldOut, PassesWaitlist, LimitReached, NoSuchWin, InUse, Unconfirmed, DrawPending, NoEffect])
             .problems(&[Closed, Recalled, CodesMissing, StockLimit, CancellationPending])
             .problems(&[RowExists, RowRefused, LedgerUnavailable, WinsMayBeMissing]),
+        write(Key(OPERATE), POST, "/v1/campaigns/{id}/missing-rows", missing_rows::decide)
+            .named("campaigns", "decideMissingRows", "Insert the rows that your coupon table lacks, or leave them out")
+            .note("Use it after a rebuild of the ledger, or after a restore of your table. **An inserted row is usable again, even if you had used and archived it.**")
+            .body::<DecideMissingRows>()
+            .answers::<DecidedRows>()
+            .problems(&[NoEffect, LedgerUnavailable]),
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/pause", pauses::pause)
             .named("campaigns", "pause", "Pause a campaign. Claims are refused until it is resumed")
             .body::<Pause>()

@@ -166,7 +166,7 @@ fn checkout() -> Vec<Route> {
             .answers::<Win>()
             .appends_command()
             .problems(BY_CODE)
-            .problems(&[NotRedeemed, NoSuchWin]),
+            .problems(&[NotRedeemed, NoSuchWin, CheckoutInShop]),
         write(Key(CANCEL), POST, "/v1/coupons/{code}/cancel", checkout::cancel)
             .named("coupons", "cancelCoupon", "Cancel an unused coupon. It is safe to repeat this")
             .for_backend()

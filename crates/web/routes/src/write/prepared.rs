@@ -286,7 +286,17 @@ pub(super) fn shortened(mut work: Work) -> Work {
 
 /// Work as the API shows it. The journal stores a format of its own.
 pub(crate) fn shown_work(work: Work) -> Trial {
-    let Work { action, campaign, subject, count, people, is_use_unknown, changes, accepted_hazards } = work;
+    let Work {
+        action,
+        campaign,
+        subject,
+        count,
+        people,
+        is_use_unknown,
+        not_found,
+        changes,
+        accepted_hazards,
+    } = work;
     let changes =
         changes.into_iter().map(|Difference { field, from, to }| api::Difference { field, from, to });
     let use_unknown = is_use_unknown.then_some(true);
@@ -297,6 +307,7 @@ pub(crate) fn shown_work(work: Work) -> Trial {
         count,
         people,
         use_unknown,
+        not_found,
         changes: changes.collect(),
         accepted_hazards,
     }

@@ -5,6 +5,7 @@ mod kind;
 mod node;
 mod openings;
 mod survey;
+mod table_rows;
 
 use std::sync::Arc;
 

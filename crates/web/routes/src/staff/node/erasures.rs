@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use axum::{Json, extract::State};
 use dibs_api::operations::{Erasure, ErasureProgress, StartErasure};
-use dibs_flow::Work;
+use dibs_decide::Status;
+use dibs_flow::{Work, rows::CouponTable};
 use dibs_model::UserId;
 use hyper::StatusCode;
 
@@ -44,27 +45,45 @@ pub(crate) async fn start(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
         return Err(Problem::new(ProblemType::ErasureRunning));
     }
 
-    let work = Work { count: Some(count_wins(&write.app, &user)), ..work("ask_erasure", None) };
-    let preview = Done::new(Erasure::new("", ErasureProgress::NotStarted));
+    let Wins { all, read_from_rows } = count_wins(&write.app, &user);
+    let work = Work { count: Some(all), ..work("ask_erasure", None) };
+    let warning = write.app.host.coupon_table.as_ref().and_then(CouponTable::erasure_warning);
+    let mut preview = Erasure::new("", ErasureProgress::NotStarted);
+    if warning.is_some() && read_from_rows > 0 {
+        preview.uses_lost = Some(read_from_rows);
+        preview.detail = warning.map(str::to_owned);
+    }
+
     let effect = async move {
         let is_queued = write.app.host.erasures.ask(&id, user);
         if is_queued { Ok(accepted(&id)) } else { Err(Problem::new(ProblemType::ErasureRunning)) }
     };
-    Ok(PreparedWrite::checked(work, preview, effect).forget_answer())
+    Ok(PreparedWrite::checked(work, Done::new(preview), effect).forget_answer())
 }
 
 fn accepted(id: &str) -> Done {
     Done::new(Erasure::new(id, ErasureProgress::Running)).status(StatusCode::ACCEPTED)
 }
 
-/// The number of a user's wins in all campaigns.
-fn count_wins(app: &RouteState, user: &str) -> u64 {
+/// The wins of a user in all campaigns.
+#[derive(Default)]
+struct Wins {
+    all: u64,
+    /// Those whose use only the shop's table knows.
+    read_from_rows: u64,
+}
+
+fn count_wins(app: &RouteState, user: &str) -> Wins {
     let spelling = dibs_flow::Spelling::new(user);
-    let mut wins = 0;
+    let mut wins = Wins::default();
     for partition in app.flow.partitions() {
         let state = partition.state();
         for (campaign, user) in state.campaigns().iter().filter_map(|listing| spelling.load(listing)) {
-            wins += campaign.wins_of(user).count() as u64;
+            for win in campaign.wins_of(user) {
+                wins.all += 1;
+                wins.read_from_rows +=
+                    u64::from(win.status == Status::Won && app.host.reads_rows_of(campaign.spec()));
+            }
         }
     }
     wins

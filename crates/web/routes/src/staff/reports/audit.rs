@@ -1,6 +1,10 @@
 //! The audit, which compares the ledger with the log.
 
-use std::{sync::Arc, time::Instant};
+use std::{
+    mem,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use axum::{Json, extract::State};
 use dibs_api::operations;
@@ -11,6 +15,9 @@ use crate::{
     RouteState,
     wire::problem::{Problem, ProblemType},
 };
+
+/// How long an audit waits for the count of the other rows in the shop's table.
+const COUNT_WAIT: Duration = Duration::from_secs(10);
 
 /// The latest audit and its start. An audit reads the whole log and has a state of its own, so only one runs
 /// at a time.
@@ -23,7 +30,7 @@ pub(crate) async fn audit(State(app): State<Arc<RouteState>>) -> Result<Json<ope
 }
 
 /// Audits the server. Callers that wait for the same audit share the next one.
-pub(crate) async fn run_audit(app: &RouteState) -> Result<Arc<Audit>, Problem> {
+pub(crate) async fn run_audit(app: &Arc<RouteState>) -> Result<Arc<Audit>, Problem> {
     let asked_at = Instant::now();
     let mut latest = app.audits.0.lock().await;
     if let Some((_, shared)) = latest.as_ref().filter(|(begun_at, _)| *begun_at >= asked_at) {
@@ -36,6 +43,7 @@ pub(crate) async fn run_audit(app: &RouteState) -> Result<Arc<Audit>, Problem> {
             if app.host.machine.lost_protections().iter().any(|name| name == "coupon_table") {
                 audit.not_compared.push("the coupon table that an earlier start has filled".into());
             }
+            app.add_other_rows(mem::take(&mut audit.own_rows), &mut audit.table_rows, COUNT_WAIT).await;
             Ok(latest.insert((begun_at, Arc::new(audit))).1.clone())
         }
         Err(error) => Err(Problem::new(ProblemType::AuditFailed).detail(error)),

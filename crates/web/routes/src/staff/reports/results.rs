@@ -139,6 +139,7 @@ impl Report {
         Results {
             at: Time(now),
             uses_read_at: None,
+            table_rows: None,
             total: Tally { capacity: Some(campaign.stock()), ..self.total.clone() },
             quantities,
             rounds: Vec::new(),
@@ -260,7 +261,8 @@ pub(crate) async fn show(
     let axis = find_axis(&spec.allotment, query.by.as_deref())?;
     let crowd =
         if lean { None } else { crowd(&app, &id, &spec, app.flow.partition(&id).time_of(created)).await };
-    let uses = app.uses_of(&id).await;
+    let counted_ids = if lean { Vec::new() } else { vec![id.as_str().into()] };
+    let (uses, mut table_rows) = tokio::join!(app.uses_of(&id), app.count_rows(counted_ids));
 
     app.scan(move |app| {
         let now = now();
@@ -277,6 +279,7 @@ pub(crate) async fn show(
         app.read_campaign(&id, |campaign, _| {
             let mut results = report.lean(campaign, axis, quantities, now);
             results.uses_read_at = uses.read_at().map(Time);
+            results.table_rows = table_rows.pop();
             if !lean {
                 report.add_details(&mut results, campaign, axis, crowd.as_ref());
             }

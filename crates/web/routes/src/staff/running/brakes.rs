@@ -7,7 +7,7 @@ use dibs_api::brakes::{Part, Recall, Reduce};
 use dibs_decide::{Campaign, Futility, Status, Win};
 use dibs_flow::{
     Work, now,
-    rows::{Checkout, Usage},
+    rows::{Checkout, Reading, RowState, Usage},
 };
 use dibs_model::{Brake, Command, Keys, Verdict, limits};
 use serde_json::Value;
@@ -70,16 +70,21 @@ pub(crate) async fn recall(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
     write.campaign(id, |campaign| check_recall(&write, campaign))??;
 
     // Count the affected wins and people, for the dry run and the journal.
-    let uses = write.app.uses_of(id).await;
-    let (wins, holders) =
-        count(&write, |_, win| win.is_unused() && uses.of(win).usage == Usage::Unused).await?;
+    let (uses, not_found) = tokio::join!(write.app.uses_of(id), write.app.count_unreachable(id));
+    let is_usable = |reading: Reading| reading.usage == Usage::Unused || reading.row == RowState::Refunded;
+    let (wins, holders) = count(&write, |_, win| win.is_unused() && is_usable(uses.of(win))).await?;
     let people = holders + write.campaign(id, Campaign::waiting_without_unused_win)?;
 
     // A shop's table that cannot be read must not prevent the recall. The counts are then left out.
     let is_use_unknown = matches!(uses, Uses::Unknown);
     let known = |number| (!is_use_unknown).then_some(number);
-    let mut work =
-        Work { count: known(wins), people: known(people), is_use_unknown, ..work("recall", Some(id)) };
+    let mut work = Work {
+        count: known(wins),
+        people: known(people),
+        is_use_unknown,
+        not_found,
+        ..work("recall", Some(id))
+    };
     if !is_recalled {
         work.changes.push(difference("recall_reason", Value::Null, &*reason));
         if !is_closed {

@@ -9,7 +9,7 @@ use dibs_api::{
 use dibs_decide::Campaign;
 use dibs_flow::{
     Work, now,
-    rows::{Coupon, CouponTable, cancelled_row, granted_row},
+    rows::{Coupon, CouponTable, Reading, RowState, cancelled_row, granted_row},
 };
 use dibs_model::{ClaimParams, CodeSource, Command, Grant, Keys, Rank, Verdict, allotment::text_of};
 use serde_json::Value;
@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use super::{campaigns::no_effect, codes};
 use crate::{
     host::{RowError, Unavailable},
-    shop::checkout::{explain_in_use, is_kept_by_shop, read_row, written_row},
+    shop::checkout::{explain_in_use, is_kept_by_shop, read_row, row_is_missing, written_row},
     usage::WAIT,
     view::{self, WinView},
     wire::problem::{Problem, ProblemType},
@@ -46,14 +46,49 @@ pub(crate) async fn grant(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
     let row =
         write.campaign(id, |campaign| granted_row(campaign, &user, &grant, write.app.flow.codes(), now()))?;
     let valid_until = row.valid_until.map(Time);
+    let old = OldCoupon::read(&write, &grant, request.old_coupon_is_gone == Some(true)).await?;
     if !is_retry {
-        check_table_accepts(&write, row, &grant).await?;
+        check_table_accepts(&write, row, &grant, old.as_ref()).await?;
     }
 
-    let expiries = Expiries::read(&write, &grant, valid_until).await?;
-    let work = write.campaign(id, |campaign| describe(campaign, &grant))?;
-    let trial = dry_run(write.clone(), grant.replaces, expiries.into_result());
-    Ok(PreparedWrite::new(work, trial, carry_out(write, command, expiries)).safe_to_repeat())
+    let expiries = Expiries::new(&write, valid_until, old.as_ref())?;
+    let work = write.campaign(id, |campaign| describe(campaign, &grant, old.as_ref()))?;
+    let to_withdraw = old.as_ref().filter(|old| !old.is_gone).map(|old| old.rank);
+    let trial = dry_run(write.clone(), to_withdraw, expiries.into_result());
+    let gone = old.filter(|old| old.is_gone && !is_retry).and_then(|old| old.row);
+    Ok(PreparedWrite::new(work, trial, carry_out(write, command, gone, expiries)).safe_to_repeat())
+}
+
+/// The coupon that a grant replaces.
+struct OldCoupon {
+    rank: Rank,
+    /// `None` unless the ledger has written it to the shop's table.
+    row: Option<Coupon>,
+    reading: Reading,
+    /// Whether its row is missing, and staff have confirmed that nobody has used it or can use it.
+    is_gone: bool,
+}
+
+impl OldCoupon {
+    async fn read(
+        write: &Write,
+        grant: &Grant,
+        is_confirmed_gone: bool,
+    ) -> Result<Option<OldCoupon>, Problem> {
+        let app = &write.app;
+        let id = &write.variable;
+        let Some(rank) = grant.replaces else { return Ok(None) };
+
+        let has_table = write.campaign(id, |campaign| app.host.table_of(campaign.spec()).is_some())?;
+        let row = if has_table { written_row(app, id, rank) } else { None };
+        let reading = read_row(app, row.clone()).await?;
+        Ok(Some(OldCoupon {
+            rank,
+            row,
+            reading,
+            is_gone: is_confirmed_gone && reading.row == RowState::Missing,
+        }))
+    }
 }
 
 /// The id that the user of a request has in the campaign.
@@ -75,11 +110,12 @@ struct Expiries {
 }
 
 impl Expiries {
-    async fn read(write: &Write, grant: &Grant, new: Option<Time>) -> Result<Expiries, Problem> {
-        let replaced = match grant.replaces {
-            Some(rank) => read_expiry(write, rank).await?,
-            None => None,
-        };
+    fn new(write: &Write, new: Option<Time>, old: Option<&OldCoupon>) -> Result<Expiries, Problem> {
+        // The shop may have changed the old expiry in its table.
+        let replaced = write.campaign(&write.variable, |campaign| {
+            let OldCoupon { rank, reading, .. } = old?;
+            view::valid_until(campaign.valid_until(&campaign.win_by_rank(*rank)?), *reading).map(Time)
+        })?;
         let opens_at = write.campaign(&write.variable, |campaign| campaign.spec().opens_at)?;
         Ok(Expiries { new, replaced, is_before_opening: new.is_some_and(|end| end.0 <= opens_at) })
     }
@@ -94,11 +130,17 @@ impl Expiries {
     }
 }
 
+/// `gone` is the replaced coupon, if staff have confirmed that it is gone.
 async fn carry_out(
     write: Arc<Write>,
     command: Command<'static>,
+    gone: Option<Coupon>,
     expiries: Expiries,
 ) -> Result<Done, Problem> {
+    // The issuer withdraws the old coupon, so the ledger must know this before the log has the grant.
+    if let Some(coupon) = gone {
+        write.app.host.shop_table.confirm_row_is_gone(coupon).await.map_err(table_is_unavailable)?;
+    }
     let rank = issue(&write, &command).await?;
 
     let flow = &write.app.flow;
@@ -123,18 +165,6 @@ async fn dry_run(write: Arc<Write>, replaced: Option<Rank>, preview: GrantResult
     Ok(Done::new(preview))
 }
 
-/// The expiry of a coupon, which the shop may have changed in its table.
-async fn read_expiry(write: &Write, rank: Rank) -> Result<Option<Time>, Problem> {
-    let app = &write.app;
-    let id = &write.variable;
-    let in_log = write.campaign(id, |campaign| campaign.valid_until(&campaign.win_by_rank(rank)?))?;
-
-    let has_table = write.campaign(id, |campaign| app.host.table_of(campaign.spec()).is_some())?;
-    let row = if has_table { written_row(app, id, rank) } else { None };
-    let reading = read_row(app, row).await?;
-    Ok(view::valid_until(in_log, reading).map(Time))
-}
-
 fn read_grant(request: &GrantCoupon, campaign: &Campaign) -> Result<Grant, Problem> {
     let [choice, facts]: [Keys; 2] =
         [&request.choice, &request.facts].map(|keys| keys.iter().flatten().collect());
@@ -143,6 +173,11 @@ fn read_grant(request: &GrantCoupon, campaign: &Campaign) -> Result<Grant, Probl
     let adds_unit = request.add_unit == Some(true);
 
     if replaces.is_none() {
+        if request.old_coupon_is_gone == Some(true) {
+            return Err(
+                Problem::invalid("old_coupon_is_gone needs replaces_rank").field("old_coupon_is_gone")
+            );
+        }
         check_params(campaign, &params)?;
     } else if adds_unit || params != *ClaimParams::PLAIN {
         let detail = "a replacement keeps the units and the choice of the old coupon. Leave out add_unit, choice, quantity and facts";
@@ -174,7 +209,7 @@ fn check_params(campaign: &Campaign, params: &ClaimParams) -> Result<(), Problem
 }
 
 /// The entry for the journal, which names no user.
-fn describe(campaign: &Campaign, grant: &Grant) -> Work {
+fn describe(campaign: &Campaign, grant: &Grant, old: Option<&OldCoupon>) -> Work {
     let units = match grant.replaces {
         Some(rank) => campaign.win_by_rank(rank).map_or(0, |win| campaign.quantity(&win)),
         None => grant.params.as_ref().map_or(1, |params| params.quantity),
@@ -185,6 +220,9 @@ fn describe(campaign: &Campaign, grant: &Grant) -> Work {
     }
     if grant.skips_waitlist {
         changes.push(difference("skip_waitlist", false, true));
+    }
+    if old.is_some_and(|old| old.is_gone) {
+        changes.push(difference("old_coupon_is_gone", false, true));
     }
     Work {
         subject: grant.replaces.map(|rank| rank.to_string()),
@@ -212,12 +250,19 @@ fn check_code_is_left(write: &Write) -> Result<(), Problem> {
 #[derive(PartialEq, Eq)]
 enum KeyUse {
     Free,
-    /// A cancelled coupon has it, and only the table knows whether that has a row.
+    /// A cancelled or missing coupon has it, and only the table knows whether that has a row.
     OfCancelled,
     Taken,
 }
 
-fn find_key_use(campaign: &Campaign, table: &CouponTable, user: &str, grant: &Grant) -> KeyUse {
+/// `missing` is the rank of the replaced coupon, if the table lacks its row.
+fn find_key_use(
+    campaign: &Campaign,
+    table: &CouponTable,
+    user: &str,
+    grant: &Grant,
+    missing: Option<Rank>,
+) -> KeyUse {
     let replaced = grant.replaces.and_then(|rank| campaign.terms(&campaign.win_by_rank(rank)?));
     let (round, choice) = match &replaced {
         Some(terms) => (terms.round.unwrap_or(0), &terms.choice),
@@ -232,7 +277,9 @@ fn find_key_use(campaign: &Campaign, table: &CouponTable, user: &str, grant: &Gr
 
     if !collides {
         KeyUse::Free
-    } else if table.tells_wins_apart() && coupons().all(|win| !win.status.is_live()) {
+    } else if table.tells_wins_apart()
+        && coupons().all(|win| !win.status.is_live() || Some(win.rank) == missing)
+    {
         KeyUse::OfCancelled
     } else {
         KeyUse::Taken
@@ -240,22 +287,29 @@ fn find_key_use(campaign: &Campaign, table: &CouponTable, user: &str, grant: &Gr
 }
 
 /// Rejects a coupon whose row the shop's table rejects, or cannot be asked about.
-async fn check_table_accepts(write: &Write, new: Coupon, grant: &Grant) -> Result<(), Problem> {
+async fn check_table_accepts(
+    write: &Write,
+    new: Coupon,
+    grant: &Grant,
+    old: Option<&OldCoupon>,
+) -> Result<(), Problem> {
     let app = &write.app;
     let id = &write.variable;
+    let missing = old.filter(|old| old.reading.row == RowState::Missing);
     let key_use = write.campaign(id, |campaign| {
-        Some(find_key_use(campaign, app.host.table_of(campaign.spec())?, &new.user, grant))
+        let table = app.host.table_of(campaign.spec())?;
+        Some(find_key_use(campaign, table, &new.user, grant, missing.map(|old| old.rank)))
     })?;
     let Some(key_use) = key_use else { return Ok(()) };
-    if key_use == KeyUse::Taken {
-        return Err(key_is_taken());
+    match (&key_use, missing) {
+        (KeyUse::Taken, None) => return Err(key_is_taken()),
+        (KeyUse::Taken, Some(old)) => return Err(key_of_missing_row_is_taken(id, old.rank)),
+        (KeyUse::OfCancelled, Some(old)) if !old.is_gone => return Err(row_is_missing()),
+        _ => {}
     }
 
     // A unique index may leave out cancelled rows.
-    let old = grant
-        .replaces
-        .and_then(|rank| written_row(app, id, rank))
-        .map(|old| cancelled_row(old, new.timestamp));
+    let old = old.and_then(|old| old.row.clone()).map(|old| cancelled_row(old, new.timestamp));
     let rows = old.into_iter().chain([new]).collect();
     let tried = timeout(WAIT, app.host.shop_table.try_rows(rows)).await;
 
@@ -273,9 +327,20 @@ fn explain_row_error(error: RowError, key_use: KeyUse) -> Problem {
         RowError::Rejected(reason) => Problem::new(ProblemType::RowRefused).detail(format!(
             "{reason}. Nothing was changed. Check that the user id is that of a member of your shop"
         )),
-        RowError::Unavailable(why) => Problem::new(ProblemType::LedgerUnavailable)
-            .detail(format!("your coupon table cannot be checked, so nothing was granted: {why}")),
+        RowError::Unavailable(why) => table_is_unavailable(why),
     }
+}
+
+fn table_is_unavailable(why: Unavailable) -> Problem {
+    Problem::new(ProblemType::LedgerUnavailable)
+        .detail(format!("your coupon table cannot be checked, so nothing was granted: {why}"))
+}
+
+fn key_of_missing_row_is_taken(id: &str, rank: Rank) -> Problem {
+    Problem::new(ProblemType::RowExists).detail(format!(
+        "your coupon table lacks this coupon's row, but cannot tell a second coupon of this user from the first. If the coupon \
+         is neither used nor moved, insert its row again: dibs campaign missing-rows {id} --insert --rank {rank}"
+    ))
 }
 
 fn key_is_taken() -> Problem {

@@ -39,6 +39,7 @@ kinds! {
     LOST_COMMITS("lost_commits", "server", Critical)
     DATABASE("database", "ledger", Critical)
     REFUSED_COUPONS("refused_coupons", "ledger", Critical)
+    MISSING_ROWS("missing_rows", "ledger", Warning)
     WITHHELD("withheld", "withheld", Warning)
     QUEUE("queue", "queue", Warning)
     INTAKE("intake", "intake", Critical)
@@ -50,6 +51,7 @@ kinds! {
     UNCHECKED("unchecked", "server", Warning)
     OVERDUE_SAGAS("overdue_sagas", "sagas", Info)
     DATABASE_RISK("database_risk", "server", Info)
+    TABLE_ROWS("table_rows", "ledger", Info)
     CHECK_WARNING("check_warning", "checks", Info)
 }
 

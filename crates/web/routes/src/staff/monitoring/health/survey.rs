@@ -15,7 +15,7 @@ use dibs_model::Setting;
 
 use super::{
     kind::{self, Kind, unchecked},
-    openings,
+    openings, table_rows,
 };
 use crate::{
     RouteState,
@@ -81,6 +81,7 @@ pub(super) async fn run(app: &Arc<RouteState>, may_operate: bool) -> Vec<Finding
 
     if has_database {
         findings.extend(openings::check(app, &campaigns).await);
+        findings.extend(table_rows::check(app, &campaigns).await);
     }
     findings.extend(find_risks(app).await);
     findings

@@ -23,6 +23,9 @@ use crate::{RouteState, earlier_rows::WAIT, host::RowError, view};
 /// How long a new campaign waits for the table in strict mode, where the response decides the write.
 const STRICT_WAIT: Duration = Duration::from_secs(8);
 
+/// How long a plan waits for the number of the rows that exist already.
+const COUNT_WAIT: Duration = Duration::from_secs(1);
+
 /// An edit of a published campaign can be urgent, so it never waits longer.
 fn longest_wait(app: &RouteState, id: &str) -> Duration {
     let is_new = app.flow.partition(id).state().campaign(id).is_none_or(|campaign| campaign.spec().draft);
@@ -92,13 +95,15 @@ async fn earlier_rows(
     let has_no_win =
         || app.flow.partition(id).state().campaign(id).is_none_or(|campaign| campaign.ranks() == 0);
     let keys = table.key.of_campaign(id, spec)?;
-    if !has_no_win() {
+    if table.key.has_code() || !has_no_win() {
         return None;
     }
 
-    match app.has_earlier_rows(keys, longest_wait(app, id)).await {
-        Ok(has_rows) => {
-            (has_rows && has_no_win()).then(|| mistake(Kind::RowsExist, Hazard::RowsExist, Value::default()))
+    match app.has_earlier_rows(keys.clone(), longest_wait(app, id)).await {
+        Ok(false) => None,
+        Ok(true) => {
+            let rows = app.count_earlier_rows(id, keys, COUNT_WAIT).await;
+            has_no_win().then(|| rows_exist(rows, spec))
         }
         Err(why) => {
             tracing::debug!(campaign = id, error = %why, "the coupon table cannot be searched for earlier rows");
@@ -111,6 +116,16 @@ async fn earlier_rows(
             Some(PlanStatement { hazard, ..state(Kind::RowsUnknown, text, Value::default()) })
         }
     }
+}
+
+fn rows_exist(rows: Option<u64>, spec: &CampaignSpec) -> PlanStatement {
+    let found = match rows {
+        Some(rows) => {
+            Hazard::RowsExist.at(format!("It has {rows} rows now, and the stock adds {}", spec.stock))
+        }
+        None => Hazard::RowsExist.into(),
+    };
+    mistake(Kind::RowsExist, found, Value { rows, ..Value::default() })
 }
 
 fn shared_key(app: &RouteState, table: &CouponTable, id: &str, spec: &CampaignSpec) -> Option<PlanStatement> {
