@@ -161,12 +161,13 @@ impl ShopTable for TableInLedger {
         is_dry_run: bool,
     ) -> BoxFuture<'_, Result<Insertion, RowError>> {
         Box::pin(async move {
-            // The rate counts only the rows that are missing, so a dry run comes first.
+            // The rate counts only the rows that are written, so a dry run comes first.
             let predicted = self.insert_throttled(coupons.clone(), true).await?;
-            if is_dry_run || predicted.inserted == 0 {
+            let rows = predicted.inserted + predicted.marked;
+            if is_dry_run || rows == 0 {
                 return Ok(predicted);
             }
-            self.flow.wait_for_throttle(&self.ledger, predicted.inserted).await.map_err(Unavailable::new)?;
+            self.flow.wait_for_throttle(&self.ledger, rows).await.map_err(Unavailable::new)?;
             self.insert_throttled(coupons, is_dry_run).await
         })
     }

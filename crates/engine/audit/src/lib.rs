@@ -219,6 +219,7 @@ pub fn show_rows(campaign: &str, rows: CouponRows) -> TableRows {
         coupons: Some(rows.found + rows.missing),
         rows_found: Some(rows.found),
         erased: (rows.erased > 0).then_some(rows.erased),
+        revived: (rows.revived > 0).then_some(rows.revived),
         ..TableRows::default()
     }
 }

@@ -59,8 +59,9 @@ pub struct Recalled {
     pub reason: String,
     /// Number of wins that it has yet to reach. Points of sale (POS) reject them already.
     pub pending: u64,
-    /// For staff: number of coupons that it cannot cancel, because your coupon table lacks their rows or has
-    /// an undeclared status. They may still be usable. Absent unless the rows were counted.
+    /// For staff: number of coupons that it cannot cancel, because your coupon table lacks their rows, has
+    /// an undeclared status, or has made them usable again. They may still be usable. Absent unless the rows
+    /// were counted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub not_found: Option<u64>,
 }

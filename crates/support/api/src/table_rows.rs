@@ -25,6 +25,9 @@ pub struct TableRows {
     /// Number of coupons whose rows Dibs cannot look up, because their winners were erased. `other_rows`
     /// assumes that they all exist. Absent if there are none.
     pub erased: Option<u64>,
+    /// Number of cancelled or redeemed coupons whose rows are usable again, as after a restore of your table.
+    /// Absent if there are none.
+    pub revived: Option<u64>,
     /// Time of the count, if it is older than this request.
     pub counted_at: Option<Time>,
     /// Why a number is old or unknown.
@@ -66,8 +69,9 @@ names! {
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DecideMissingRows {
-    /// `insert` writes every missing row again, even one that you have used and then deleted. `leave_out`
-    /// accepts that the rows which a rebuild has not found stay missing.
+    /// `insert` writes every missing row again, even one that you have used and then deleted. It also marks
+    /// the usable rows of cancelled and redeemed coupons again. `leave_out` accepts that the rows which a
+    /// rebuild has not found stay missing.
     pub decision: RowDecision,
     /// With `insert`: only the row of this coupon.
     pub only_rank: Option<Rank>,
@@ -81,6 +85,8 @@ pub struct DecideMissingRows {
 pub struct DecidedRows {
     /// Number of rows that were inserted or left out.
     pub rows: u64,
+    /// Number of usable rows that were marked as cancelled or redeemed again.
+    pub marked: u64,
     /// Number of rows that stay missing, because your table rejects them or another row has their key.
     pub rejected: u64,
     /// Why the first of these was rejected.

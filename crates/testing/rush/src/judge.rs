@@ -418,7 +418,7 @@ impl<'a> Case<'a> {
         found.add(ProblemKind::Unsettled, issuable.saturating_sub(after.issued), || {
             format!(
                 "{} coupons are won, {} are in the ledger, and the ledger makes no progress. `dibs status` shows why. \
-                 A coupon table may need --create-data or --user-prefix",
+                 A coupon table may need --create-data, or --user-prefix and --users that give only ids of your members",
                 issuable, after.issued
             )
         });

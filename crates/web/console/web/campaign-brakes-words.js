@@ -16,10 +16,10 @@ import { count } from './html.js';
 
 /** @param {number} n */
 const koNotFound = (n) =>
-  `쇼핑몰 테이블에서 찾지 못해 회수할 수 없는 쿠폰이 ${count(n)}장 있습니다. 아직 쓸 수 있을지도 모르니 개발팀에 확인을 요청해 주세요.`;
+  `쇼핑몰 테이블에서 회수하지 못하는 쿠폰이 ${count(n)}장 있습니다. 아직 쓸 수 있을지도 모르니 개발팀에 확인을 요청해 주세요.`;
 /** @param {number} n */
 const enNotFound = (n) =>
-  `Coupons that cannot be recalled, because they were not found in the shop’s table: ${count(n)}. They may still be usable. Ask your developers.`;
+  `Coupons that cannot be recalled in the shop’s table: ${count(n)}. They may still be usable. Ask your developers.`;
 
 /** The Korean for each `detail` of `no_effect`. @type {[RegExp, string][]} */
 const KO_DETAILS = [

@@ -18,7 +18,7 @@ use dibs_flow::{
     rows::{CampaignKeys, CouponRows, OwnRows, row_with_details},
 };
 use dibs_model::{Rank, Timestamp};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use self::budget::Budget;
 use crate::{RouteState, earlier_rows::WAIT, host::Unavailable, usage::BATCH};
@@ -148,7 +148,8 @@ impl RouteState {
         if !self.host.coupon_table.as_ref()?.has_state() {
             return None;
         }
-        Some(self.row_counts.latest().own.get(id)?.0.unreachable)
+        let (rows, _) = *self.row_counts.latest().own.get(id)?;
+        Some(rows.unreachable + rows.revived)
     }
 
     /// Counts the rows that a rebuild has not found and about which nobody has decided, by campaign. Returns
@@ -280,7 +281,7 @@ impl RouteState {
         loop {
             self.check_for_rush()?;
             // The decider waits while the state is locked, so the lock ends before the table is read.
-            let mut coupons = {
+            let (mut coupons, log_end) = {
                 let state = partition.state();
                 let Some(campaign) = state.campaign(id) else { return Ok(()) };
                 let wins = Vec::from_iter(campaign.wins_after(after).take(BATCH));
@@ -291,12 +292,19 @@ impl RouteState {
                 let rows = written.filter_map(|win| {
                     row_with_details(campaign, win.rank, partition.number, self.flow.codes())
                 });
-                Vec::from_iter(rows)
+                (Vec::from_iter(rows), state.next_offset())
             };
             coupons.retain(|coupon| !partition.issuance.is_refused(id, coupon.rank));
 
             let is_throttled = true;
-            own.merge(self.compare_rows(coupons, is_throttled).await?.own_rows);
+            let mut found = self.compare_rows(coupons.clone(), is_throttled).await?.own_rows;
+            // A row looks revived until the issuer has written its cancellation.
+            if ledger_end < log_end && found.campaigns().values().any(|rows| rows.revived > 0) {
+                let written = timeout(WAIT, partition.issuance.reached(log_end)).await;
+                written.map_err(|_| Unavailable::new("the ledger is behind the log"))?;
+                found = self.compare_rows(coupons, is_throttled).await?.own_rows;
+            }
+            own.merge(found);
         }
     }
 

@@ -173,7 +173,7 @@ impl<'a> Request<'a> {
 fn describe_not_found(coupons: Option<u64>) -> Option<String> {
     coupons.filter(|coupons| *coupons > 0).map(|coupons| {
         format!(
-            "Coupons that the recall cannot find in your coupon table: {coupons}. They may still be usable, and `dibs audit` lists them."
+            "Coupons that the recall cannot cancel in your coupon table: {coupons}. They may still be usable, and `dibs audit` lists them."
         )
     })
 }

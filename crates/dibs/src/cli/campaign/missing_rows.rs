@@ -26,7 +26,8 @@ pub(crate) struct MissingRowsArgs {
     /// All campaigns
     #[arg(long, conflicts_with = "id")]
     all: bool,
-    /// Insert every missing row. One that you have used and then deleted becomes usable again
+    /// Insert every missing row, and mark the usable rows of cancelled or redeemed coupons again. A row that
+    /// you have used and then deleted becomes usable again
     #[arg(long, conflicts_with = "leave_out")]
     insert: bool,
     /// Accept that the rows which a rebuild of the ledger has not found stay missing
@@ -54,8 +55,9 @@ pub(super) fn run(args: &MissingRowsArgs, api: &ApiClient) -> anyhow::Result<()>
         let predicted = args.decide(&api.for_dry_run(), decision)?;
         return print_body(api, &json!(predicted), |_| {
             format!(
-                "Rows to {verb}: {}.{} Nothing was changed.\n",
+                "Rows to {verb}: {}.{}{} Nothing was changed.\n",
                 predicted.rows,
+                describe_marked(&predicted, "to mark"),
                 describe_rejected(&predicted)
             )
         });
@@ -69,7 +71,9 @@ pub(super) fn run(args: &MissingRowsArgs, api: &ApiClient) -> anyhow::Result<()>
 
     let result = args.decide(api, decision)?;
     let done = if args.insert { "inserted" } else { "left out" };
-    print_body(api, &json!(result), |_| format!("Rows {done}: {}.\n", result.rows))?;
+    print_body(api, &json!(result), |_| {
+        format!("Rows {done}: {}.{}\n", result.rows, describe_marked(&result, "marked"))
+    })?;
     if result.rejected > 0 {
         return Err(Refused(describe_rejected(&result).trim().to_owned()).into());
     }
@@ -84,14 +88,22 @@ fn count(args: &MissingRowsArgs, api: &ApiClient) -> anyhow::Result<()> {
 
     print_body(api, &json!({ "insert": insert, "leave_out": leave_out }), |_| {
         format!(
-            "Missing rows that --insert would write: {}.{}\n  {INSERT_WARNING}\n\
+            "Missing rows that --insert would write: {}.{}{}\n  {INSERT_WARNING}\n\
              Rows that a rebuild has not found, and that --leave-out would accept as missing: {}.\n\
              `dibs audit` lists their coupons. Nothing was changed.\n",
             insert.rows,
+            describe_marked(&insert, "that it would mark"),
             describe_rejected(&insert),
             leave_out.rows
         )
     })
+}
+
+fn describe_marked(result: &DecidedRows, verb: &str) -> String {
+    match result.marked {
+        0 => String::new(),
+        rows => format!(" Usable rows {verb} as cancelled or redeemed again: {rows}."),
+    }
 }
 
 fn describe_rejected(result: &DecidedRows) -> String {
@@ -116,6 +128,7 @@ impl MissingRowsArgs {
 
                 let part = response.read::<DecidedRows>()?.typed;
                 total.rows += part.rows;
+                total.marked += part.marked;
                 total.rejected += part.rejected;
                 total.reason = total.reason.or(part.reason.map(|reason| format!("{id}: {reason}")));
                 request.after = part.next;

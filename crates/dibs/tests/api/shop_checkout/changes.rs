@@ -44,7 +44,7 @@ fn an_extended_coupon_keeps_its_expiry_and_a_deleted_row_stays_deleted() {
         assert_eq!(shop.number("SELECT count(*) FROM wallet"), 1);
         let audit = shop.audit();
         assert_eq!((&audit["exact"], &audit["changed_in_shop"]), (&json!(true), &json!(2)), "{audit}");
-        assert_eq!(audit["shop_changes"][1], "c rank 2: wallet: the row was deleted");
+        assert_eq!(audit["shop_changes"][1], "c rank 2: wallet: the row was deleted, or has another key");
     }
 }
 
@@ -115,7 +115,7 @@ fn a_deleted_row_stays_the_shops_change_after_a_new_key_and_a_recall() {
         shop.restart_with(&(HEAD.replace(r#"["member", "sale"]"#, r#"["code"]"#) + &columns));
         shop.api().post("/v1/campaigns/c/recall", &json!({ "recall_reason": "Sorry" })).expect_status(200);
         let audit = shop.audit();
-        let deleted = json!(["c rank 2: wallet: the row was deleted"]);
+        let deleted = json!(["c rank 2: wallet: the row was deleted, or has another key"]);
         assert_eq!((&audit["named"], &audit["shop_changes"]), (&json!([]), &deleted));
     }
 }

@@ -67,7 +67,7 @@ fn a_rebuild_reports_a_missing_row_until_the_operator_decides() {
         shop.api().advance(90 * 86_400);
         assert_eq!(members(&shop), "lee park");
         shop.expect_output("status", 1, "1 of c. You may have deleted them");
-        shop.expect_output("audit", 1, "c rank 1: wallet: the rebuild has found no row for kim");
+        shop.expect_output("audit", 1, "c rank 1: wallet: the rebuild has found no row for the user kim");
         shop.expect_output("campaign missing-rows c", 0, "--insert would write: 1");
 
         shop.expect_output(&format!("campaign missing-rows --all {flag}"), 0, ": 1.");
@@ -112,6 +112,42 @@ fn inserting_refills_a_restored_table_with_the_present_state_of_each_coupon() {
     assert_eq!(members(&shop), "kept lost");
     assert_eq!(shop.number("SELECT order_id FROM wallet WHERE member = 'used' AND state = 'USED'"), 7);
     assert_eq!(shop.audit()["named"], json!([]));
+}
+
+#[test]
+fn a_restored_table_is_reported_until_it_has_the_cancellations_again() {
+    for (columns, is_usable) in [
+        (COLUMNS, "state = 'ISSUED'"),
+        ("state = { issued = 'ISSUED', redeemed = 'USED', cancelled = 'GONE' }", "state = 'ISSUED'"),
+        ("used_at = 'redeemed_at'\ncancelled_at = 'cancelled_at'", "cancelled_at IS NULL"),
+    ] {
+        let shop = Shop::open_with(ID, columns);
+        let usable = || shop.number(&format!("SELECT count(*) FROM wallet WHERE {is_usable}"));
+        let restore = || shop.run("DELETE FROM wallet; INSERT INTO wallet SELECT * FROM dump");
+        shop.create(&json!({"id": "c", "stock": 2, "valid_days": 5}));
+        let [code, _] = ["kim", "lee"].map(|user| shop.win("c", user));
+        shop.run("CREATE TABLE dump AS SELECT * FROM wallet");
+        shop.api().post(&format!("/v1/coupons/{code}/cancel"), &json!({})).expect_status(200);
+        shop.win("c", "park");
+
+        restore();
+        shop.expect_output("status", 1, "coupons of c whose rows are usable in your coupon table: 1.");
+        shop.expect_output("campaign missing-rows c --insert", 0, "inserted: 1. Usable rows marked as");
+        assert_eq!(usable(), 2, "{columns}");
+        assert_eq!(shop.audit()["named"], json!([]), "{columns}");
+        shop.expect_quiet_status();
+
+        shop.expect_output("campaign recall c --reason Sorry --yes", 0, "");
+        assert_eq!(usable(), 0, "{columns}");
+        restore();
+        shop.expect_output(
+            "campaign recall c --reason Sorry --yes",
+            0,
+            "cannot cancel in your coupon table: 2.",
+        );
+        shop.expect_output("campaign missing-rows c --insert", 0, "cancelled or redeemed again: 2.");
+        assert_eq!(usable(), 0, "{columns}");
+    }
 }
 
 #[test]
@@ -176,10 +212,10 @@ fn a_recall_reports_a_moved_coupon_before_and_afterwards() {
         shop.expect_output(
             &format!("campaign recall c --reason Sorry {flag}"),
             0,
-            "cannot find in your coupon table: 2.",
+            "cannot cancel in your coupon table: 2.",
         );
     }
-    shop.expect_output("status", 0, "the recall of c cannot find in your coupon table: 2.");
+    shop.expect_output("status", 0, "the recall of c cannot cancel in your coupon table: 2.");
 }
 
 /// Causes each rejection of the route.

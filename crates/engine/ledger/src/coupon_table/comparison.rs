@@ -146,13 +146,13 @@ impl TableLayout {
         match update.placement {
             Placement::Missing(Absence::Undecided) => {
                 let what = format!(
-                    "the rebuild has found no row for {}. See `dibs campaign missing-rows {}`",
+                    "the rebuild has found no row for the user {}. See `dibs campaign missing-rows {}`",
                     coupon.user, coupon.campaign
                 );
                 result.differences.push(self.describe(coupon, &what));
             }
             Placement::Here(_) | Placement::Unrecorded | Placement::Missing(_) => {
-                result.shop_changes.push(self.describe(coupon, "the row was deleted"));
+                result.shop_changes.push(self.describe(coupon, "the row was deleted, or has another key"));
             }
             _ if coupon.status == CouponStatus::Cancelled || is_alias(&coupon.user) => {}
             _ => result.differences.push(self.describe(coupon, &format!("no row for {}", coupon.user))),
@@ -163,9 +163,16 @@ impl TableLayout {
     fn reading_of(&self, update: &Update, expected: &[ColumnValue], stored: &[ColumnValue]) -> Reading {
         let mut columns = self.columns.iter().zip(stored);
         let usage = self.usage(stored);
+        let row = if self.is_refunded(stored) {
+            RowState::Refunded
+        } else if self.is_revived(expected, stored) {
+            RowState::Revived
+        } else {
+            RowState::Found
+        };
         Reading {
             usage,
-            row: if self.is_refunded(stored) { RowState::Refunded } else { RowState::Found },
+            row,
             used_at: if usage == Usage::Used { self.used_at(stored) } else { None },
             valid_until: self.expiry_of_shop(update, expected, stored),
             is_expiry_skipped: columns.any(|(column, value)| update.is_skipped_expiry(column, value)),

@@ -30,6 +30,8 @@ pub struct CouponRows {
     pub found: u64,
     /// Coupons that should have one. One that waits or is cancelled does not count.
     pub missing: u64,
+    /// Cancelled or redeemed coupons whose rows are usable.
+    pub revived: u64,
     /// Coupons whose rows cannot be looked up since an erasure.
     pub erased: u64,
     /// Coupons that a recall cannot cancel, although no row shows that they are used.
@@ -60,6 +62,7 @@ impl OwnRows {
             let rows = self.campaigns.entry(id).or_default();
             rows.found += added.found;
             rows.missing += added.missing;
+            rows.revived += added.revived;
             rows.erased += added.erased;
             rows.unreachable += added.unreachable;
             rows.looked_up += added.looked_up;
@@ -85,8 +88,9 @@ impl OwnRows {
         match reading.row {
             RowState::NotExpected => {}
             RowState::Missing => rows.missing += 1,
-            RowState::Found | RowState::Refunded => {
+            RowState::Found | RowState::Refunded | RowState::Revived => {
                 rows.found += 1;
+                rows.revived += u64::from(reading.row == RowState::Revived);
                 *self.groups.entry(group).or_default() += 1;
             }
         }

@@ -26,6 +26,8 @@ use crate::{
 pub struct Insertion {
     /// Rows that were inserted.
     pub inserted: u64,
+    /// Usable rows that were marked as cancelled or redeemed again.
+    pub marked: u64,
     /// Rows that stay missing, because another row has their key.
     pub keys_taken: u64,
 }
@@ -61,8 +63,8 @@ impl TableLayout {
         store_records(self.dialect(), placed, &[(coupon, Absence::Gone.name().to_owned())])
     }
 
-    /// Prepares to insert the missing rows of at most [`super::ROWS_PER_STATEMENT`] coupons. `None` if none
-    /// can get a row.
+    /// Prepares to insert the missing rows of at most [`super::ROWS_PER_STATEMENT`] coupons, and to mark
+    /// their revived ones. `None` if none can have a row.
     ///
     /// `stored` are these coupons in the ledger. Their rows get that state, because the issuer applies every
     /// later change to them. A coupon with another status in the ledger is skipped.
@@ -72,17 +74,15 @@ impl TableLayout {
         for stored in stored {
             let current = by_rank[&stored.rank];
             let coupon = Coupon { details: current.details.clone(), ..stored };
-            let can_get_row = coupon.status == current.status
-                && coupon.status != CouponStatus::Cancelled
-                && self.takes(&coupon)
-                && !is_alias(&coupon.user);
+            let can_have_row =
+                coupon.status == current.status && self.takes(&coupon) && !is_alias(&coupon.user);
 
-            if can_get_row
+            if can_have_row
                 && let Ok(expected) = self.values_for(&coupon)
                 && !self.hides_redemption(&coupon, &expected)
             {
                 let was = Before::unused(&coupon);
-                rows.push((Update::of_new_row(coupon, was), expected));
+                rows.push((Update::of(coupon, was), expected));
             }
         }
         (!rows.is_empty()).then(|| Lookup::new(self, rows))
@@ -95,8 +95,8 @@ impl TableLayout {
             && self.usage(expected) != Usage::Used
     }
 
-    /// Whether a coupon's row was lost, as opposed to one that waits or has another key by now.
-    fn has_lost_row(&self, update: &Update, expected: &[ColumnValue]) -> bool {
+    /// Whether a coupon has had a row with this key, as opposed to one that waits or has another key by now.
+    fn has_had_row(&self, update: &Update, expected: &[ColumnValue]) -> bool {
         match &update.placement {
             Placement::Missing(_) | Placement::Unrecorded => true,
             Placement::Absent | Placement::Never | Placement::Elsewhere { .. } => false,
@@ -111,25 +111,36 @@ impl TableLayout {
 }
 
 impl Lookup<'_> {
-    /// Keeps only the coupons whose rows are lost and whose keys are free. `found` and `placed` are the
-    /// results of this lookup's queries.
+    /// Keeps only the coupons whose rows are revived, or lost with their keys free. `found` and `placed` are
+    /// the results of this lookup's queries.
+    ///
+    /// A restore of the table does both. New rows alone would leave more usable coupons than the stock.
     pub(crate) fn keep_missing(&mut self, found: &[TextRow], placed: &[TextRow]) -> Insertion {
         self.set_placements(placed);
         let layout = self.layout;
         let found = self.by_key(found);
 
         let mut insertion = Insertion::default();
-        self.rows.retain(|(update, expected)| layout.has_lost_row(update, expected));
-        for (mut update, expected) in std::mem::take(&mut self.rows) {
-            let Some(rows) = found.get(&expected[..layout.key.len()]) else {
-                // The record of the lost row says nothing about the new one.
-                update.placement = Placement::Absent;
-                self.rows.push((update, expected));
-                insertion.inserted += 1;
+        for (update, expected) in std::mem::take(&mut self.rows) {
+            if !layout.has_had_row(&update, &expected) {
                 continue;
-            };
-            if !rows.iter().any(|row| layout.is_row_of(&update, &expected, row)) {
-                insertion.keys_taken += 1;
+            }
+            let rows = layout.rows_of(&update, &expected, &found);
+            let own = rows.iter().find(|row| layout.is_row_of(&update, &expected, row));
+
+            match own {
+                Some(stored) if layout.is_revived(&expected, stored) => {
+                    self.rows.push((update, expected));
+                    insertion.marked += 1;
+                }
+                Some(_) => {}
+                None if update.is_cancelled => {}
+                None if found.contains_key(&expected[..layout.key.len()]) => insertion.keys_taken += 1,
+                // The record of the lost row says nothing about the new one.
+                None => {
+                    self.rows.push((Update::of_new_row(update.coupon, update.was), expected));
+                    insertion.inserted += 1;
+                }
             }
         }
         insertion

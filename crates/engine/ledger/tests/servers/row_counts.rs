@@ -80,7 +80,7 @@ async fn check_counts_and_missing_rows(server: Server) {
     assert_eq!(rebuilt.count_undecided_rows(None).await.unwrap(), BTreeMap::from([("c".into(), 2)]));
     let first = coupons()[..1].to_vec();
     let insertion = rebuilt.insert_missing_rows(first, false).await.unwrap().unwrap();
-    assert_eq!(insertion, Insertion { inserted: 1, keys_taken: 0 });
+    assert_eq!(insertion, Insertion { inserted: 1, marked: 0, keys_taken: 0 });
     rebuilt.leave_out_rows("c").await.unwrap();
     assert_eq!(rebuilt.count_undecided_rows(None).await.unwrap(), BTreeMap::new());
     assert_eq!(count(&rebuilt).await, [3, 1, 2]);

@@ -6,6 +6,7 @@ use dibs_api::{
     claims,
     table_rows::{DecideMissingRows, DecidedRows, RowDecision},
 };
+use dibs_decide::{Status, Win};
 use dibs_flow::{
     Work,
     rows::{Coupon, row_with_details},
@@ -27,9 +28,7 @@ const TIME_PER_REQUEST: Duration = Duration::from_secs(3);
 pub(crate) async fn decide(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
     let id = &write.variable;
     let DecideMissingRows { decision, only_rank, after } = write.body()?;
-    let (has_table, is_recalled) = write.campaign(id, |campaign| {
-        (write.app.host.table_of(campaign.spec()).is_some(), campaign.recall_reason().is_some())
-    })?;
+    let has_table = write.campaign(id, |campaign| write.app.host.table_of(campaign.spec()).is_some())?;
     if !has_table {
         return Err(no_effect("the coupons of this campaign go into no coupon table"));
     }
@@ -42,11 +41,6 @@ pub(crate) async fn decide(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
         return Ok(PreparedWrite::new(work("leave_out_rows", Some(id)), step(true), step(false)));
     }
 
-    if is_recalled {
-        return Err(no_effect(
-            "the coupons of this campaign are recalled, and new rows would be usable. Leave them out",
-        ));
-    }
     let ranks = match only_rank {
         Some(claims::Rank(rank)) => rank..=rank,
         None => after.map_or(1, |rank| rank.0.saturating_add(1))..=Rank::MAX,
@@ -74,6 +68,7 @@ async fn insert(
 ) -> Result<Done, Problem> {
     let deadline = Instant::now() + TIME_PER_REQUEST;
     let mut result = DecidedRows::default();
+    let is_first_request = *ranks.start() == 1;
     while let Some((coupons, last)) = next_coupons(&write, &ranks)? {
         insert_each(&write, coupons, is_dry_run, &mut result).await.map_err(explain)?;
         ranks = last.saturating_add(1)..=*ranks.end();
@@ -83,11 +78,17 @@ async fn insert(
         }
     }
 
+    let changed = result.rows + result.marked;
+    let is_recalled = write.campaign(&write.variable, |campaign| campaign.recall_reason().is_some())?;
+    if is_recalled && is_first_request && result.next.is_none() && changed == 0 {
+        return Err(no_effect(
+            "the coupons of this campaign are recalled, and new rows would be usable. Leave them out",
+        ));
+    }
     if !is_dry_run && result.next.is_none() {
         write.app.refresh_undecided(&write.variable).await;
     }
-    let rows = result.rows;
-    Ok(Done::new(result).count(rows))
+    Ok(Done::new(result).count(changed))
 }
 
 /// The coupons of the next transaction, and the last rank that it covers. `None` if no win is left.
@@ -96,20 +97,22 @@ fn next_coupons(write: &Write, ranks: &RangeInclusive<Rank>) -> Result<Option<(V
     let id = &write.variable;
     let limit = app.host.shop_table.max_inserted_rows();
     write.campaign(id, |campaign| {
-        // A recall can begin between two transactions.
-        if campaign.recall_reason().is_some() {
-            return None;
-        }
         let wins =
             campaign.wins_after(ranks.start().saturating_sub(1)).take_while(|win| ranks.contains(&win.rank));
-        let batch = Vec::from_iter(wins.take(limit).map(|win| win.rank));
+        let batch = Vec::from_iter(wins.take(limit));
 
-        // A withdrawal may already have seen that the row is missing.
-        let staying = batch.iter().filter(|rank| !campaign.is_withdrawing_rank(**rank));
+        // A withdrawal may already have seen that the row is missing. A recall can begin between two
+        // transactions, and no usable row is inserted after it.
+        let is_recalled = campaign.recall_reason().is_some();
+        let is_leaving = |win: &Win<'_>| {
+            campaign.is_withdrawing_rank(win.rank)
+                || is_recalled && !matches!(win.status, Status::Cancelled | Status::Redeemed)
+        };
+        let staying = batch.iter().filter(|win| !is_leaving(win));
         let partition = app.flow.partition(id).number;
         let coupons =
-            staying.filter_map(|rank| row_with_details(campaign, *rank, partition, app.flow.codes()));
-        Some((coupons.collect(), *batch.last()?))
+            staying.filter_map(|win| row_with_details(campaign, win.rank, partition, app.flow.codes()));
+        Some((coupons.collect(), batch.last()?.rank))
     })
 }
 
@@ -126,6 +129,7 @@ async fn insert_each(
         match write.app.host.shop_table.insert_missing_rows(part.clone(), is_dry_run).await {
             Ok(insertion) => {
                 result.rows += insertion.inserted;
+                result.marked += insertion.marked;
                 result.rejected += insertion.keys_taken;
                 if insertion.keys_taken > 0 {
                     result.reason.get_or_insert_with(|| "another row has the coupon's key".into());

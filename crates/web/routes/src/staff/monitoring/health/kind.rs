@@ -39,6 +39,7 @@ kinds! {
     LOST_COMMITS("lost_commits", "server", Critical)
     DATABASE("database", "ledger", Critical)
     REFUSED_COUPONS("refused_coupons", "ledger", Critical)
+    REVIVED_ROWS("revived_rows", "ledger", Critical)
     MISSING_ROWS("missing_rows", "ledger", Warning)
     WITHHELD("withheld", "withheld", Warning)
     QUEUE("queue", "queue", Warning)

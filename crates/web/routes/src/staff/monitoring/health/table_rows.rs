@@ -8,7 +8,7 @@ use dibs_api::{
     table_rows::TableRows,
 };
 
-use super::kind::{MISSING_ROWS, TABLE_ROWS};
+use super::kind::{MISSING_ROWS, REVIVED_ROWS, TABLE_ROWS};
 use crate::RouteState;
 
 /// Maximum number of campaigns that get a line of their own, or that one line names.
@@ -27,6 +27,8 @@ pub(super) async fn check(app: &Arc<RouteState>, campaigns: &[Campaign]) -> Vec<
     let begun =
         campaigns.iter().filter(|campaign| campaign.state != CampaignState::Scheduled || campaign.issued > 0);
     let counts = app.count_rows(begun.map(|campaign| campaign.id.as_str().into()).collect()).await;
+
+    findings.extend(counts.iter().filter_map(describe_revived).take(NAMED_CAMPAIGNS));
 
     let recalled = campaigns.iter().filter(|campaign| campaign.recall.is_some());
     let mut lines = Vec::from_iter(recalled.filter_map(|campaign| describe_recall(app, &campaign.id)));
@@ -62,10 +64,18 @@ fn describe_undecided(campaigns: &[(Arc<str>, u64)]) -> Option<Finding> {
     )))
 }
 
+fn describe_revived(TableRows { campaign, revived, .. }: &TableRows) -> Option<Finding> {
+    Some(REVIVED_ROWS.with(format!(
+        "Cancelled or redeemed coupons of {campaign} whose rows are usable in your coupon table: {}. After a restore of that \
+         table, run `dibs campaign missing-rows {campaign} --insert`. Otherwise mark the rows that `dibs audit` lists",
+        revived.as_ref()?
+    )))
+}
+
 fn describe_recall(app: &RouteState, id: &str) -> Option<String> {
     let coupons = app.latest_unreachable(id).filter(|coupons| *coupons > 0)?;
     Some(format!(
-        "Coupons that the recall of {id} cannot find in your coupon table: {coupons}. They may still be usable. `dibs audit` lists them"
+        "Coupons that the recall of {id} cannot cancel in your coupon table: {coupons}. They may still be usable. `dibs audit` lists them"
     ))
 }
 
