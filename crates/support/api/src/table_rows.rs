@@ -25,7 +25,7 @@ pub struct TableRows {
     /// Number of coupons whose rows Dibs cannot look up, because their winners were erased. `other_rows`
     /// assumes that they all exist. Absent if there are none.
     pub erased: Option<u64>,
-    /// Number of cancelled or redeemed coupons whose rows are usable again, as after a restore of your table.
+    /// Number of cancelled coupons whose rows are usable again, as after a restore of your table.
     /// Absent if there are none.
     pub revived: Option<u64>,
     /// Time of the count, if it is older than this request.
@@ -69,13 +69,13 @@ names! {
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DecideMissingRows {
-    /// `insert` writes every missing row again, even one that you have used and then deleted. It also marks
-    /// the usable rows of cancelled and redeemed coupons again. `leave_out` accepts that the rows which a
-    /// rebuild has not found stay missing.
+    /// `insert` writes every missing row again, even one that you have used and then deleted. `leave_out`
+    /// accepts that the rows which a rebuild has not found stay missing. Both mark the usable rows of
+    /// cancelled coupons as cancelled again.
     pub decision: RowDecision,
     /// With `insert`: only the row of this coupon.
     pub only_rank: Option<Rank>,
-    /// With `insert`: the `next` of the previous response.
+    /// The `next` of the previous response.
     pub after: Option<Rank>,
 }
 
@@ -85,7 +85,7 @@ pub struct DecideMissingRows {
 pub struct DecidedRows {
     /// Number of rows that were inserted or left out.
     pub rows: u64,
-    /// Number of usable rows that were marked as cancelled or redeemed again.
+    /// Number of usable rows that were marked as cancelled again.
     pub marked: u64,
     /// Number of rows that stay missing, because your table rejects them or another row has their key.
     pub rejected: u64,

@@ -152,6 +152,12 @@ impl RouteState {
         Some(rows.unreachable + rows.revived)
     }
 
+    /// The latest count of the coupons that are not cancelled, and whose rows are usable.
+    pub(crate) fn latest_usable(&self, id: &str) -> Option<u64> {
+        self.host.coupon_table.as_ref().filter(|table| table.has_state())?;
+        Some(self.row_counts.latest().own.get(id)?.0.usable)
+    }
+
     /// Counts the rows that a rebuild has not found and about which nobody has decided, by campaign. Returns
     /// the latest such count, and why it is old.
     pub(crate) async fn count_undecided(

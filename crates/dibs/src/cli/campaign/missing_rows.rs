@@ -17,7 +17,8 @@ use crate::cli::{
 
 const INSERT_WARNING: &str = "A row that you have used and archived, deleted on purpose or moved to another member becomes a usable coupon again.";
 
-/// Insert the rows that your coupon table lacks, or leave them out. Without a decision, it counts them
+/// Insert the rows that your coupon table lacks, or leave them out. Both also cancel the usable rows of
+/// cancelled coupons. Without a decision, it counts them
 #[derive(clap::Args)]
 pub(crate) struct MissingRowsArgs {
     /// ID of the campaign
@@ -26,8 +27,7 @@ pub(crate) struct MissingRowsArgs {
     /// All campaigns
     #[arg(long, conflicts_with = "id")]
     all: bool,
-    /// Insert every missing row, and mark the usable rows of cancelled or redeemed coupons again. A row that
-    /// you have used and then deleted becomes usable again
+    /// Insert every missing row. One that you have used and then deleted becomes usable again
     #[arg(long, conflicts_with = "leave_out")]
     insert: bool,
     /// Accept that the rows which a rebuild of the ledger has not found stay missing
@@ -74,6 +74,11 @@ pub(super) fn run(args: &MissingRowsArgs, api: &ApiClient) -> anyhow::Result<()>
     print_body(api, &json!(result), |_| {
         format!("Rows {done}: {}.{}\n", result.rows, describe_marked(&result, "marked"))
     })?;
+    if args.insert && result.rows > 0 {
+        eprintln!(
+            "Dibs does not know which of these coupons your checkout had used. Mark those as used again."
+        );
+    }
     if result.rejected > 0 {
         return Err(Refused(describe_rejected(&result).trim().to_owned()).into());
     }
@@ -92,7 +97,7 @@ fn count(args: &MissingRowsArgs, api: &ApiClient) -> anyhow::Result<()> {
              Rows that a rebuild has not found, and that --leave-out would accept as missing: {}.\n\
              `dibs audit` lists their coupons. Nothing was changed.\n",
             insert.rows,
-            describe_marked(&insert, "that it would mark"),
+            describe_marked(&leave_out, "that either decision would mark"),
             describe_rejected(&insert),
             leave_out.rows
         )
@@ -102,7 +107,7 @@ fn count(args: &MissingRowsArgs, api: &ApiClient) -> anyhow::Result<()> {
 fn describe_marked(result: &DecidedRows, verb: &str) -> String {
     match result.marked {
         0 => String::new(),
-        rows => format!(" Usable rows {verb} as cancelled or redeemed again: {rows}."),
+        rows => format!(" Usable rows {verb} as cancelled again: {rows}."),
     }
 }
 

@@ -131,7 +131,7 @@ fn a_restored_table_is_reported_until_it_has_the_cancellations_again() {
         shop.win("c", "park");
 
         restore();
-        shop.expect_output("status", 1, "coupons of c whose rows are usable in your coupon table: 1.");
+        shop.expect_output("status", 1, "whose rows are usable in your coupon table, as after a restore: 1.");
         shop.expect_output("campaign missing-rows c --insert", 0, "inserted: 1. Usable rows marked as");
         assert_eq!(usable(), 2, "{columns}");
         assert_eq!(shop.audit()["named"], json!([]), "{columns}");
@@ -145,9 +145,24 @@ fn a_restored_table_is_reported_until_it_has_the_cancellations_again() {
             0,
             "cannot cancel in your coupon table: 2.",
         );
-        shop.expect_output("campaign missing-rows c --insert", 0, "cancelled or redeemed again: 2.");
+        shop.expect_output("campaign missing-rows c --leave-out", 0, "as cancelled again: 2.");
         assert_eq!(usable(), 0, "{columns}");
     }
+}
+
+#[test]
+fn a_row_that_becomes_usable_after_a_recall_is_reported_until_the_next_one() {
+    let shop = Shop::open_with(ID, COLUMNS);
+    shop.create(&json!({"id": "c", "stock": 1, "valid_days": 5}));
+    shop.win("c", "kim");
+    shop.run("UPDATE wallet SET state = 'USED'");
+    shop.expect_output("campaign recall c --reason Sorry --yes", 0, "");
+    shop.expect_output("status", 0, "Nothing needs attention");
+
+    shop.run("UPDATE wallet SET state = 'ISSUED'");
+    shop.expect_output("status", 0, "a restore: 1. Repeat the recall");
+    shop.expect_output("campaign recall c --reason Sorry --yes", 0, "");
+    shop.expect_output("status", 0, "Nothing needs attention");
 }
 
 #[test]

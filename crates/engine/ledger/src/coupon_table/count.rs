@@ -30,7 +30,9 @@ pub struct CouponRows {
     pub found: u64,
     /// Coupons that should have one. One that waits or is cancelled does not count.
     pub missing: u64,
-    /// Cancelled or redeemed coupons whose rows are usable.
+    /// Coupons that are not cancelled, and whose rows are usable.
+    pub usable: u64,
+    /// Cancelled coupons whose rows are usable.
     pub revived: u64,
     /// Coupons whose rows cannot be looked up since an erasure.
     pub erased: u64,
@@ -62,6 +64,7 @@ impl OwnRows {
             let rows = self.campaigns.entry(id).or_default();
             rows.found += added.found;
             rows.missing += added.missing;
+            rows.usable += added.usable;
             rows.revived += added.revived;
             rows.erased += added.erased;
             rows.unreachable += added.unreachable;
@@ -95,6 +98,9 @@ impl OwnRows {
             }
         }
 
+        let is_usable = reading.row == RowState::Refunded
+            || reading.row == RowState::Found && reading.usage == Usage::Unused;
+        rows.usable += u64::from(is_usable && coupon.status == CouponStatus::Issued);
         let is_unknown = reading.usage == Usage::Unknown && reading.row != RowState::Refunded;
         rows.unreachable += u64::from(is_unknown && coupon.status == CouponStatus::Issued);
     }

@@ -26,7 +26,7 @@ use crate::{
 pub struct Insertion {
     /// Rows that were inserted.
     pub inserted: u64,
-    /// Usable rows that were marked as cancelled or redeemed again.
+    /// Usable rows that were marked as cancelled again.
     pub marked: u64,
     /// Rows that stay missing, because another row has their key.
     pub keys_taken: u64,

@@ -15,7 +15,7 @@ pub enum RowState {
     Found,
     /// The table has it with the status of an unused coupon, and with the trace of a use.
     Refunded,
-    /// The table has it as usable, although its coupon is cancelled or redeemed.
+    /// The table has it as usable, although its coupon is cancelled.
     Revived,
     /// The shop has deleted it or changed its key, or a rebuild has not found it.
     Missing,

@@ -160,10 +160,10 @@ impl TableLayout {
         self.usage_by_status(row) == Usage::Unused && self.usage(row) == Usage::Unknown
     }
 
-    /// Whether a row is usable although the log has cancelled or redeemed its coupon, as after a restore of
+    /// Whether a row is usable although the log has cancelled its coupon, as after a restore of
     /// the table.
     pub(super) fn is_revived(&self, expected: &[ColumnValue], stored: &[ColumnValue]) -> bool {
-        self.usage(stored) == Usage::Unused && matches!(self.usage(expected), Usage::Used | Usage::Cancelled)
+        self.usage(stored) == Usage::Unused && self.usage(expected) == Usage::Cancelled
     }
 
     /// Whether Dibs cancels this coupon's row in spite of a trace of a use, and leaves that trace. Only a

@@ -6,7 +6,7 @@ use dibs_api::{
     claims,
     table_rows::{DecideMissingRows, DecidedRows, RowDecision},
 };
-use dibs_decide::{Status, Win};
+use dibs_decide::Status;
 use dibs_flow::{
     Work,
     rows::{Coupon, row_with_details},
@@ -28,48 +28,45 @@ const TIME_PER_REQUEST: Duration = Duration::from_secs(3);
 pub(crate) async fn decide(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
     let id = &write.variable;
     let DecideMissingRows { decision, only_rank, after } = write.body()?;
-    let has_table = write.campaign(id, |campaign| write.app.host.table_of(campaign.spec()).is_some())?;
+    let (has_table, is_recalled) = write.campaign(id, |campaign| {
+        (write.app.host.table_of(campaign.spec()).is_some(), campaign.recall_reason().is_some())
+    })?;
     if !has_table {
         return Err(no_effect("the coupons of this campaign go into no coupon table"));
     }
 
-    if decision == RowDecision::LeaveOut {
-        if only_rank.is_some() || after.is_some() {
-            return Err(Problem::invalid("only_rank and after need the decision insert").field("decision"));
+    let action = match decision {
+        RowDecision::Insert if is_recalled => {
+            let why =
+                "the coupons of this campaign are recalled, and new rows would be usable. Leave them out";
+            return Err(no_effect(why));
         }
-        let step = |is_dry_run| leave_out(write.clone(), is_dry_run);
-        return Ok(PreparedWrite::new(work("leave_out_rows", Some(id)), step(true), step(false)));
-    }
-
+        RowDecision::LeaveOut if only_rank.is_some() => {
+            return Err(Problem::invalid("only_rank needs the decision insert").field("decision"));
+        }
+        RowDecision::Insert => "insert_rows",
+        RowDecision::LeaveOut => "leave_out_rows",
+    };
     let ranks = match only_rank {
         Some(claims::Rank(rank)) => rank..=rank,
         None => after.map_or(1, |rank| rank.0.saturating_add(1))..=Rank::MAX,
     };
-    let work = Work { subject: only_rank.map(|rank| rank.0.to_string()), ..work("insert_rows", Some(id)) };
-    let step = |is_dry_run| insert(write.clone(), ranks.clone(), is_dry_run);
+
+    let work = Work { subject: only_rank.map(|rank| rank.0.to_string()), ..work(action, Some(id)) };
+    let step = |is_dry_run| carry_out(write.clone(), decision, ranks.clone(), is_dry_run);
     Ok(PreparedWrite::new(work, step(true), step(false)))
 }
 
-async fn leave_out(write: Arc<Write>, is_dry_run: bool) -> Result<Done, Problem> {
-    let id = &write.variable;
-    let table = &write.app.host.shop_table;
-    let rows: u64 = table.count_undecided_rows(Some(id)).await.map_err(explain)?.into_values().sum();
-    if !is_dry_run {
-        table.leave_out_rows(id).await.map_err(explain)?;
-        write.app.refresh_undecided(id).await;
-    }
-    Ok(Done::new(DecidedRows { rows, ..DecidedRows::default() }).count(rows))
-}
-
-async fn insert(
+/// Either decision also cancels the usable rows of cancelled coupons, which can do no harm.
+async fn carry_out(
     write: Arc<Write>,
+    decision: RowDecision,
     mut ranks: RangeInclusive<Rank>,
     is_dry_run: bool,
 ) -> Result<Done, Problem> {
     let deadline = Instant::now() + TIME_PER_REQUEST;
     let mut result = DecidedRows::default();
-    let is_first_request = *ranks.start() == 1;
-    while let Some((coupons, last)) = next_coupons(&write, &ranks)? {
+    while let Some((coupons, last)) = next_coupons(&write, decision, &ranks)? {
         insert_each(&write, coupons, is_dry_run, &mut result).await.map_err(explain)?;
         ranks = last.saturating_add(1)..=*ranks.end();
         if Instant::now() >= deadline && !ranks.is_empty() {
@@ -78,21 +75,32 @@ async fn insert(
         }
     }
 
-    let changed = result.rows + result.marked;
-    let is_recalled = write.campaign(&write.variable, |campaign| campaign.recall_reason().is_some())?;
-    if is_recalled && is_first_request && result.next.is_none() && changed == 0 {
-        return Err(no_effect(
-            "the coupons of this campaign are recalled, and new rows would be usable. Leave them out",
-        ));
+    if result.next.is_none() && decision == RowDecision::LeaveOut {
+        result.rows = leave_out(&write, is_dry_run).await.map_err(explain)?;
     }
-    if !is_dry_run && result.next.is_none() {
+    if result.next.is_none() && !is_dry_run {
         write.app.refresh_undecided(&write.variable).await;
     }
+    let changed = result.rows + result.marked;
     Ok(Done::new(result).count(changed))
 }
 
+/// Returns the number of rows.
+async fn leave_out(write: &Write, is_dry_run: bool) -> Result<u64, Unavailable> {
+    let table = &write.app.host.shop_table;
+    let rows = table.count_undecided_rows(Some(&write.variable)).await?.into_values().sum();
+    if !is_dry_run {
+        table.leave_out_rows(&write.variable).await?;
+    }
+    Ok(rows)
+}
+
 /// The coupons of the next transaction, and the last rank that it covers. `None` if no win is left.
-fn next_coupons(write: &Write, ranks: &RangeInclusive<Rank>) -> Result<Option<(Vec<Coupon>, Rank)>, Problem> {
+fn next_coupons(
+    write: &Write,
+    decision: RowDecision,
+    ranks: &RangeInclusive<Rank>,
+) -> Result<Option<(Vec<Coupon>, Rank)>, Problem> {
     let app = &write.app;
     let id = &write.variable;
     let limit = app.host.shop_table.max_inserted_rows();
@@ -101,17 +109,15 @@ fn next_coupons(write: &Write, ranks: &RangeInclusive<Rank>) -> Result<Option<(V
             campaign.wins_after(ranks.start().saturating_sub(1)).take_while(|win| ranks.contains(&win.rank));
         let batch = Vec::from_iter(wins.take(limit));
 
-        // A withdrawal may already have seen that the row is missing. A recall can begin between two
-        // transactions, and no usable row is inserted after it.
-        let is_recalled = campaign.recall_reason().is_some();
-        let is_leaving = |win: &Win<'_>| {
-            campaign.is_withdrawing_rank(win.rank)
-                || is_recalled && !matches!(win.status, Status::Cancelled | Status::Redeemed)
-        };
-        let staying = batch.iter().filter(|win| !is_leaving(win));
+        // A recall can begin between two transactions, and a withdrawal may already have seen that the row
+        // is missing. A cancelled coupon never gets a new row.
+        let may_insert = decision == RowDecision::Insert && campaign.recall_reason().is_none();
+        let wanted = batch.iter().filter(|win| {
+            win.status == Status::Cancelled || may_insert && !campaign.is_withdrawing_rank(win.rank)
+        });
         let partition = app.flow.partition(id).number;
         let coupons =
-            staying.filter_map(|win| row_with_details(campaign, win.rank, partition, app.flow.codes()));
+            wanted.filter_map(|win| row_with_details(campaign, win.rank, partition, app.flow.codes()));
         Some((coupons.collect(), batch.last()?.rank))
     })
 }
@@ -124,7 +130,7 @@ async fn insert_each(
     is_dry_run: bool,
     result: &mut DecidedRows,
 ) -> Result<(), Unavailable> {
-    let mut parts = vec![coupons];
+    let mut parts = Vec::from_iter((!coupons.is_empty()).then_some(coupons));
     while let Some(part) = parts.pop() {
         match write.app.host.shop_table.insert_missing_rows(part.clone(), is_dry_run).await {
             Ok(insertion) => {

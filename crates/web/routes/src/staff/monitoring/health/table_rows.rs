@@ -31,7 +31,7 @@ pub(super) async fn check(app: &Arc<RouteState>, campaigns: &[Campaign]) -> Vec<
     findings.extend(counts.iter().filter_map(describe_revived).take(NAMED_CAMPAIGNS));
 
     let recalled = campaigns.iter().filter(|campaign| campaign.recall.is_some());
-    let mut lines = Vec::from_iter(recalled.filter_map(|campaign| describe_recall(app, &campaign.id)));
+    let mut lines = Vec::from_iter(recalled.flat_map(|campaign| describe_recall(app, campaign)));
     let differing = counts.iter().filter(|rows| rows.differs());
     lines.extend(differing.map(|rows| format!("In your coupon table, {rows}")));
     if lines.len() > NAMED_CAMPAIGNS {
@@ -66,17 +66,28 @@ fn describe_undecided(campaigns: &[(Arc<str>, u64)]) -> Option<Finding> {
 
 fn describe_revived(TableRows { campaign, revived, .. }: &TableRows) -> Option<Finding> {
     Some(REVIVED_ROWS.with(format!(
-        "Cancelled or redeemed coupons of {campaign} whose rows are usable in your coupon table: {}. After a restore of that \
-         table, run `dibs campaign missing-rows {campaign} --insert`. Otherwise mark the rows that `dibs audit` lists",
+        "Cancelled coupons of {campaign} whose rows are usable in your coupon table, as after a restore: {}. \
+         `dibs campaign missing-rows {campaign} --leave-out` cancels those rows again, and inserts none",
         revived.as_ref()?
     )))
 }
 
-fn describe_recall(app: &RouteState, id: &str) -> Option<String> {
-    let coupons = app.latest_unreachable(id).filter(|coupons| *coupons > 0)?;
-    Some(format!(
-        "Coupons that the recall of {id} cannot cancel in your coupon table: {coupons}. They may still be usable. `dibs audit` lists them"
-    ))
+/// Names the usable coupons that a recall has left behind.
+fn describe_recall(app: &RouteState, Campaign { id, recall, .. }: &Campaign) -> Vec<String> {
+    let mut lines = Vec::new();
+    if let Some(coupons @ 1..) = app.latest_unreachable(id) {
+        lines.push(format!(
+            "Coupons that the recall of {id} cannot cancel in your coupon table: {coupons}. They may still be usable. `dibs audit` lists them"
+        ));
+    }
+    if recall.as_ref().is_some_and(|recall| recall.pending == 0)
+        && let Some(coupons @ 1..) = app.latest_usable(id)
+    {
+        lines.push(format!(
+            "Coupons of {id} that have become usable since its recall, as by a refund or a restore: {coupons}. Repeat the recall"
+        ));
+    }
+    lines
 }
 
 /// Says that the count is old or unknown, so that no line about a difference is mistaken for no difference.
