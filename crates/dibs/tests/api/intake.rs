@@ -109,6 +109,54 @@ fn a_wrong_format_shows_everywhere_and_its_correction_keeps_the_order_of_all_par
 }
 
 #[test]
+fn a_paused_store_holds_up_only_its_own_requests() {
+    let folder = tempfile::tempdir().unwrap();
+    let start = || Shop::on(Server::start_in(folder.path(), &KAFKA));
+    let mut shop = start();
+    shop.producer.create_topic("requests", 2);
+    let limits = json!([{"per": ["store"], "max": 2}]);
+    shop.create("c", &json!({"choices": {"store": ["a", "b", "c"]}, "limits": limits}));
+
+    let staff = |shop: &Shop, action: &str, store: &str| {
+        shop.api
+            .post(&format!("/v1/campaigns/c/parts/{action}"), &json!({"per": {"store": store}}))
+            .expect_status(200);
+    };
+    let send = |shop: &Shop, users: &[&str]| {
+        let request =
+            |user: &&str| message(json!({"user": user, "choice": {"store": user[..1]}}).to_string());
+        shop.producer.send("requests", users.iter().map(request));
+    };
+    let expect_held = |shop: &Shop, read: u64, held: u64| {
+        wait_until("only the held requests wait", || {
+            let status = shop.api.get("/v1/campaigns/c").json()["intake"].take();
+            (status["read"] == read && status["lag"] == held && status["held"] == held).then_some(())
+        });
+    };
+
+    staff(&shop, "pause", "a");
+    staff(&shop, "pause", "c");
+    send(&shop, &["a1", "a2", "c1", "b1", "b2", "a3", "b3"]);
+    expect_held(&shop, 7, 4);
+    assert_eq!(shop.winners("c"), ["b1", "b2"]);
+
+    // b3 has lost, and must not win the returned unit when the topic is read again.
+    shop.api.post("/v1/campaigns/c/claims/b1/cancel", &Value::Null).expect_status(200);
+    shop.server.stop();
+    let shop = start();
+    staff(&shop, "resume", "a");
+    expect_held(&shop, 7, 1);
+    assert_eq!(shop.winners("c"), ["b1", "b2", "a1", "a2"]);
+
+    staff(&shop, "resume", "c");
+    send(&shop, &["b4"]);
+    assert_eq!(counts(&shop.drain("c")), [8, 8, 0, 0]);
+    let mut later = shop.winners("c").split_off(4);
+    later.sort();
+    assert_eq!(later, ["b4", "c1"]);
+}
+
+#[test]
 fn requests_between_the_end_and_an_extension_do_not_win() {
     let shop = Shop::on(Server::start(&[&KAFKA[..], &["--test-clock"]].concat()));
     shop.producer.create_topic("requests", 1);

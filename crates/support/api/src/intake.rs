@@ -31,6 +31,8 @@ pub struct IntakeStatus {
     pub dead_lettered: Option<u64>,
     /// Records that wait in the topic. Absent after the end of the campaign.
     pub lag: Option<u64>,
+    /// Those of them that wait for a paused store or round. Absent if there are none.
+    pub held: Option<u64>,
     /// The latest invalid record, and what is wrong with it.
     pub last_error: Option<String>,
     /// Another campaign that takes the same records.

@@ -4,7 +4,7 @@
 //! partition that is read first does not take the whole stock.
 //!
 //! Many claims are in flight at once. If one of them is lost or meets a pause, no later one may be appended
-//! before it is repeated.
+//! before it is repeated. Only the claims for a paused part step aside.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -22,6 +22,7 @@ use tokio::{
 };
 
 use super::{
+    held::is_in_paused_part,
     position::{Position, shorten},
     source::{DeadLetterWriters, Reading, Source, TopicClaim},
     topics::{IntakeError, IntakeTopics, blocking},
@@ -159,6 +160,7 @@ impl Feeder {
     async fn step(&mut self, stop: &mut watch::Receiver<bool>) -> Result<(), Interruption> {
         self.check_current()?;
         self.task.begin();
+        self.rewind_if_resumed().await?;
 
         let has_read = self.refill().await?;
         if has_read {
@@ -183,6 +185,22 @@ impl Feeder {
             return Ok(());
         }
         self.wait_for_records(stop).await
+    }
+
+    /// Returns to the held claims once one of their parts is no longer paused.
+    async fn rewind_if_resumed(&mut self) -> Result<(), Interruption> {
+        let is_resumed = |source: &Source| source.held.is_any_resumed(&self.reading.flow, self.campaign());
+        if !self.sources.iter().any(is_resumed) {
+            return Ok(());
+        }
+
+        self.settle(0).await?;
+        for source in self.sources.iter_mut().filter(|source| !source.held.is_empty()) {
+            let start = source.position(None);
+            let reader = self.topics.open(&self.reading.topic, source.partition, start.next).await;
+            source.rewind(start, reader.map_err(|error| Interruption::Unreadable(source.partition, error))?);
+        }
+        Ok(())
     }
 
     /// Finishes the claims in flight, and waits until a partition has records or the settings need a check.
@@ -253,6 +271,13 @@ impl Feeder {
         let params = next.params.clone();
         let claim = Claim { user: &user, key: &key, params: params.as_deref() };
 
+        let follows_held = self.sources.iter().any(|source| source.held.has_choice(claim.params));
+        if follows_held || is_in_paused_part(&self.reading.flow, self.campaign(), claim) {
+            let TopicClaim { offset, counts_before, params, .. } = self.sources[source].take_next();
+            self.sources[source].held.hold(offset, counts_before, params);
+            return Ok(());
+        }
+
         let partition = self.reading.flow.partition(self.campaign()).clone();
         let submitted = match self.try_submit(&partition, claim) {
             Some(submitted) => submitted,
@@ -274,17 +299,11 @@ impl Feeder {
             return Err(Interruption::Retry);
         }
 
-        let claim = self.sources[source].claims.pop_front().expect("it was submitted");
+        let claim = self.sources[source].take_next();
         match submitted {
             // The gate has refused it, as it would over HTTP: already decided, too early or too late.
             Submitted::Refused(verdict) => self.record(&claim, verdict),
             Submitted::Appended(waiter) => self.unanswered.push_back((claim, waiter)),
-        }
-
-        let source = &mut self.sources[source];
-        if source.claims.is_empty() {
-            // Records may have arrived since the chunk was read, during a pause for example.
-            source.may_have_backlog = true;
         }
         Ok(())
     }
@@ -369,16 +388,12 @@ impl Feeder {
 
     /// Sets the position in each partition to the first record whose claim is not answered.
     fn publish(&mut self) {
-        let mut first_open = Vec::from_iter(self.sources.iter().map(|source| source.claims.front()));
+        let mut in_flight = vec![None; self.sources.len()];
         for (claim, _) in self.unanswered.iter().rev() {
-            first_open[claim.partition as usize] = Some(claim);
+            in_flight[claim.partition as usize] = Some(claim);
         }
-        for ((source, open), published) in self.sources.iter().zip(first_open).zip(&mut self.published) {
-            let mut position = source.read_to.clone();
-            if let Some(claim) = open {
-                position.next = claim.offset;
-                position.progress.counts = claim.counts_before;
-            }
+        for ((source, in_flight), published) in self.sources.iter().zip(in_flight).zip(&mut self.published) {
+            let position = source.position(in_flight);
             if published.as_ref() != Some(&position) {
                 let Reading { subscription, topic, .. } = &*self.reading;
                 self.topics.set_position(&subscription.campaign, topic, source.partition, position.clone());

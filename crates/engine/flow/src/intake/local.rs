@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use dibs_decide::Campaign;
+use dibs_decide::{Campaign, Stop};
 use dibs_log::{
     PartitionLog, Store, TimestampType,
     folder::INTAKE_FILE,
@@ -53,13 +53,19 @@ impl LocalTopics {
     }
 
     /// Whether the claims of all records in the intake topics are answered. The records of a paused campaign
-    /// wait, and do not count.
+    /// or part wait, and do not count.
     pub async fn is_drained(&self, flow: &Arc<Flow>) -> Result<bool, IntakeError> {
         for subscription in subscriptions(flow) {
             let id = subscription.campaign.as_str();
-            let is_paused = flow.partition(id).state().campaign(id).is_some_and(Campaign::is_paused);
-            if !is_paused && subscription.fetch_status(flow, self).await?.is_some_and(|status| status.lag > 0)
-            {
+            let has = |test: fn(&Campaign) -> bool| flow.partition(id).state().campaign(id).is_some_and(test);
+            if has(Campaign::is_paused) {
+                continue;
+            }
+            let Some(status) = subscription.fetch_status(flow, self).await? else { continue };
+            let has_paused_part =
+                has(|campaign| campaign.stopped_parts().any(|(_, stop)| stop == Stop::Paused));
+            let paused = if has_paused_part { status.held } else { 0 };
+            if status.lag > paused {
                 return Ok(false);
             }
         }

@@ -1,8 +1,8 @@
 //! Takes claims from the intake topics of campaigns ([`dibs_model::IntakeTopic`]).
 //!
 //! `message` decodes one record, `source` reads one partition, and `feeder` submits the claims of one
-//! campaign. `status` reports how far they are. `topics` hides whether a topic is in the data directory or in
-//! a cluster.
+//! campaign. `held` keeps those for a paused part. `status` reports how far they are. `topics` hides whether
+//! a topic is in the data directory or in a cluster.
 //!
 //! A campaign starts at the first record since its opening, and starts there again when its intake settings
 //! change. Its position moves past a record when the claim is answered. After a crash, records since the last
@@ -14,6 +14,7 @@
 mod attempts;
 mod campaigns;
 mod feeder;
+mod held;
 mod local;
 mod message;
 mod position;

@@ -3,12 +3,16 @@
 //! The counts are stored with the offset. So they survive a restart, count no record twice, and are the same
 //! on every node.
 
+use std::collections::BTreeMap;
+
 use dibs_model::Offset;
 use serde::{Deserialize, Serialize};
 
 /// Longest stored error message. Kafka's `offset.metadata.max.bytes` allows 4,096 bytes for a whole
 /// [`Progress`].
 const MESSAGE_BYTES: usize = 400;
+/// Maximum number of held choices in a stored position, for the same reason.
+const HELD_CHOICES: usize = 64;
 
 /// The position of a campaign in one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,12 +38,31 @@ pub struct Progress {
     pub(super) accepted_at: Option<i64>,
     /// Why reading has stopped here.
     pub(super) failure: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) held: Option<Held>,
+}
+
+/// How far a partition is read beyond the claims that wait for a paused part.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Held {
+    /// All other claims before this offset are answered.
+    pub(super) until: Offset,
+    /// The counts up to there.
+    pub(super) counts: Counts,
+    /// Number of held claims.
+    pub(super) claims: u64,
+    /// The offset of the first held claim, by the hash of its choice. Without it, all claims count as held.
+    pub(super) first: Option<BTreeMap<u32, Offset>>,
 }
 
 impl Progress {
     /// Encodes it as one line.
     pub fn encode(&self) -> String {
-        serde_json::to_string(self).expect("it has only strings and numbers")
+        let mut stored = self.clone();
+        if let Some(held) = &mut stored.held {
+            held.first.take_if(|first| first.len() > HELD_CHOICES);
+        }
+        serde_json::to_string(&stored).expect("it has only strings and numbers")
     }
 
     /// Decodes a line. Earlier releases and Kafka's tools store an offset without one.

@@ -14,6 +14,7 @@ use dibs_model::{ClaimParams, IdempotencyKey, Offset, Timestamp, Verdict};
 use super::{
     attempts::{Attempt, Attempts},
     campaigns::Subscription,
+    held::HeldClaims,
     message,
     position::{Counts, Position, Progress, RecordError, shorten},
     topics::{FoundTopic, IntakeError, IntakeReader},
@@ -88,6 +89,7 @@ pub(super) struct Source {
     pub(super) reader: Box<dyn IntakeReader>,
     /// Claims that are read and not submitted, in the partition's order.
     pub(super) claims: VecDeque<TopicClaim>,
+    pub(super) held: HeldClaims,
     /// The position after the last chunk.
     pub(super) read_to: Position,
     /// Timestamp of the last record that was read.
@@ -106,14 +108,29 @@ impl Source {
         start: Position,
         writers: &mut DeadLetterWriters,
     ) -> Source {
+        Source::at(start, partition, reader, writers.share(topic, partition))
+    }
+
+    /// Reads the partition again. `reader` is at the offset of `start`.
+    pub(super) fn rewind(&mut self, start: Position, reader: Box<dyn IntakeReader>) {
+        *self = Source::at(start, self.partition, reader, self.writer.clone());
+    }
+
+    fn at(
+        mut start: Position,
+        partition: u32,
+        reader: Box<dyn IntakeReader>,
+        writer: Arc<SharedWriter>,
+    ) -> Source {
         Source {
             partition,
             may_have_backlog: true,
             reader,
             claims: VecDeque::new(),
+            held: HeldClaims::new(start.progress.held.take()),
             read_to: start,
             read_until: Timestamp(0),
-            writer: writers.share(topic, partition),
+            writer,
             warned_at: None,
         }
     }
@@ -141,7 +158,9 @@ impl Source {
                     progress.counts.accepted += 1;
                     progress.invalid_in_a_row = 0;
                     progress.accepted_at = Some(claim.timestamp.0);
-                    claims.push(claim);
+                    if !self.held.was_answered(claim.offset, claim.params.as_deref()) {
+                        claims.push(claim);
+                    }
                 }
                 Err(why) => {
                     progress.counts.dead_lettered += 1;
@@ -165,6 +184,26 @@ impl Source {
             self.report(reading, invalid_records, error);
         }
         Ok(())
+    }
+
+    /// Takes the first of the claims that are read. There must be one.
+    pub(super) fn take_next(&mut self) -> TopicClaim {
+        let claim = self.claims.pop_front().expect("the feeder has selected it");
+        // Records may have arrived since the chunk was read, during a pause for example.
+        self.may_have_backlog |= self.claims.is_empty();
+        claim
+    }
+
+    /// The position before the first claim that is not answered. `in_flight` is the earliest submitted one.
+    pub(super) fn position(&self, in_flight: Option<&TopicClaim>) -> Position {
+        let mut position = self.read_to.clone();
+        let open = in_flight.or(self.claims.front()).map(|claim| (claim.offset, claim.counts_before));
+        let front = open.unwrap_or((position.next, position.progress.counts));
+
+        position.progress.held = self.held.summarize(front.0, front.1);
+        (position.next, position.progress.counts) =
+            self.held.earliest().filter(|held| held.0 < front.0).unwrap_or(front);
+        position
     }
 
     /// Reports the dead-lettered records of a chunk to the metrics, the server's log and the status.

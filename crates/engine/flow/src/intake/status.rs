@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use dibs_model::Offset;
 use futures_util::future::BoxFuture;
 
 use super::{
     campaigns::Subscription,
-    position::{Counts, Progress, RecordError},
+    position::{Counts, Position, RecordError},
     topics::{IntakeError, IntakeTopics},
 };
 use crate::flow::Flow;
@@ -16,8 +17,10 @@ use crate::flow::Flow;
 pub struct TopicStatus {
     /// Records by their outcome.
     pub counts: Counts,
-    /// Offsets between the positions and the ends of the partitions.
+    /// Offsets that are not read yet, and the held claims.
     pub lag: u64,
+    /// Claims that wait for a paused part.
+    pub held: u64,
     /// The latest invalid record.
     pub last_error: Option<RecordError>,
     /// Consecutive invalid records at the end of each partition, summed up.
@@ -42,7 +45,7 @@ impl Subscription {
 
             let mut status = TopicStatus::default();
             for (position, end) in positions.into_iter().zip(ends) {
-                status.add_partition(position.progress, end.saturating_sub(position.next), accepted_at);
+                status.add_partition(position, end, accepted_at);
             }
             Ok(Some(status))
         })
@@ -51,8 +54,16 @@ impl Subscription {
 
 impl TopicStatus {
     /// `accepted_at` is the time of the last accepted record of the whole topic.
-    fn add_partition(&mut self, progress: Progress, lag: u64, accepted_at: Option<i64>) {
+    fn add_partition(&mut self, position: Position, end: Offset, accepted_at: Option<i64>) {
+        let Position { mut next, mut progress } = position;
+        let mut held_claims = 0;
+        if let Some(held) = progress.held.take() {
+            (next, progress.counts, held_claims) = (held.until, held.counts, held.claims);
+        }
+
+        let lag = end.saturating_sub(next) + held_claims;
         self.lag += lag;
+        self.held += held_claims;
         self.counts.accepted += progress.counts.accepted;
         self.counts.skipped += progress.counts.skipped;
         self.counts.dead_lettered += progress.counts.dead_lettered;

@@ -46,6 +46,7 @@ pub(crate) async fn fetch_status(app: &RouteState, campaign: &str) -> Option<Int
         Lookup::Failed(_) => (None, None),
     };
     let lag = if has_ended { None } else { found.as_ref().map(|found| found.lag) };
+    let held = found.as_ref().map(|found| found.held).filter(|held| *held > 0 && !has_ended);
 
     let counts = found.as_ref().map(|found| found.counts);
     let last_error = found.and_then(|found| found.last_error);
@@ -57,6 +58,7 @@ pub(crate) async fn fetch_status(app: &RouteState, campaign: &str) -> Option<Int
         skipped: counts.map(|counts| counts.skipped),
         dead_lettered: counts.map(|counts| counts.dead_lettered),
         lag,
+        held,
         last_error: last_error.map(|error| format!("{}: {}", error.record, error.message)),
         overlaps_with,
         similar_topic,
