@@ -366,6 +366,7 @@ fn ledger_options(settings: &ServerSettings, publishes_events: bool) -> anyhow::
             settings.ledger_password_file.as_deref(),
         )?,
         connections: settings.ledger_connections.expect("has a default"),
+        accepts_replica: false,
     };
     if options.connections == 0 {
         bail!("--ledger-connections must be at least 1");

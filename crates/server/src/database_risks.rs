@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use dibs_api::live::CheckName;
 use dibs_cluster::Database;
 use dibs_flow::Flow;
+use dibs_health::{Activity, Report, TaskKind};
 use dibs_ledger::{AnyLedger, Ledger, outbox::record_of};
 use tokio::time::timeout;
 
@@ -15,25 +16,27 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const UNREAD_SECONDS: u32 = 60;
 const UNREAD: &str = "Nobody removes events from the table outbox, so it grows for ever. Publish them with --events or `dibs relay`, \
                       or set --discard-events and empty the table";
+const LOCKED: &str = "Events wait in the outbox, because another process has its lock and does not publish them. Stop that process";
 
 #[derive(Clone)]
 pub(crate) struct DatabaseRisks {
     log: Option<Database>,
-    /// The ledger, if this server leaves its events there.
-    outbox: Option<Arc<AnyLedger>>,
+    ledger: Arc<AnyLedger>,
+    /// Whether this server leaves its events in the outbox.
+    leaves_events: bool,
 }
 
 impl DatabaseRisks {
     pub(crate) fn new(config: &ServerConfig, ledger: &Arc<AnyLedger>) -> DatabaseRisks {
         let leaves_events = config.events.is_none() && config.flow.stores_events;
-        DatabaseRisks { log: config.log_database().cloned(), outbox: leaves_events.then(|| ledger.clone()) }
+        DatabaseRisks { log: config.log_database().cloned(), ledger: ledger.clone(), leaves_events }
     }
 
     /// Returns the checks that warn, each with its message.
     pub(crate) async fn find(self, flow: Arc<Flow>) -> Vec<(CheckName, String)> {
         let (settings, unread) =
-            tokio::join!(self.check_durability(), timeout(TIMEOUT, self.has_unread_events(&flow)));
-        let outbox = (unread == Ok(true)).then(|| (CheckName::Outbox, UNREAD.to_owned()));
+            tokio::join!(self.check_durability(), timeout(TIMEOUT, self.check_outbox(&flow)));
+        let outbox = unread.ok().flatten().map(|risk| (CheckName::Outbox, risk.to_owned()));
         settings.map(|risk| (CheckName::Durability, risk)).into_iter().chain(outbox).collect()
     }
 
@@ -46,11 +49,18 @@ impl DatabaseRisks {
         Some(format!("The commit settings of the database are unknown: {cause}"))
     }
 
+    /// Looks at the outbox unless a relay of this Dibs has it, which reports its own failures.
+    async fn check_outbox(&self, flow: &Flow) -> Option<&'static str> {
+        let is_waiting = |task: &Report| task.kind == TaskKind::Relay && task.activity == Activity::Standby;
+        let is_locked_out = !flow.is_in_cluster() && flow.health().reports().iter().any(is_waiting);
+        let risk = self.leaves_events.then_some(UNREAD).or(is_locked_out.then_some(LOCKED))?;
+        self.has_unread_events(flow).await.then_some(risk)
+    }
+
     /// Another check reports a ledger that does not respond.
     async fn has_unread_events(&self, flow: &Flow) -> bool {
-        let Some(ledger) = &self.outbox else { return false };
         for partition in flow.partitions() {
-            let oldest = ledger.outbox(partition.number, "", 1).await.unwrap_or_default().pop();
+            let oldest = self.ledger.outbox(partition.number, "", 1).await.unwrap_or_default().pop();
             let time = oldest.and_then(|row| partition.time_of(record_of(&row.id)?.1));
             if time.is_some_and(|time| time.plus_seconds(UNREAD_SECONDS) < flow.clock().now()) {
                 return true;

@@ -32,7 +32,8 @@ impl LedgerLogin {
     pub(super) async fn open(&self, url: &LedgerUrl, table: Option<&Path>) -> anyhow::Result<AnyLedger> {
         let password = self.password()?;
         let table = table.map(read_coupon_table).transpose()?;
-        let ledger = open_ledger(url, &ServerOptions { password, ..ServerOptions::default() }, table)?;
+        let options = ServerOptions { password, accepts_replica: true, ..ServerOptions::default() };
+        let ledger = open_ledger(url, &options, table)?;
         ledger.ready().await.context("cannot open the ledger")?;
         Ok(ledger)
     }

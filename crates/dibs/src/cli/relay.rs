@@ -5,7 +5,7 @@ use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use anyhow::Context;
 use dibs_client::ClientConfig;
-use dibs_relay::{Columns, Errors, KafkaTarget, Outbox, RecordKey, Relay, RelayError, Target};
+use dibs_relay::{Columns, Doubt, Errors, KafkaTarget, Outbox, RecordKey, Relay, RelayError, Target};
 use dibs_server::config::{is_webhook, read_properties, webhook};
 use dibs_sql::{Connection, DatabaseUrl as LedgerUrl};
 use jiff::tz::TimeZone;
@@ -259,7 +259,12 @@ async fn manage_errors(outbox: &Outbox, command: ErrorsCommand) -> anyhow::Resul
     };
 
     match command {
-        ErrorsCommand::Refused { json } => print_blocked(errors.list().await?, json),
+        ErrorsCommand::Refused { json } => {
+            let events = errors.list().await?;
+            let doubt = if events.is_empty() { errors.doubt_empty_list(outbox).await } else { None };
+            print_blocked(events, json);
+            return Ok(doubt.map_or(Outcome::Success, report_doubt));
+        }
         ErrorsCommand::Retry { ids } => {
             for id in ids {
                 report(&id, errors.remove(&id).await?, "will be tried again");
@@ -274,6 +279,26 @@ async fn manage_errors(outbox: &Outbox, command: ErrorsCommand) -> anyhow::Resul
         }
     }
     Ok(outcome)
+}
+
+fn report_doubt(doubt: Doubt) -> Outcome {
+    let privileges = "SELECT, INSERT, UPDATE and DELETE on dibs_relay_errors";
+    match doubt {
+        Doubt::EventsWait => {
+            eprintln!(
+                "The outbox has rows, so this list may be incomplete. Only a running relay lists rejected events, and its user \
+                 needs {privileges}"
+            );
+            Outcome::Success
+        }
+        Doubt::CannotList(error) => {
+            eprintln!(
+                "dibs: cannot know whether the events in the outbox are rejected. Grant the relay's user {privileges}, and \
+                 restart the relay ({error})"
+            );
+            Outcome::Failure
+        }
+    }
 }
 
 fn print_blocked(events: Vec<dibs_relay::BlockedEvent>, json: bool) {

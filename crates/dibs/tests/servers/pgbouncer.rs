@@ -3,7 +3,7 @@
 use std::{fs, path::Path};
 
 use dibs_sql::{Connection, DatabaseUrl, TextRow};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{
     contract::Api,

@@ -5,7 +5,7 @@ mod table_rows;
 use std::time::Duration;
 
 use dibs_model::{Offset, Partition};
-use dibs_sql::{ConnectOptions, DatabaseUrl, Password};
+use dibs_sql::{ConnectOptions, DatabaseUrl};
 use futures_util::future::BoxFuture;
 
 use crate::{
@@ -17,25 +17,11 @@ use crate::{
     outbox::OutboxRow,
     remote::RemoteLedger,
     rows::{Campaign, Counts, Coupon, Identity},
+    server_options::ServerOptions,
     sqlite::SqliteLedger,
     tail::{Piece, Pieces, TailChange, Track},
     waiting::Waiting,
 };
-
-/// How to connect to a database server. An SQLite ledger ignores it.
-#[derive(Clone)]
-pub struct ServerOptions {
-    /// Replaces the password in the URL.
-    pub password: Option<Password>,
-    /// Maximum number of connections of this process, at least 1.
-    pub connections: usize,
-}
-
-impl Default for ServerOptions {
-    fn default() -> Self {
-        ServerOptions { password: None, connections: 4 }
-    }
-}
 
 /// A [`Ledger`] in any supported database.
 pub struct AnyLedger(Inner);
@@ -70,7 +56,7 @@ impl AnyLedger {
             DatabaseUrl::Sqlite(path) => Inner::Sqlite(SqliteLedger::start(path, None, None, table)),
             DatabaseUrl::Postgres(_) | DatabaseUrl::Mysql(_) => {
                 let server = ConnectOptions::new(url, options.password.as_ref())?;
-                Inner::Remote(RemoteLedger::new(url, server, options.connections, table))
+                Inner::Remote(RemoteLedger::new(url, server, options, table))
             }
         }))
     }

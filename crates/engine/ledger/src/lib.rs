@@ -44,12 +44,13 @@ mod remote;
 mod rename;
 mod rewind;
 pub mod rows;
+mod server_options;
 pub mod sqlite;
 mod sums;
 mod tail;
 mod waiting;
 
-pub use any::{AnyLedger, ServerOptions};
+pub use any::AnyLedger;
 pub use audit::{WINDOW_OFFSETS, Window, coupon_hash, window_start};
 pub use change::{Change, Lease, LedgerBatch, MAX_OFFSET, Renumberings, Repeat, Traces};
 pub use coupon_table::{
@@ -65,6 +66,7 @@ pub use remote::{clearing_statements, migration_statements};
 pub use rename::Renamer;
 pub use rewind::Rewind;
 pub use rows::{Campaign, CampaignState, ChangeDetails, Counts, Coupon, CouponStatus, Identity};
+pub use server_options::ServerOptions;
 pub use sqlite::SqliteLedger;
 pub use tail::{EARLIER_ROWS, Piece, Pieces, TailChange, Track};
 pub use waiting::{Waiting, without_word};

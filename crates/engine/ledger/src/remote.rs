@@ -35,6 +35,7 @@ use crate::{
     outbox::{OutboxRow, id_range},
     priority::lower_thread_priority,
     rows::{Campaign, Counts, Coupon, Identity},
+    server_options::ServerOptions,
     tail::{self, Piece, Pieces, TailChange, Track},
     waiting::Waiting,
 };
@@ -76,7 +77,7 @@ impl RemoteLedger {
     pub(crate) fn new(
         url: &DatabaseUrl,
         options: ConnectOptions,
-        connections: usize,
+        &ServerOptions { connections, accepts_replica, .. }: &ServerOptions,
         settings: Option<CouponTable>,
     ) -> RemoteLedger {
         let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -88,7 +89,7 @@ impl RemoteLedger {
             .expect("the system can start one more thread");
         let core = Core {
             url: url.clone(),
-            pool: Pool::new(options, connections),
+            pool: Pool::new(options, connections, accepts_replica),
             writers: Semaphore::new(connections.saturating_sub(1).max(1)),
             settings,
             prepared: OnceCell::new(),

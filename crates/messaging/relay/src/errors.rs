@@ -58,6 +58,15 @@ pub struct RefusalCause {
     pub event: String,
 }
 
+/// Why an event may be rejected although the list is empty.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Doubt {
+    /// The outbox has rows. The relay may not have tried them, or its user may be unable to write the list.
+    EventsWait,
+    /// The outbox has rows, and a relay with this user cannot write the list.
+    CannotList(SqlError),
+}
+
 /// The rejected events of one outbox.
 pub struct Errors<'a> {
     db: &'a mut Connection,
@@ -121,7 +130,41 @@ impl<'a> Errors<'a> {
     /// Creates the list for the active relay, and records how its events are skipped.
     pub(crate) async fn prepare(&mut self, outbox: &Outbox) -> Result<(), SqlError> {
         self.create(outbox).await?;
+        self.check_privileges().await?;
         record_mode(self.db, outbox).await
+    }
+
+    /// Fails unless this user may add, change and remove events. It changes no row.
+    async fn check_privileges(&mut self) -> Result<(), SqlError> {
+        let table = &self.table;
+        for statement in [
+            format!("INSERT INTO {table} SELECT * FROM {table} WHERE 1 = 0"),
+            format!("UPDATE {table} SET attempts = 0 WHERE 1 = 0"),
+            format!("DELETE FROM {table} WHERE 1 = 0"),
+        ] {
+            self.db.run(&statement).await?;
+        }
+        Ok(())
+    }
+
+    /// Explains why an empty list does not prove that no event is rejected. `None` if the outbox is empty
+    /// too.
+    pub fn doubt_empty_list<'f>(&'f mut self, outbox: &'f Outbox) -> BoxFuture<'f, Option<Doubt>> {
+        Box::pin(async move {
+            let table = outbox.place().quoted(self.db.dialect());
+            let condition = outbox.condition.as_deref().unwrap_or("1 = 1");
+            let waiting =
+                self.db.query_texts(&format!("SELECT 1 FROM {table} WHERE ({condition}\n) LIMIT 1")).await;
+            // A user who may read only the list cannot see the outbox.
+            if waiting.unwrap_or_default().is_empty() {
+                return None;
+            }
+
+            Some(match self.check_privileges().await {
+                Ok(()) => Doubt::EventsWait,
+                Err(error) => Doubt::CannotList(error),
+            })
+        })
     }
 
     /// Adds events, or updates them.

@@ -42,7 +42,7 @@ mod wait;
 mod webhook;
 mod zone;
 
-pub use errors::{BlockedEvent, Errors, RefusalCause};
+pub use errors::{BlockedEvent, Doubt, Errors, RefusalCause};
 pub use event::Event;
 pub use kafka::{AGGREGATE_TYPE, Envelope, KafkaTarget, RecordKey};
 pub use layout::is_marker;

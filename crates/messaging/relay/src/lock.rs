@@ -57,6 +57,7 @@ pub(crate) async fn connect_and_lock(
 /// Locks the outbox. `None` if another relay has it. The server ends the connection after some seconds
 /// without a statement, so a suspended relay loses the lock.
 async fn lock(db: &mut Connection, outbox: &Outbox) -> Result<Option<Lock>, RelayError> {
+    db.check_primary().await?;
     match db.dialect() {
         Dialect::Postgres => {
             let transaction = Transaction::lock(db, outbox).await?;

@@ -167,6 +167,9 @@ impl Relay {
     /// Relays until the stop, and connects again after each failure. Only a wrong table of the shop ends it
     /// with an error.
     async fn run_until(mut self, mut stop: watch::Receiver<bool>) -> Result<(), RelayError> {
+        // The alert needs the series even if the relay never reaches its database.
+        gauge!("dibs_relay_active").set(0);
+
         if let Target::Kafka(kafka) = &mut self.target {
             tokio::select! {
                 created = kafka.create_topic() => if let Err(error) = created {

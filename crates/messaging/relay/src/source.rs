@@ -549,6 +549,7 @@ impl Source {
         if let Some(transaction) = &mut self.lock.transaction {
             transaction.renew(&mut self.db).await?;
         }
+        self.db.check_primary().await?;
         match &mut self.lease {
             Some(lease) => lease.renew(&mut self.db, &self.outbox).await,
             None => Ok(()),

@@ -8,7 +8,7 @@ const POLL_EVERY: &str = "0.016";
 const POLLS: u32 = 120;
 
 /// A statement that polls `table` in a loop, and ends when it has a row, or after about two seconds. So an
-/// idle relay sends only this statement and one query every two seconds. `None` if the database has no such
+/// idle relay sends only this statement and two queries every two seconds. `None` if the database has no such
 /// statement.
 pub(crate) fn wait_statement(
     dialect: Dialect,

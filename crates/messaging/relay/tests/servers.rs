@@ -252,6 +252,32 @@ async fn another_relay_takes_over() {
     checks::another_relay_takes_over(&mysql()).await;
 }
 
+fn as_root(database: Database) -> Database {
+    Database { url: database.url.replace("dibs@", "root@"), ..database }
+}
+
+#[tokio::test]
+async fn an_idle_relay_leaves_a_read_only_server() {
+    // No other test of this file uses that server.
+    let alone = as_root(Database { url: url("DIBS_TEST_NAMELESS"), ..mariadb() });
+    let switch = ["SET GLOBAL read_only = 1", "SET GLOBAL read_only = 0"];
+    checks::rights::leave_a_read_only_server(&alone, "GRANT ALL ON dibs.* TO TABLE_", switch).await;
+
+    let switch = [
+        "ALTER ROLE TABLE_ SET default_transaction_read_only = on; \
+         SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'TABLE_'",
+        "ALTER ROLE TABLE_ RESET default_transaction_read_only",
+    ];
+    checks::rights::leave_a_read_only_server(&postgres(), "GRANT ALL ON TABLE_ TO TABLE_", switch).await;
+}
+
+#[tokio::test]
+async fn an_empty_list_of_rejected_events_is_doubted_without_the_privileges() {
+    for database in [mariadb(), mysql()] {
+        checks::rights::doubt_a_list_that_the_user_cannot_write(&as_root(database)).await;
+    }
+}
+
 /// PgBouncer in transaction mode. `pool` is a name that `interop/ledger` gives it.
 fn pgbouncer(pool: &str) -> Database {
     let url = url("DIBS_TEST_PGBOUNCER");

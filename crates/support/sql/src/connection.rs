@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use futures_util::future::BoxFuture;
 use jiff::tz::TimeZone;
+use tokio::time::Instant;
 
 use crate::{
     dialect::Dialect,
@@ -63,6 +64,8 @@ impl DatabaseUrl {
 pub struct Connection {
     inner: Inner,
     dialect: Dialect,
+    /// See [`Connection::check_primary`].
+    pub(crate) was_primary_at: Option<Instant>,
 }
 
 enum Inner {
@@ -118,7 +121,7 @@ impl Connection {
                 }
                 Server::Sqlite(path) => (Inner::Sqlite(SqliteFile::open(path)?), Dialect::Sqlite),
             };
-            Ok(Connection { inner, dialect })
+            Ok(Connection { inner, dialect, was_primary_at: None })
         })
     }
 

@@ -23,6 +23,7 @@ mod password;
 mod pool;
 mod postgres;
 mod postgres_tls;
+mod primary;
 mod rules;
 mod sqlite;
 mod statement;

@@ -29,6 +29,7 @@ const RETRY_REFUSED: Duration = Duration::from_secs(10);
 /// Opens connections on demand, up to a limit.
 pub struct Pool {
     options: ConnectOptions,
+    accepts_replica: bool,
     /// One permit for each connection that may exist and is not in use.
     permits: Arc<Semaphore>,
     idle: Mutex<Vec<(Connection, Instant)>>,
@@ -45,10 +46,12 @@ pub struct Pooled {
 }
 
 impl Pool {
-    /// Creates a pool without connections. `connections` is its limit, at least 1.
-    pub fn new(options: ConnectOptions, connections: usize) -> Arc<Pool> {
+    /// Creates a pool without connections. `connections` is its limit, at least 1. Without
+    /// `accepts_replica`, it lends none to a read-only server.
+    pub fn new(options: ConnectOptions, connections: usize, accepts_replica: bool) -> Arc<Pool> {
         Arc::new(Pool {
             options,
+            accepts_replica,
             permits: Arc::new(Semaphore::new(connections.max(1))),
             idle: Mutex::default(),
             used: AtomicUsize::new(0),
@@ -67,10 +70,12 @@ impl Pool {
             loop {
                 let permit =
                     self.permits.clone().acquire_owned().await.expect("the semaphore is never closed");
-                if let Some(connection) = self.take_idle() {
+                if let Some(mut connection) = self.take_idle()
+                    && self.check(&mut connection).await.is_ok()
+                {
                     return Ok(self.lend(connection, permit));
                 }
-                match Connection::connect(&self.options).await {
+                match self.connect().await {
                     Ok(connection) => return Ok(self.lend(connection, permit)),
                     Err(error) if self.used.load(Ordering::Acquire) == 0 => return Err(error),
                     Err(_) => {
@@ -84,6 +89,16 @@ impl Pool {
                 }
             }
         })
+    }
+
+    async fn connect(&self) -> Result<Connection, SqlError> {
+        let mut connection = Connection::connect(&self.options).await?;
+        self.check(&mut connection).await?;
+        Ok(connection)
+    }
+
+    async fn check(&self, connection: &mut Connection) -> Result<(), SqlError> {
+        if self.accepts_replica { Ok(()) } else { connection.check_primary().await }
     }
 
     /// Closes all connections that are not in use.

@@ -2,7 +2,7 @@
 //!
 //! MariaDB has the certificate `old.crt`, and MySQL `server.crt` (see `interop/certificates`).
 
-use dibs_sql::{Connection, Sql, SqlError, TransientCause, Value};
+use dibs_sql::{ConnectOptions, Connection, Pool, Sql, SqlError, TransientCause, Value};
 
 fn variable(name: &str) -> String {
     std::env::var(name).unwrap_or_else(|_| panic!("run interop/ledger, which sets {name}"))
@@ -159,4 +159,30 @@ async fn an_old_certificate_of_mariadb_is_named_or_not_used() {
         let why = refusal(&url, parameters).await;
         assert!(why.contains("version 1") && why.contains("openssl x509"), "{parameters}: {why}");
     }
+}
+
+/// MySQL lets such a user write, and the new primary would lack those rows.
+#[tokio::test]
+async fn a_pool_lends_no_connection_to_a_read_only_server_even_to_root() {
+    let url = variable("DIBS_TEST_NAMELESS").replace("dibs@", "root@").parse().unwrap();
+    let [pool, reading] = [false, true]
+        .map(|accepts_replica| Pool::new(ConnectOptions::new(&url, None).unwrap(), 1, accepts_replica));
+    let mut admin = Connection::open(&url, None).await.unwrap();
+    pool.get().await.unwrap().release();
+
+    admin.run("SET GLOBAL read_only = 1").await.unwrap();
+    let rejected = async {
+        loop {
+            match pool.get().await {
+                Ok(connection) => connection.release(),
+                Err(error) => return error,
+            }
+            admin.run("DO 0").await.unwrap();
+        }
+    };
+    let error = tokio::time::timeout(std::time::Duration::from_secs(60), rejected).await;
+    let can_read = reading.get().await.is_ok();
+    admin.run("SET GLOBAL read_only = 0").await.unwrap();
+    assert_eq!((error, can_read), (Ok(SqlError::read_only()), true));
+    pool.get().await.unwrap();
 }

@@ -95,7 +95,7 @@ impl Session {
     /// Closes the connection to a server that has become read-only. The next one resolves the name again.
     pub(super) fn leave_replica(&mut self) -> SqlError {
         self.connection = None;
-        read_only(&self.url)
+        SqlError::read_only()
     }
 
     /// Runs a query that MySQL need not prepare.
@@ -165,22 +165,8 @@ impl Session {
 /// Rejects a replica. It can lag, and a node would take that for lost commits.
 async fn connect(url: &DatabaseUrl, password: Option<&Password>) -> Result<Connection, SqlError> {
     let mut db = Connection::open(url, password).await?;
-    let sql = Sql::new(format!("SELECT {}", is_read_only(url)));
-    if db.query(&sql).await? == [[Value::Int(0)]] { Ok(db) } else { Err(read_only(url)) }
-}
-
-/// Expression for whether the server is read-only.
-pub(super) fn is_read_only(url: &DatabaseUrl) -> &'static str {
-    match url.dialect() {
-        Dialect::Postgres => "current_setting('transaction_read_only') = 'on'",
-        // Since MariaDB 12, it is OFF, ON, NO_LOCK or NO_LOCK_NO_ADMIN. As a number, each of these strings
-        // is 0.
-        _ => "CAST(@@read_only AS CHAR) NOT IN ('0', 'OFF') OR @@innodb_read_only",
-    }
-}
-
-fn read_only(url: &DatabaseUrl) -> SqlError {
-    unavailable(format!("{url} is read-only, and the log needs the primary server"))
+    db.check_primary().await?;
+    Ok(db)
 }
 
 fn unavailable(detail: String) -> SqlError {

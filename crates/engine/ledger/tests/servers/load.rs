@@ -11,7 +11,7 @@ use crate::{Server, admin::Admin, setup::on_every_server};
 async fn check_connection_limit(server: Server) {
     const CONNECTIONS: usize = 3;
     let place = server.place();
-    let options = ServerOptions { password: None, connections: CONNECTIONS };
+    let options = ServerOptions { connections: CONNECTIONS, ..ServerOptions::default() };
     let ledger = Arc::new(crate::open(&place.url_with_own_user().await, &options));
     let mut admin = Admin::connect(server).await;
     let mut partitions = JoinSet::new();

@@ -74,7 +74,7 @@ async fn check_missing_privilege(server: Server) {
 }
 
 async fn check_wrong_login(server: Server) {
-    let options = ServerOptions { password: Some("marker".into()), connections: 1 };
+    let options = ServerOptions { password: Some("marker".into()), connections: 1, accepts_replica: false };
     let url = server.place().url();
     for wrong in [url.replace("dibs@", "nobody@"), url.replace("/dibs", "/nowhere")] {
         let error = open(&wrong, &options).ready().await.unwrap_err();

@@ -4,6 +4,7 @@ pub(crate) mod changed_rows;
 pub(crate) mod marks;
 pub(crate) mod open_transactions;
 pub(crate) mod postgres;
+pub(crate) mod rights;
 pub(crate) mod shapes;
 pub(crate) mod shared_ids;
 

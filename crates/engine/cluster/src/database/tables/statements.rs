@@ -7,7 +7,7 @@ use crate::{
     ClusterError,
     database::{
         schema::{self, BLOCKS, FORMAT, HEAD, NODES, STREAMS},
-        session::{Row, is_read_only, numbers},
+        session::{Row, numbers},
         storage::{
             Block, BlockId, Head, LEASE_MS, Lease, LogState, LogStorage, NewBlock, Page, Placement,
             StorageFuture,
@@ -61,7 +61,7 @@ impl LogStorage for Tables {
     fn read(&mut self, stream: i64, after: i64, last: i64) -> StorageFuture<'_, Page> {
         let [head, blocks] = [HEAD, BLOCKS].map(|name| self.session.table(name));
         let now = self.session.now_ms();
-        let is_replica = is_read_only(self.session.url());
+        let is_replica = self.session.url().dialect().is_read_only();
 
         // One statement reads the state and the blocks, so both are from one snapshot.
         let sql = Sql::new(format!(
