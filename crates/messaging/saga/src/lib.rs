@@ -17,7 +17,7 @@
 //!   them.
 //! - [`LogRecord`]: the records of `dibs.sagas`.
 //! - [`Machine`]: all sagas of one partition. `saga` has the rules of one saga, `stored` its bytes, `holds`
-//!   the paused topics. `texts` replaces inputs and replies for an erasure.
+//!   the paused topics, and `queues` the commands that wait for a reply. `texts` replaces inputs and replies for an erasure.
 //! - [`Replica`]: a machine on a node, which sends commands only while the node runs the partition.
 //! - [`runtime`]: reads the log, sends commands, and takes snapshots.
 //!
@@ -29,6 +29,7 @@ mod draw;
 mod holds;
 mod machine;
 mod query;
+mod queues;
 mod record;
 mod replica;
 mod reply;
@@ -45,7 +46,7 @@ pub use definition::{
     Compensation, Definition, DefinitionError, Name, Period, StartEvent, Step, Topic, parse_definitions,
 };
 pub use machine::Machine;
-pub use query::{Cursor, Filter, History, HistoryEntry, PausedTopic, Summary};
+pub use query::{CommandQueue, Cursor, Filter, History, HistoryEntry, PausedTopic, Summary};
 pub use record::{Action, CORRELATION_HEADER, LogRecord, check_id};
 pub use replica::Replica;
 pub use reply_rules::{ReplyPattern, ReplyProtocol, ReplyRules};

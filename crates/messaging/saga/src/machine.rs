@@ -11,13 +11,14 @@ use dibs_client::batch::Record;
 use hashbrown::HashTable;
 
 use crate::{
-    Command, Definition,
+    Command, Definition, LogRecord,
     definition::MAX_STEPS,
     holds::Holds,
+    queues::{FirstReply, QueuedCommand, Queues},
     record::{Correlation, Input},
     reply::{Reply, RulesVersion},
-    saga::{Saga, Version},
-    stored::{EventKind, StoredSaga, Task},
+    saga::{Awaited, Saga, Version},
+    stored::{EventKind, Mark, StoredSaga, Task},
     timeline::Timeline,
 };
 
@@ -33,8 +34,9 @@ pub struct Machine {
     /// All versions of all sagas, in the order in which they were defined.
     pub(crate) versions: Vec<Arc<Version>>,
     pub(crate) table: Table,
-    /// When sagas must be looked at.
+    /// When sagas must be looked at, apart from the timeouts in `queues`.
     pub(crate) timers: BTreeSet<Timer>,
+    pub(crate) queues: Queues,
     pub(crate) holds: Holds,
     pub(crate) rules: RulesVersion,
     /// Offset after the last record.
@@ -55,6 +57,10 @@ fn due_of((high, low, _): &Timer) -> u64 {
     u64::from(*high) << 32 | u64::from(*low)
 }
 
+fn queued(command: &Awaited<'_>, row: u32) -> QueuedCommand {
+    QueuedCommand { sent_at: command.sent_at, row, step: command.task.step }
+}
+
 /// Where the commands go. `None` on a node that does not run the partition.
 type Out<'a> = Option<&'a mut Vec<Command>>;
 
@@ -72,12 +78,12 @@ impl Machine {
             Some(Input::Define(definition)) => self.define(*definition),
             Some(Input::Start { saga, id, input }) => self.start(saga, id, input, out),
             Some(Input::Upgrade(rules)) => self.rules = self.rules.max(rules),
-            Some(Input::Tick) => self.tick(out),
+            Some(Input::Tick(replies)) => self.tick(replies, out),
             Some(Input::Pause(topic)) => self.holds.pause(topic),
             Some(Input::Resume(topic)) => self.holds.resume(topic, self.now),
             Some(Input::Act { action, id, operator }) => {
                 if let Some(row) = self.table.find(id) {
-                    self.change(row, out, |saga, now, _| saga.act(now, action, operator));
+                    self.change(row, out, |saga, machine| saga.act(machine.now, action, operator));
                 }
             }
             Some(Input::Replace { place, text }) => self.replace_text(place, text),
@@ -104,8 +110,20 @@ impl Machine {
     /// When the machine needs the next [`LogRecord::tick`](crate::LogRecord::tick), in ms. `None` if nothing
     /// waits.
     pub fn due(&self) -> Option<u64> {
-        let timer = self.timers.first().map(due_of);
-        [timer, self.holds.due()].into_iter().flatten().min()
+        [self.next_timer().map(|(due, _)| due), self.holds.due()].into_iter().flatten().min()
+    }
+
+    /// The tick for this machine at `now`, in ms. The commands of all partitions share their topics, so it
+    /// tells which replies the `others` have had.
+    pub fn next_tick<'m>(&self, now: u64, others: impl Iterator<Item = &'m Machine>) -> LogRecord {
+        let replies = others.flat_map(|other| self.queues.find_replies_in(&other.queues, now));
+        LogRecord::tick_after(&Vec::from_iter(replies))
+    }
+
+    /// When the next saga must be looked at, and its number.
+    fn next_timer(&self) -> Option<(u64, u32)> {
+        let timer = self.timers.first().map(|timer| (due_of(timer), timer.2));
+        timer.into_iter().chain(self.queues.next_due()).min()
     }
 
     /// Number of sagas, including finished ones that are still kept.
@@ -159,7 +177,7 @@ impl Machine {
     }
 
     /// Decodes a saga.
-    fn open(&self, bytes: &[u8]) -> Saga {
+    pub(crate) fn open(&self, bytes: &[u8]) -> Saga {
         let definition = StoredSaga(bytes).header().definition;
         // Room for the usual new events.
         let mut copy = Vec::with_capacity(bytes.len() + 64);
@@ -190,59 +208,89 @@ impl Machine {
         }
         let saga = Saga::new(version.clone(), definition as u16, self.now, id, input);
         let row = self.table.insert(saga.bytes.clone().into_boxed_slice());
-        self.store(row, saga, out);
+        self.store(row, saga, &[], out);
     }
 
     fn reply(&mut self, correlation: &Correlation<'_>, record: &Record<'_>, out: Out<'_>) {
         let Some(row) = self.table.find(correlation.id) else { return };
+        let definition = StoredSaga(self.table.get(row)).header().definition;
+        let version = self.versions[usize::from(definition)].clone();
+        let Some(step) = version.step_number(correlation.step) else { return };
+        let task = Task { step, direction: correlation.direction };
+
         let reply = Reply::new(record, self.rules);
-        self.change(row, out, |saga, now, _| {
-            let Some(step) = saga.version.step_number(correlation.step) else { return };
-            let task = Task { step, direction: correlation.direction };
-            saga.reply(now, task, correlation.attempt, &reply);
+        let topic = version.topic(task).filter(|_| self.rules >= RulesVersion::V5);
+        let mut sent_at = None;
+        self.change(row, out, |saga, machine| {
+            sent_at = topic.and_then(|_| saga.unanswered_since(task, correlation.attempt));
+            saga.reply(machine.now, task, correlation.attempt, &reply);
+            if sent_at.is_some() {
+                saga.mark_answered(task, correlation.attempt);
+            }
         });
+
+        // Last, because the time up to its own reply is not one in which a command has waited for its turn.
+        if let Some((topic, sent_at)) = topic.zip(sent_at) {
+            self.queues.add_reply(topic, sent_at, self.now);
+        }
     }
 
-    /// Handles everything whose time has come, oldest first.
-    fn tick(&mut self, mut out: Out<'_>) {
+    /// Handles everything whose time has come, oldest first. `replies` are those of other partitions.
+    fn tick(&mut self, replies: Vec<FirstReply>, mut out: Out<'_>) {
+        for FirstReply { topic, sent_at, replied_at } in replies {
+            if self.rules >= RulesVersion::V5 {
+                self.queues.add_reply(&topic, sent_at, replied_at.min(self.now));
+            }
+        }
+
         for (topic, row) in self.holds.release(self.now) {
             if self.table.get(row).is_empty() {
                 continue;
             }
-            self.change(row, out.as_deref_mut(), |saga, now, holds| {
+            self.change(row, out.as_deref_mut(), |saga, machine| {
                 for task in saga.held_tasks(&topic) {
-                    saga.dispatch(now, task, holds);
+                    saga.dispatch(machine.now, task, &machine.holds);
                 }
             });
         }
+
         for _ in 0..SAGAS_PER_TICK {
-            let Some(&(_, _, row)) = self.timers.first().filter(|t| due_of(t) <= self.now) else { return };
+            let Some((_, row)) = self.next_timer().filter(|(due, _)| *due <= self.now) else { return };
             if StoredSaga(self.table.get(row)).header().state.is_final() {
                 self.timers.pop_first();
                 self.table.remove(row);
             } else {
-                self.change(row, out.as_deref_mut(), |saga, now, holds| saga.expire(now, holds));
+                self.change(row, out.as_deref_mut(), |saga, machine| {
+                    saga.expire(machine.now, &machine.holds, &machine.queues);
+                });
             }
         }
     }
 
     /// Changes a saga, then sends the commands that follow.
-    fn change(&mut self, row: u32, out: Out<'_>, change: impl FnOnce(&mut Saga, u64, &Holds)) {
+    fn change(&mut self, row: u32, out: Out<'_>, change: impl FnOnce(&mut Saga, &Machine)) {
         let mut saga = self.open(self.table.get(row));
-        let size = saga.bytes.len();
-        change(&mut saga, self.now, &self.holds);
-        if saga.bytes.len() > size {
-            self.store(row, saga, out);
+        let version = saga.version.clone();
+        let awaited = saga.awaited(&version);
+        change(&mut saga, self);
+
+        if saga.has_new_events {
+            self.store(row, saga, &awaited, out);
+        } else if saga.bytes.len() > self.table.get(row).len() {
+            // A mark changes no state.
+            self.table.replace(row, saga.bytes.into_boxed_slice());
         }
     }
 
     /// Lets a changed saga take its next steps, and puts it back into its `row` of the table. Adds the
-    /// commands to send to `out`, which is `None` on a node that does not run the partition.
-    fn store(&mut self, row: u32, mut saga: Saga, mut out: Out<'_>) {
+    /// commands to send to `out`, which is `None` on a node that does not run the partition. `awaited` are
+    /// the saga's queued commands before the change.
+    fn store(&mut self, row: u32, mut saga: Saga, awaited: &[Awaited<'_>], mut out: Out<'_>) {
         if self.rules >= RulesVersion::V4 {
             saga.mark_unknown_outcomes(self.now);
         }
         saga.proceed(self.now, &self.holds);
+        self.update_queues(row, &mut saga, awaited);
 
         let offset = self.next_offset - 1;
         // A command is held if its topic is paused. The saga is then noted under that topic, and nothing is
@@ -267,11 +315,35 @@ impl Machine {
         self.table.replace(row, bytes);
     }
 
-    /// Restores the timers from the sagas.
+    /// Replaces the commands that a saga had in the queues `before` by those that it awaits now.
+    fn update_queues(&mut self, row: u32, saga: &mut Saga, before: &[Awaited<'_>]) {
+        let version = saga.version.clone();
+        let awaited = saga.awaited(&version);
+
+        for ended in before.iter().filter(|command| !awaited.contains(command)) {
+            self.queues.remove(ended.topic, ended.timeout, queued(ended, row));
+            let waited = ended.waited(&self.queues);
+            if waited > 0 {
+                saga.mark(ended.task, Mark::Waited(waited));
+            }
+        }
+        for command in &awaited {
+            self.queues.add(command.topic, command.timeout, queued(command, row));
+        }
+    }
+
+    /// Restores the timers and the queued commands from the sagas.
     pub(crate) fn restore_timers(&mut self) {
-        let sagas = (0..).zip(&self.table.rows).filter(|(_, bytes)| !bytes.is_empty());
-        let due = sagas.map(|(row, bytes)| (self.open(bytes).due_at(), row));
-        self.timers = due.filter(|(due, _)| *due != u64::MAX).map(|(due, row)| timer(due, row)).collect();
+        for row in 0..self.table.rows.len() as u32 {
+            if self.table.get(row).is_empty() {
+                continue;
+            }
+            let mut saga = self.open(self.table.get(row));
+            self.update_queues(row, &mut saga, &[]);
+            if saga.timer != u64::MAX {
+                self.timers.insert(timer(saga.timer, row));
+            }
+        }
     }
 }
 

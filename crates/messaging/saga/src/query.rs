@@ -102,6 +102,18 @@ pub struct PausedTopic {
     pub waiting: usize,
 }
 
+/// The commands to one topic that wait for their replies.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CommandQueue {
+    /// Their number.
+    pub commands: usize,
+    /// When the oldest was sent, in ms, and the id of its saga.
+    pub oldest: Option<(u64, String)>,
+    /// By the names of a saga and of its step, the commands that were repeated after a timeout. It leaves
+    /// out those that only wait for their turn.
+    pub timed_out: BTreeMap<(String, String), usize>,
+}
+
 impl Machine {
     /// Returns the number of matching sagas after the position `after`, and a page with the first `limit` of
     /// them, in the order of their start.
@@ -210,17 +222,50 @@ impl Machine {
         counts.into_iter().map(named).collect()
     }
 
-    /// Counts the unfinished sagas that are older than expected, by name. `now` is in ms.
+    /// Counts the unfinished sagas that are older than expected, by name. The time in which their commands
+    /// have waited for their turn does not count. `now` is in ms.
     pub fn count_overdue(&self, now: u64) -> BTreeMap<String, u32> {
         let mut counts: BTreeMap<String, u32> =
             self.versions.iter().map(|version| (version.definition.name.to_string(), 0)).collect();
-        for header in self.headers().filter(|header| !header.state.is_final()) {
+        for bytes in self.table.rows.iter().filter(|bytes| !bytes.is_empty()) {
+            let header = StoredSaga(bytes).header();
             let definition = &self.versions[usize::from(header.definition)].definition;
-            if header.started.saturating_add(definition.expected.ms()) < now {
+            let late_ms = now.saturating_sub(header.started.saturating_add(definition.expected.ms()));
+
+            if !header.state.is_final() && late_ms > 0 && late_ms > self.open(bytes).waited(&self.queues) {
                 counts.entry(definition.name.to_string()).and_modify(|count| *count += 1);
             }
         }
         counts
+    }
+
+    /// Adds the commands of this partition to the queues of their topics.
+    pub fn add_queues(&self, queues: &mut BTreeMap<String, CommandQueue>) {
+        for (topic, commands) in self.queues.by_topic() {
+            let queue = queues.entry(topic.to_owned()).or_default();
+            for command in commands {
+                let stored = StoredSaga(self.table.get(command.row));
+                queue.commands += 1;
+                if queue.oldest.as_ref().is_none_or(|(sent_at, _)| command.sent_at < *sent_at) {
+                    queue.oldest = Some((command.sent_at, stored.id().to_owned()));
+                }
+                if let Some(step) = self.find_timed_out_step(stored, command.step) {
+                    *queue.timed_out.entry(step).or_default() += 1;
+                }
+            }
+        }
+    }
+
+    /// The names of a saga and of its step, if that is repeated after a timeout and no reply has come since.
+    fn find_timed_out_step(&self, stored: StoredSaga<'_>, step: u8) -> Option<(String, String)> {
+        if stored.header().state == SagaState::Running {
+            return None;
+        }
+        let saga = self.open(stored.0);
+        let version = &*saga.version;
+        let command = saga.awaited(version).into_iter().find(|command| command.task.step == step)?;
+        let is_silent = saga.has_timed_out(command.task) && command.waited(&self.queues) == 0;
+        is_silent.then(|| (version.definition.name.to_string(), version.step_name(step).to_owned()))
     }
 
     fn headers(&self) -> impl Iterator<Item = Header> {

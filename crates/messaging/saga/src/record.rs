@@ -2,7 +2,9 @@
 
 use dibs_client::batch::{Header, Record};
 
-use crate::{Definition, MAX_INPUT, SagaState, TextPlace, reply::RulesVersion, stored::Direction};
+use crate::{
+    Definition, MAX_INPUT, SagaState, TextPlace, queues::FirstReply, reply::RulesVersion, stored::Direction,
+};
 
 /// Names the kind of a record that Dibs writes.
 const KIND_HEADER: &str = "dibs-record";
@@ -112,6 +114,14 @@ impl LogRecord {
         LogRecord::new("tick", "", Vec::new())
     }
 
+    /// A tick that first tells of replies in other partitions.
+    pub(crate) fn tick_after(replies: &[FirstReply]) -> LogRecord {
+        if replies.is_empty() {
+            return LogRecord::tick();
+        }
+        LogRecord { value: serde_json::to_vec(replies).expect("replies are JSON"), ..LogRecord::tick() }
+    }
+
     /// An operator's command for one saga.
     pub fn act(action: Action, id: &str, operator: &str) -> LogRecord {
         LogRecord::new(action.name(), id, Vec::new()).with(OPERATOR_HEADER, operator)
@@ -156,7 +166,7 @@ pub(crate) enum Input<'a> {
     Define(Box<Definition>),
     Start { saga: &'a str, id: &'a str, input: &'a [u8] },
     Upgrade(RulesVersion),
-    Tick,
+    Tick(Vec<FirstReply>),
     Act { action: Action, id: &'a str, operator: &'a [u8] },
     Pause(&'a str),
     Resume(&'a str),
@@ -211,7 +221,7 @@ impl<'a> Input<'a> {
                 }
             }
             "upgrade" => Input::Upgrade(serde_json::from_slice(value).ok()?),
-            "tick" => Input::Tick,
+            "tick" => Input::Tick(serde_json::from_slice(value).unwrap_or_default()),
             "pause" => Input::Pause(key?),
             "resume" => Input::Resume(key?),
             // The remaining kinds are the actions of operators.

@@ -32,10 +32,12 @@ pub(crate) enum RulesVersion {
     V3,
     /// A step with an unknown outcome and no compensation waits for an operator, and keeps its late replies.
     V4,
+    /// A command's timeout starts again when an earlier command to its topic gets its first reply.
+    V5,
 }
 
 impl RulesVersion {
-    pub(crate) const LATEST: RulesVersion = RulesVersion::V4;
+    pub(crate) const LATEST: RulesVersion = RulesVersion::V5;
 }
 
 /// How a service answered.

@@ -6,9 +6,10 @@ use crate::{
     Action, Definition, SagaState,
     definition::COUPON_STEP,
     holds::Holds,
+    queues::Queues,
     reply::{Outcome, Reply},
     reply_rules::{DEFAULT_RULES, ReplyRules},
-    stored::{Direction, Event, EventKind, Header, StoredSaga, Task, put_event},
+    stored::{Direction, Entry, Event, EventKind, Header, Mark, StoredSaga, Task, put_event, put_mark},
 };
 
 /// How long the built-in step for the coupon may take, in ms.
@@ -109,8 +110,28 @@ struct Progress {
     attempts: u32,
     /// Errors and timeouts since the start, or since an operator asked for a retry.
     failures: u32,
+    /// Whether the latest of these failures was a timeout.
+    has_timed_out: bool,
     /// When the status changed, in ms.
     at: u64,
+}
+
+/// An open command that was sent to a topic, and waits for its reply.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Awaited<'v> {
+    pub(crate) task: Task,
+    pub(crate) topic: &'v str,
+    /// In ms.
+    pub(crate) timeout: u64,
+    /// In ms.
+    pub(crate) sent_at: u64,
+}
+
+impl Awaited<'_> {
+    /// How long it has waited for its turn so far, in ms.
+    pub(crate) fn waited(&self, queues: &Queues) -> u64 {
+        queues.timeout_start(self.topic, self.sent_at) - self.sent_at
+    }
 }
 
 /// The commands that are open now, or how the saga has ended.
@@ -128,6 +149,8 @@ pub(crate) struct Saga {
     /// Two for each step, by direction, and two for the built-in step.
     progress: Vec<Progress>,
     aborted: bool,
+    /// Whether an event was added since the saga was opened.
+    pub(crate) has_new_events: bool,
     /// Commands that were sent or held since the saga was opened, in this order.
     pub(crate) dispatched: Vec<(EventKind, Task)>,
     /// When the saga was due before the change, in ms.
@@ -154,8 +177,16 @@ impl Saga {
             apply(&mut progress, &mut aborted, &event);
         }
 
-        let mut saga =
-            Saga { version, bytes, last, progress, aborted, dispatched: Vec::new(), timer: u64::MAX };
+        let mut saga = Saga {
+            version,
+            bytes,
+            last,
+            progress,
+            aborted,
+            has_new_events: false,
+            dispatched: Vec::new(),
+            timer: u64::MAX,
+        };
         saga.timer = saga.due_at();
         saga
     }
@@ -169,8 +200,8 @@ impl Saga {
         (self.bytes.into_boxed_slice(), due)
     }
 
-    /// When the saga must be looked at, in ms. `u64::MAX` if it only waits for records.
-    pub(crate) fn due_at(&self) -> u64 {
+    /// When the saga must be looked at, in ms, apart from the timeouts in [`Queues`]. `u64::MAX` for never.
+    fn due_at(&self) -> u64 {
         self.summary().2
     }
 
@@ -178,6 +209,7 @@ impl Saga {
         let event = Event { at: at.max(self.last), kind, task, text };
         put_event(&mut self.bytes, self.last, &event);
         self.last = event.at;
+        self.has_new_events = true;
         apply(&mut self.progress, &mut self.aborted, &event);
     }
 
@@ -285,11 +317,12 @@ impl Saga {
             Direction::Execute if open.iter().any(|t| self.progress(*t).failures > 0) => SagaState::Retrying,
             Direction::Execute => SagaState::Running,
         };
-        let due = open.iter().map(|task| self.due(*task)).min().unwrap_or(u64::MAX);
+        let unqueued = open.iter().filter(|task| self.as_awaited(&self.version, **task).is_none());
+        let due = unqueued.map(|task| self.due(*task)).min().unwrap_or(u64::MAX);
         (state, Some(open[0].step), due)
     }
 
-    /// When an open command times out or is repeated, in ms.
+    /// When an open command is repeated, or times out unless it waits for its turn. In ms.
     fn due(&self, task: Task) -> u64 {
         let Progress { status, failures, at, .. } = self.progress(task);
         match status {
@@ -313,6 +346,61 @@ impl Saga {
     pub(crate) fn unanswered(&self) -> Vec<(Task, u32)> {
         let open = self.open_tasks().into_iter().map(|task| (task, self.progress(task)));
         open.filter(|(_, p)| p.status == Status::Sent).map(|(task, p)| (task, p.attempts)).collect()
+    }
+
+    /// The commands that are in [`Queues`]. `version` is the saga's own, and lets it change while they exist.
+    pub(crate) fn awaited<'v>(&self, version: &'v Version) -> Vec<Awaited<'v>> {
+        self.open_tasks().into_iter().filter_map(|task| self.as_awaited(version, task)).collect()
+    }
+
+    fn as_awaited<'v>(&self, version: &'v Version, task: Task) -> Option<Awaited<'v>> {
+        let Progress { status, at: sent_at, .. } = self.progress(task);
+        let topic = version.topic(task).filter(|_| status == Status::Sent)?;
+        Some(Awaited { task, topic, timeout: version.patience(task).0, sent_at })
+    }
+
+    /// Whether the previous attempt of a command has timed out.
+    pub(crate) fn has_timed_out(&self, task: Task) -> bool {
+        self.progress(task).has_timed_out
+    }
+
+    pub(crate) fn mark(&mut self, task: Task, mark: Mark) {
+        put_mark(&mut self.bytes, task, mark);
+    }
+
+    /// When an attempt was sent, unless it has had a reply.
+    ///
+    /// A service that crashes at one command can repeat its earlier replies for ever. That is no progress.
+    pub(crate) fn unanswered_since(&self, task: Task, attempt: u32) -> Option<u64> {
+        let stored = StoredSaga(&self.bytes);
+        let mark = Entry::Mark(task, Mark::Answered(attempt.into()));
+        if self.is_done_at_once(task) || stored.entries().any(|entry| entry == mark) {
+            return None;
+        }
+        let mut attempts =
+            stored.events().filter(|event| event.task == task && event.kind == EventKind::Sent);
+        Some(attempts.nth(attempt.checked_sub(1)? as usize)?.at)
+    }
+
+    /// Notes that an attempt has had a reply. The usual one needs no mark.
+    pub(crate) fn mark_answered(&mut self, task: Task, attempt: u32) {
+        if !self.is_done_at_once(task) {
+            self.mark(task, Mark::Answered(attempt.into()));
+        }
+    }
+
+    fn is_done_at_once(&self, task: Task) -> bool {
+        matches!(self.progress(task), Progress { status: Status::Done, attempts: 1, .. })
+    }
+
+    /// How long its commands have waited for their turn, in ms.
+    pub(crate) fn waited(&self, queues: &Queues) -> u64 {
+        let earlier = StoredSaga(&self.bytes).entries().map(|entry| match entry {
+            Entry::Mark(_, Mark::Waited(ms)) => ms,
+            _ => 0,
+        });
+        let current = self.awaited(&self.version).iter().map(|command| command.waited(queues)).max();
+        earlier.chain(current).fold(0, u64::saturating_add)
     }
 
     /// Number of the last attempt of a command.
@@ -411,9 +499,10 @@ impl Saga {
     }
 
     /// Handles commands whose time is up.
-    pub(crate) fn expire(&mut self, now: u64, holds: &Holds) {
+    pub(crate) fn expire(&mut self, now: u64, holds: &Holds, queues: &Queues) {
         for task in self.open_tasks() {
-            if self.due(task) > now {
+            let waited = self.as_awaited(&self.version, task).map_or(0, |command| command.waited(queues));
+            if self.due(task).saturating_add(waited) > now {
                 continue;
             }
             let is_paused = self.version.topic(task).is_some_and(|topic| holds.is_paused(topic));
@@ -492,10 +581,12 @@ fn apply(progress: &mut [Progress], aborted: &mut bool, event: &Event<'_>) {
         }
         EventKind::Failed | EventKind::TimedOut => {
             task.failures += 1;
+            task.has_timed_out = event.kind == EventKind::TimedOut;
             Status::Waiting
         }
         EventKind::Retried => {
             task.failures = 0;
+            task.has_timed_out = false;
             Status::Idle
         }
         EventKind::Held => Status::Held,

@@ -6,14 +6,15 @@ use crate::{
     Definition, Machine,
     holds::Holds,
     machine::Table,
+    queues::FirstReply,
     reply::RulesVersion,
     saga::Version,
     stored::{Reader, StoredSaga, put_field},
 };
 
 /// Version of the format. Increase it with every change of the layout or of the meaning of events. Format 1
-/// has no unknown outcomes, and is read as it is.
-const FORMAT: u32 = 2;
+/// has no unknown outcomes, and format 2 no queues. Both are read as they are.
+const FORMAT: u32 = 3;
 
 /// Why a snapshot cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -36,6 +37,8 @@ struct Head {
     holds: Holds,
     #[serde(default)]
     rules: RulesVersion,
+    #[serde(default)]
+    replies: Vec<FirstReply>,
     free: Vec<u32>,
 }
 
@@ -61,6 +64,7 @@ impl Machine {
             versions: versions.collect(),
             holds: self.holds.clone(),
             rules: self.rules,
+            replies: self.queues.replies(),
             free: self.table.free.clone(),
         };
 
@@ -129,6 +133,7 @@ impl Machine {
             now: head.now,
             ..Machine::default()
         };
+        machine.queues.restore_replies(head.replies);
         machine.restore_timers();
         Ok(machine)
     }

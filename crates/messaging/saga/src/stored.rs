@@ -115,6 +115,22 @@ pub(crate) struct Event<'a> {
     pub text: &'a [u8],
 }
 
+/// What a saga remembers of a command beside its events. It has no time, and the history does not show it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mark {
+    /// The attempt with this number has had a reply.
+    Answered(u64),
+    /// An attempt has waited for its turn for this time, in ms.
+    Waited(u64),
+}
+
+/// One part of a saga's bytes, after its input.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Entry<'a> {
+    Event(Event<'a>),
+    Mark(Task, Mark),
+}
+
 /// Fixed-size part of a saga.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
@@ -206,11 +222,19 @@ impl<'a> StoredSaga<'a> {
     }
 
     /// Everything that has happened, in order.
-    pub(crate) fn events(self) -> Events<'a> {
+    pub(crate) fn events(self) -> impl Iterator<Item = Event<'a>> {
+        self.entries().filter_map(|entry| match entry {
+            Entry::Event(event) => Some(event),
+            Entry::Mark(..) => None,
+        })
+    }
+
+    /// The events and the marks, in order.
+    pub(crate) fn entries(self) -> Entries<'a> {
         let at = self.header().started;
         let mut reader = self.body();
         let is_complete = reader.field().and_then(|_| reader.varint()).and_then(|_| reader.field()).is_some();
-        Events { at, reader: if is_complete { reader } else { Reader(&[]) } }
+        Entries { at, reader: if is_complete { reader } else { Reader(&[]) } }
     }
 
     /// The replies to a step that arrived after the compensation had begun.
@@ -221,35 +245,60 @@ impl<'a> StoredSaga<'a> {
 
     /// Whether all bytes can be read.
     pub(crate) fn is_valid(self) -> bool {
-        let mut events = self.events();
-        events.by_ref().for_each(drop);
-        self.0.len() > HEADER_BYTES && !self.id().is_empty() && events.reader.0.is_empty()
+        let mut entries = self.entries();
+        entries.by_ref().for_each(drop);
+        self.0.len() > HEADER_BYTES && !self.id().is_empty() && entries.reader.0.is_empty()
     }
 }
 
-/// Iterates over the events of a saga. Stops at the first malformed one.
-pub(crate) struct Events<'a> {
+/// Iterates over the entries of a saga. Stops at the first malformed one.
+pub(crate) struct Entries<'a> {
     at: u64,
     reader: Reader<'a>,
 }
 
-impl<'a> Iterator for Events<'a> {
-    type Item = Event<'a>;
+impl<'a> Iterator for Entries<'a> {
+    type Item = Entry<'a>;
 
-    fn next(&mut self) -> Option<Event<'a>> {
+    fn next(&mut self) -> Option<Entry<'a>> {
         let mut reader = Reader(self.reader.0);
         let [head, step] = *reader.take(2)? else { return None };
-        let kind = *KINDS.get(usize::from(head & 0x0f))?;
-        let at = self.at.saturating_add(reader.varint()?);
-        let text = if head & HAS_TEXT == 0 { &[][..] } else { reader.field()? };
         let direction = if head & COMPENSATES == 0 { Direction::Execute } else { Direction::Compensate };
-        (self.at, self.reader) = (at, reader);
-        Some(Event { at, kind, task: Task { step, direction }, text })
+        let task = Task { step, direction };
+        let number = reader.varint()?;
+
+        let entry = match head & KIND_BITS {
+            ANSWERED => Entry::Mark(task, Mark::Answered(number)),
+            WAITED => Entry::Mark(task, Mark::Waited(number)),
+            kind => {
+                let kind = *KINDS.get(usize::from(kind))?;
+                let text = if head & HAS_TEXT == 0 { &[][..] } else { reader.field()? };
+                self.at = self.at.saturating_add(number);
+                Entry::Event(Event { at: self.at, kind, task, text })
+            }
+        };
+        self.reader = reader;
+        Some(entry)
     }
 }
 
+/// The first byte of an entry has the number of an [`EventKind`] or of a mark in these bits.
+const KIND_BITS: u8 = 0x0f;
+const ANSWERED: u8 = 0x0e;
+const WAITED: u8 = 0x0f;
 const COMPENSATES: u8 = 0x10;
 const HAS_TEXT: u8 = 0x20;
+
+/// Appends a mark to a saga's bytes.
+pub(crate) fn put_mark(bytes: &mut Vec<u8>, task: Task, mark: Mark) {
+    let direction = if task.direction == Direction::Compensate { COMPENSATES } else { 0 };
+    let (kind, number) = match mark {
+        Mark::Answered(attempt) => (ANSWERED, attempt),
+        Mark::Waited(ms) => (WAITED, ms),
+    };
+    bytes.extend([kind | direction, task.step]);
+    put_varint(bytes, number);
+}
 
 /// Appends an event to a saga's bytes. `previous` is the time of the last event, in ms.
 pub(crate) fn put_event(bytes: &mut Vec<u8>, previous: u64, event: &Event<'_>) {

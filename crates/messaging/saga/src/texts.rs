@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::{
     MAX_INPUT, Machine,
-    stored::{Event, StoredSaga, put_event},
+    stored::{Entry, Event, StoredSaga, put_event, put_mark},
 };
 
 /// Where a string is. Sagas only add events, so a place keeps its meaning.
@@ -90,10 +90,17 @@ fn encode(saga: StoredSaga<'_>, [old, new]: [&[u8]; 2], replace: &Replace<'_>) -
     header.write(&mut bytes);
 
     let mut previous = header.started;
-    for (number, event) in (1..).zip(saga.events()) {
-        let text = replace(number, event.text).unwrap_or(event.text);
-        put_event(&mut bytes, previous, &Event { text, ..event });
-        previous = event.at;
+    let mut number = 0;
+    for entry in saga.entries() {
+        match entry {
+            Entry::Mark(task, mark) => put_mark(&mut bytes, task, mark),
+            Entry::Event(event) => {
+                number += 1;
+                let text = replace(number, event.text).unwrap_or(event.text);
+                put_event(&mut bytes, previous, &Event { text, ..event });
+                previous = event.at;
+            }
+        }
     }
     bytes.into()
 }

@@ -11,7 +11,8 @@ use super::{
     settle::{Settled, settle},
 };
 use crate::{
-    Action, Cursor, Filter, History, LogRecord, MAX_INPUT, PausedTopic, Summary, check_id, definition::Topic,
+    Action, CommandQueue, Cursor, Filter, History, LogRecord, MAX_INPUT, PausedTopic, Summary, check_id,
+    definition::Topic,
 };
 
 /// How long a caller waits while the node reads the log.
@@ -182,6 +183,22 @@ impl Sagas {
             }
             Ok(counts)
         })
+    }
+
+    /// The commands that wait for their replies, by topic.
+    pub fn queues(&self) -> BoxFuture<'_, Result<BTreeMap<String, CommandQueue>, SagaError>> {
+        Box::pin(async move {
+            let mut queues = BTreeMap::new();
+            for partition in &self.node().await?.partitions {
+                partition.read().machine.add_queues(&mut queues);
+            }
+            Ok(queues)
+        })
+    }
+
+    /// Explains each definition of this node that new sagas do not follow, because the log has another one.
+    pub fn describe_ignored_definitions(&self) -> BoxFuture<'_, Result<Vec<String>, SagaError>> {
+        Box::pin(async move { Ok(self.node().await?.describe_ignored_definitions()) })
     }
 
     /// Applies an action to one saga, if its state permits it. `None` if there is no saga with this id.

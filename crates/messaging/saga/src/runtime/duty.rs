@@ -37,26 +37,30 @@ const RETRY: Duration = Duration::from_millis(500);
 /// Adds the rules version and the definitions of this node to the log, unless it has the same or newer
 /// versions.
 pub(crate) async fn define(node: &Node, definitions: &[Definition]) -> Result<(), ClientError> {
-    let outdated = node.partitions.iter().enumerate().filter(|(_, p)| p.read().machine.needs_upgrade());
-    let mut records: Vec<_> = outdated.map(|(number, _)| (number, LogRecord::upgrade())).collect();
+    let mut records = Vec::new();
+    for (number, partition) in node.partitions.iter().enumerate() {
+        let replica = partition.read();
+        if replica.machine.needs_upgrade() {
+            records.push((number, LogRecord::upgrade()));
+            // An earlier release stops at this snapshot. Without it, it would replay the log under its own
+            // rules.
+            records.extend((replica.machine.next_offset() > 0).then(|| (number, LogRecord::snapshot())));
+        }
+    }
+
     for definition in definitions {
         for (number, partition) in node.partitions.iter().enumerate() {
-            let replica = partition.read();
-            match replica.machine.definition(&definition.name) {
-                Some(known) if known.version == definition.version && known != definition && number == 0 => {
-                    tracing::error!(
-                        "the saga {} was changed, but not its version. New sagas follow the old version {1}: set version = {2}",
-                        definition.name,
-                        known.version,
-                        known.version + 1
-                    );
-                }
-                Some(known) if known.version >= definition.version => {}
-                _ => records.push((number, LogRecord::define(definition))),
+            let stored = partition.read().machine.definition(&definition.name).map(|stored| stored.version);
+            if stored < Some(definition.version) {
+                records.push((number, LogRecord::define(definition)));
             }
         }
     }
     node.reach(&node.append_all(records).await?).await;
+
+    for problem in node.describe_ignored_definitions() {
+        tracing::error!("{problem}");
+    }
     Ok(())
 }
 
@@ -230,7 +234,8 @@ impl Duty<'_> {
         let mut appended = Vec::new();
         for (number, partition) in self.node.running() {
             if partition.read().needs_tick(now()) && partition.applied() >= ticked[number] {
-                appended.push((number, self.node.writer.push(number, LogRecord::tick()).await));
+                let tick = self.node.next_tick(number, now());
+                appended.push((number, self.node.writer.push(number, tick).await));
             }
         }
         for (number, offset) in appended {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{node::Node, now};
+use crate::CommandQueue;
 
 /// Name of the saga, of the first open step, and of the state.
 type Labels = (String, String, &'static str);
@@ -12,6 +13,7 @@ type Labels = (String, String, &'static str);
 pub(crate) struct Gauges {
     sagas: BTreeMap<Labels, u32>,
     overdue: BTreeMap<String, u32>,
+    queues: BTreeMap<String, CommandQueue>,
 }
 
 impl Gauges {
@@ -21,6 +23,7 @@ impl Gauges {
         for count in self.sagas.values_mut().chain(self.overdue.values_mut()) {
             *count = 0;
         }
+        self.queues.values_mut().for_each(|queue| *queue = CommandQueue::default());
 
         for (_, partition) in node.running() {
             let replica = partition.read();
@@ -30,6 +33,7 @@ impl Gauges {
             for (saga, count) in replica.machine.count_overdue(now()) {
                 *self.overdue.entry(saga).or_default() += count;
             }
+            replica.machine.add_queues(&mut self.queues);
         }
 
         for ((saga, step, state), count) in &self.sagas {
@@ -38,6 +42,15 @@ impl Gauges {
         }
         for (saga, count) in &self.overdue {
             metrics::gauge!("dibs_sagas_overdue", "saga" => saga.clone()).set(*count);
+        }
+        for (topic, queue) in &self.queues {
+            let age_ms = queue.oldest.as_ref().map_or(0, |(sent_at, _)| now().saturating_sub(*sent_at));
+            let timed_out: usize = queue.timed_out.values().sum();
+            let set =
+                |name: &'static str, value: f64| metrics::gauge!(name, "topic" => topic.clone()).set(value);
+            set("dibs_saga_queue_commands", queue.commands as f64);
+            set("dibs_saga_queue_oldest_seconds", (age_ms / 1_000) as f64);
+            set("dibs_saga_queue_timed_out", timed_out as f64);
         }
     }
 }

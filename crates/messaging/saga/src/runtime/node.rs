@@ -1,6 +1,7 @@
 //! What the tasks of a node share.
 
 use std::{
+    cmp::Ordering as Order,
     collections::{BTreeMap, BTreeSet},
     sync::{
         Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
@@ -32,6 +33,8 @@ pub(crate) struct Node {
     pub(crate) partitions: Vec<Partition>,
     /// Traces of the sagas that a sampled event has started.
     pub(crate) traces: Recent<String>,
+    /// The definitions of this node's file.
+    definitions: Vec<Definition>,
     /// The topics whose events start sagas.
     pub(crate) sources: BTreeSet<String>,
     /// How far these events have led to sagas, in the partitions that this node has now.
@@ -116,11 +119,39 @@ impl Node {
             writer,
             partitions: machines.into_iter().map(Partition::new).collect(),
             traces: Recent::default(),
+            definitions: definitions.to_vec(),
             sources: definitions.iter().filter_map(|d| Some(d.start.as_ref()?.topic.to_string())).collect(),
             positions: RwLock::default(),
             cancellations_begun: AtomicU64::new(0),
             cancellations_ended: AtomicU64::new(0),
         }
+    }
+
+    /// The tick for a partition at `now`, in ms.
+    pub(crate) fn next_tick(&self, number: usize, now: u64) -> LogRecord {
+        let mut others = Vec::from_iter(self.partitions.iter().map(Partition::read));
+        let own = others.remove(number);
+        own.machine.next_tick(now, others.iter().map(|other| &other.machine))
+    }
+
+    /// Explains each definition of this node that new sagas do not follow.
+    pub(crate) fn describe_ignored_definitions(&self) -> Vec<String> {
+        let replica = self.partitions[0].read();
+        let describe = |own: &Definition| {
+            let stored = replica.machine.definition(&own.name).filter(|stored| *stored != own)?;
+            let cause = match own.version.cmp(&stored.version) {
+                Order::Less => format!("has version {} in its file", own.version),
+                Order::Equal => "was changed, but not its version".to_owned(),
+                Order::Greater => return None,
+            };
+            Some(format!(
+                "The saga {} {cause}. New sagas follow the stored version {}. To use the file, set version = {}",
+                own.name,
+                stored.version,
+                u64::from(stored.version) + 1
+            ))
+        };
+        self.definitions.iter().filter_map(describe).collect()
     }
 
     /// Begins new positions after a rebalance. Those of partitions that this node has lost must not be

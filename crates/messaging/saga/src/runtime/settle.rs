@@ -7,7 +7,6 @@ use dibs_client::{ClientError, Isolation, OffsetSpec, TopicPartition};
 use tokio::time::sleep;
 
 use super::node::Node;
-use crate::LogRecord;
 
 /// Delay between two looks at the progress.
 const INTERVAL: Duration = Duration::from_millis(1);
@@ -35,7 +34,7 @@ pub(super) async fn settle(node: &Node, now: u64) -> Result<Settled, ClientError
         let next_due = |number: usize| node.partitions[number].read().machine.due();
         let numbers = 0..node.partitions.len();
         let due = numbers.clone().filter(|number| next_due(*number).is_some_and(|due| due <= now));
-        let ticks: Vec<_> = due.map(|number| (number, LogRecord::tick())).collect();
+        let ticks: Vec<_> = due.map(|number| (number, node.next_tick(number, now))).collect();
         if !ticks.is_empty() {
             node.apply_all(ticks).await?;
         } else if numbers.clone().all(|number| node.has_sent_all(number))

@@ -5,6 +5,7 @@ mod conversion;
 mod log;
 mod memory;
 mod pages;
+mod queues;
 mod simulation;
 mod transcripts;
 mod twin;

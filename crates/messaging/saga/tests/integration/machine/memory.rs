@@ -24,6 +24,8 @@ timeout = "2h"
 fn a_saga_that_waits_for_two_hours_needs_less_than_200_bytes() {
     let mut log = Log::default();
     let mut machine = machine(&mut log, DEFINITION);
+    let upgrade = log.append(0, &LogRecord::upgrade());
+    log.read(upgrade, 1, |record| machine.apply(record, None));
     let next = log.end();
     log.delete(next);
     let sagas = std::env::var("SAGAS").map_or(SAGAS, |n| n.parse().expect("a number"));

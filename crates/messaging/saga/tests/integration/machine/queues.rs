@@ -1,0 +1,146 @@
+//! Timeouts in the queue of a service, compared with their definition, and over several partitions.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use dibs_saga::{Command, Filter, LogRecord, Machine, SagaState};
+use fastrand::Rng;
+
+use crate::machine::log::{Log, machine};
+
+const TIMEOUT_MS: u64 = 30_000;
+const DEFINITION: &str = r#"
+[saga.s]
+step = [{ name = "charge", command = "t", compensate = false, timeout = "30s", retries = 1000 }]
+expected = "1m"
+"#;
+
+struct Partition {
+    log: Log,
+    machine: Machine,
+}
+
+impl Partition {
+    fn new() -> Partition {
+        let mut log = Log::default();
+        let mut partition = Partition { machine: machine(&mut log, DEFINITION), log };
+        partition.apply(0, &LogRecord::upgrade());
+        partition
+    }
+
+    fn apply(&mut self, now: u64, record: &LogRecord) -> Vec<Command> {
+        let (offset, mut commands) = (self.log.append(now, record), Vec::new());
+        self.log.read(offset, 1, |record| self.machine.apply(record, Some(&mut commands)));
+        commands
+    }
+}
+
+/// An attempt in the simple model.
+struct Attempt {
+    command: Command,
+    sent_at: u64,
+    first_reply_at: Option<u64>,
+    is_awaited: bool,
+}
+
+/// The sagas whose attempts have timed out by the definition of the rule.
+fn find_timed_out(attempts: &[Attempt], now: u64) -> Vec<String> {
+    let is_due = |own: &&Attempt| {
+        let earlier = attempts.iter().filter(|other| other.sent_at <= own.sent_at);
+        let start = earlier.filter_map(|other| other.first_reply_at).fold(own.sent_at, u64::max);
+        own.is_awaited && start + TIMEOUT_MS <= now
+    };
+    attempts.iter().filter(is_due).map(|attempt| attempt.command.saga.clone()).collect()
+}
+
+#[test]
+fn a_command_times_out_exactly_when_no_earlier_one_has_had_its_first_reply_for_its_timeout() {
+    for seed in dibs_cases::seeds(300) {
+        let mut rng = Rng::with_seed(seed);
+        let mut partition = Partition::new();
+        let mut attempts: Vec<Attempt> = Vec::new();
+        let mut now = 1;
+
+        for step in 0..150 {
+            now += rng.choice([0, 1, 500, 4_000, 12_000]).unwrap();
+            let (ended, commands) = match rng.u8(..4) {
+                0 if !attempts.is_empty() => {
+                    let index = rng.usize(..attempts.len());
+                    let Attempt { command, first_reply_at, .. } = &mut attempts[index];
+                    first_reply_at.get_or_insert(now);
+                    let reply = LogRecord::reply(&command.correlation, b"{}".into());
+                    (vec![command.saga.clone()], partition.apply(now, &reply))
+                }
+                0 | 1 => (
+                    Vec::new(),
+                    partition.apply(now, &LogRecord::start("s", &format!("{step}"), b"{}".into())),
+                ),
+                _ => {
+                    let repeated = partition.apply(now, &LogRecord::tick());
+                    let mut sagas = Vec::from_iter(repeated.iter().map(|command| command.saga.clone()));
+                    let mut expected = find_timed_out(&attempts, now);
+                    sagas.sort();
+                    expected.sort();
+                    assert_eq!(sagas, expected, "seed {seed}, step {step}");
+                    (sagas, repeated)
+                }
+            };
+
+            for attempt in &mut attempts {
+                attempt.is_awaited &= !ended.contains(&attempt.command.saga);
+            }
+            let sent = |command| Attempt { command, sent_at: now, first_reply_at: None, is_awaited: true };
+            attempts.extend(commands.into_iter().map(sent));
+            if rng.u8(..20) == 0 {
+                partition.machine = Machine::restore(&partition.machine.snapshot(200).concat()).unwrap();
+            }
+        }
+    }
+}
+
+/// Appends the ticks that are due, as a node does. Returns their commands.
+fn tick(partitions: &mut [Partition], now: u64) -> Vec<Command> {
+    let mut commands = Vec::new();
+    for number in 0..partitions.len() {
+        if partitions[number].machine.due().is_some_and(|due| due <= now) {
+            let others = partitions.iter().enumerate().filter(|(other, _)| *other != number);
+            let tick = partitions[number].machine.next_tick(now, others.map(|(_, other)| &other.machine));
+            commands.extend(partitions[number].apply(now, &tick));
+        }
+    }
+    commands
+}
+
+#[test]
+fn commands_behind_those_of_other_partitions_wait_until_the_service_dies() {
+    let mut partitions = [(); 4].map(|()| Partition::new());
+    let mut topic = VecDeque::new();
+    // The first partition has the latest time, but its commands leave first.
+    for (number, partition) in partitions.iter_mut().enumerate() {
+        for saga in 0..250 {
+            let start = LogRecord::start("s", &format!("{number}-{saga}"), b"{}".into());
+            topic.extend(
+                partition.apply(1_000 - number as u64, &start).into_iter().map(|command| (number, command)),
+            );
+        }
+    }
+
+    let mut now = 1_000;
+    for (number, command) in topic.drain(..900) {
+        now += 250;
+        assert!(tick(&mut partitions, now).is_empty(), "at {now}");
+        partitions[number].apply(now, &LogRecord::reply(&command.correlation, b"{}".into()));
+        assert!(
+            partitions.iter().all(|partition| partition.machine.count_overdue(now)["s"] == 0),
+            "at {now}"
+        );
+    }
+    let completed = Filter { state: Some(SagaState::Completed), ..Filter::default() };
+    assert_eq!(partitions[3].machine.select(&completed, None, 0).0, 150);
+
+    assert!(tick(&mut partitions, now + TIMEOUT_MS - 1).is_empty());
+    assert_eq!(tick(&mut partitions, now + TIMEOUT_MS).len(), 100);
+    let mut queues = BTreeMap::new();
+    partitions.iter().for_each(|partition| partition.machine.add_queues(&mut queues));
+    assert_eq!((queues["t"].commands, queues["t"].timed_out[&("s".into(), "charge".into())]), (100, 100));
+    assert_eq!(partitions[3].machine.count_overdue(now + 61_000)["s"], 100);
+}
