@@ -850,6 +850,18 @@ await test('a customer who fails a condition is told so', async () => {
   await page.finish();
 });
 
+await test('a claim that gets no verdict is shown, and can be repeated', async () => {
+  await signed.api('campaigns', { id: 'unfit', stock: 9 });
+  const page = await open(`${signed.url}/e/unfit#token=${jwt('kim')}`, { ignore: refusals });
+  const problem = { type: 'urn:dibs:problem:invalid_request', status: 422, field: 'user' };
+  await page.route('**/claims', (route) => route.fulfill({ status: 422, json: problem }), { times: 1 });
+  await press(page);
+  await state(page, 'rejected');
+  await press(page, 'Try again');
+  await state(page, 'won');
+  await page.finish();
+});
+
 await test('the button takes a choice that the shop has set before the script loaded', async () => {
   await signed.api('campaigns', { id: 'early', stock: 9, choices: { store: ['a'] }, max_quantity: 2 });
   const page = await open(shopUrl, { ignore: refusals });

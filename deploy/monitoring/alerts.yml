@@ -5,12 +5,12 @@ groups:
     # With the default of a minute, an outage could stay unreported for two.
     interval: 15s
     rules:
-      # Every kind without a rule of its own, apart from warnings of pre-launch checks, which a shop may accept.
+      # Every kind without a rule of its own, apart from those that a shop may accept: warnings of checks, and counts of its table.
       - alert: DibsNeedsAttention
         expr: >-
           max by (job, kind, severity) (dibs_findings{
           kind!~"certificate|check_warning|clock|dead_letters|disk|draw|intake|login|not_ready|old_backup",
-          kind!~"overdue_sagas|protections|refused_coupons|refused_events|restore|standby|stuck_sagas|task"}) > 0
+          kind!~"overdue_sagas|protections|refused_coupons|refused_events|restore|saga_timeouts|standby|stuck_sagas|table_rows|task"}) > 0
         for: 90s
         annotations:
           summary: "`dibs status` reports a finding of the kind {{ $labels.kind }}, and names its cause."
@@ -99,6 +99,39 @@ groups:
           severity: warning
         annotations:
           summary: "The database, topic or webhook of the relay has been failing for 15 minutes. Events wait in the outbox."
+      - alert: DibsRelayInactive
+        # Give the relays of each outbox a job of their own.
+        expr: max by (job) (dibs_relay_active) == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No relay of the job {{ $labels.job }} publishes its outbox. Their logs name the cause."
+      - alert: DibsConsumerStalled
+        # A group that only lags is busy. Console consumers leave their groups behind.
+        expr: >-
+          dibs_consumer_lag_records{group!~"console-consumer-.*"} > 0
+          and changes(dibs_consumer_committed_offset[2m]) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The group {{ $labels.group }} has stopped reading {{ $labels.topic }}. Start its service, or delete the group."
+      - alert: DibsTablesDiffer
+        expr: dibs_reconcile_differences > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The tables that {{ $labels.instance }} compares differ. `dibs reconcile` lists the rows."
+      - alert: DibsReconcileOld
+        # For a --watch of more than 30 minutes, allow more time.
+        expr: time() - dibs_reconcile_last_success_seconds > 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has completed no comparison for an hour. Its log names the cause."
       - alert: DibsCodesGuessed
         expr: sum by (job, api_key) (increase(dibs_unknown_codes_total[5m])) > 1000
         labels:
@@ -159,6 +192,14 @@ groups:
           severity: warning
         annotations:
           summary: "The step {{ $labels.step }} was not undone, or its outcome is unknown. See `dibs saga list --state needs_attention`."
+      - alert: DibsSagaStepsTimeOut
+        # The state behind kind="saga_timeouts", in more detail. It must fire before the retries are used up.
+        expr: sum by (job, topic) (dibs_saga_queue_timed_out) > 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "The service that reads {{ $labels.topic }} does not reply. `dibs saga pause {{ $labels.topic }}` saves the retries."
       - alert: DibsSagasOverdue
         # The state behind kind="overdue_sagas", in more detail.
         expr: sum by (job, saga) (dibs_sagas_overdue) > 0
@@ -225,7 +266,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} rejects tokens with a valid signature. The checks of a campaign name the setting."
+          summary: "{{ $labels.instance }} rejects customers who are signed in. `dibs status` names the cause."
       # It also finds a wrong key. Everybody can cause it while few customers are signed in.
       - alert: DibsTokensRefused
         expr: >-

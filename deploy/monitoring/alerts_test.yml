@@ -312,3 +312,42 @@ tests:
         exp_samples:
           - labels: '{alertname="DibsNoNodes"}'
             value: 1
+
+  - name: Results that do not arrive raise alerts, and a busy service, a standby relay and other rows raise none.
+    interval: 15s
+    input_series:
+      - series: up{job="dibs", instance="a"}
+        values: 1x80
+      - series: dibs_findings{job="dibs", instance="a", kind="table_rows", severity="info"}
+        values: 1x80
+      - series: dibs_relay_active{job="orders", instance="a"}
+        values: 1x39 0x40
+      - series: dibs_relay_active{job="orders", instance="b"}
+        values: 0x80
+      - series: dibs_consumer_lag_records{job="dibs", instance="a", group="payments", topic="payments.commands"}
+        values: 900x80
+      - series: dibs_consumer_committed_offset{job="dibs", instance="a", group="payments", topic="payments.commands"}
+        values: 0+60x40 2400x39
+      - series: dibs_saga_queue_timed_out{job="dibs", instance="a", topic="payments.commands"}
+        values: 0x9 1 0x29 900x39
+      - series: dibs_reconcile_differences{job="reconcile", instance="a"}
+        values: 0x9 2x4 0x25 2x40
+      - series: dibs_reconcile_last_success_seconds{job="reconcile", instance="a"}
+        values: -3000x80
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 19m
+        exp_samples:
+          - labels: '{alertname="DibsRelayInactive"}'
+            value: 1
+          - labels: '{alertname="DibsConsumerStalled"}'
+            value: 1
+          - labels: '{alertname="DibsSagaStepsTimeOut"}'
+            value: 1
+          - labels: '{alertname="DibsTablesDiffer"}'
+            value: 1
+          - labels: '{alertname="DibsReconcileOld"}'
+            value: 1

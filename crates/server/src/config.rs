@@ -260,6 +260,10 @@ impl ServerConfig {
             warnings.push(format!("--erase-after-days: {warning}"));
         }
 
+        if settings.backend_only && users.is_login() {
+            warnings.push(dibs_http::READ_ONLY_LOGIN.to_owned());
+        }
+
         let flow = flow_config(&settings, &ledger, coupon_table.as_ref())?;
         let origins: Result<Vec<WebOrigin>, _> =
             settings.allow_origin.iter().map(|text| text.parse()).collect();

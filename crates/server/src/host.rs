@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, io, path::PathBuf, sync::Arc};
 
 use dibs_api::live::{CheckName, RehearsalResult};
 use dibs_audit::{Audit, AuditError};
+use dibs_broker::{Broker, LagMetrics};
 use dibs_cluster::DatabaseLog;
 use dibs_flow::{BoxFuture, Flow};
 use dibs_ledger::{
@@ -35,12 +36,14 @@ pub(crate) fn build_host(
     log_in_database: Option<&DatabaseLog>,
     saga_names: &[String],
     erasures: Arc<ErasureQueue>,
+    broker: Option<&Broker>,
 ) -> Host {
     let shop_table = Arc::new(TableInLedger { ledger: ledger.ledger.clone(), flow: ledger.flow.clone() });
     let machine = LocalMachine {
         data: config.data.clone(),
         rehearser: Rehearser::new(settings, config),
         count_nodes: log_in_database.map(DatabaseLog::node_counter),
+        lag_metrics: broker.map(Broker::lag_metrics).unwrap_or_default(),
     };
     let password = config.ledger_server.password.clone();
     let refused_events =
@@ -190,6 +193,7 @@ struct LocalMachine {
     data: PathBuf,
     rehearser: Rehearser,
     count_nodes: Option<Box<dyn Fn() -> u64 + Send + Sync>>,
+    lag_metrics: LagMetrics,
 }
 
 impl Machine for LocalMachine {
@@ -216,6 +220,10 @@ impl Machine for LocalMachine {
 
     fn running_nodes(&self) -> Option<u64> {
         self.count_nodes.as_ref().map(|count| count())
+    }
+
+    fn broker_metrics(&self) -> String {
+        self.lag_metrics.render()
     }
 
     fn rehearse(&self, opening: SimulatedOpening) -> BoxFuture<'_, Result<RehearsalResult, CheckFailed>> {

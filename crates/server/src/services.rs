@@ -127,7 +127,15 @@ impl Services {
         let sagas = start_sagas(definitions, kafka.clone(), &flow, stopped.clone());
         let saga_names = sagas.as_ref().map_or(&[][..], |(names, ..)| names);
         let server_ledger = ServerLedger { ledger: ledger.clone(), flow: flow.clone(), risks };
-        let host = build_host(settings, &config, server_ledger, log_in_database, saga_names, erasures);
+        let host = build_host(
+            settings,
+            &config,
+            server_ledger,
+            log_in_database,
+            saga_names,
+            erasures,
+            broker.as_ref(),
+        );
         let drawing = config
             .beacon
             .take()

@@ -1,6 +1,6 @@
 //! `dibs broker`: runs the embedded log alone, as a Kafka broker.
 
-use std::{path::PathBuf, time::Duration};
+use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use anyhow::Context;
 use dibs_broker::{Broker, BrokerConfig};
@@ -11,6 +11,7 @@ use dibs_server::{
 };
 
 use super::{
+    metrics_listener,
     outcome::InvalidConfig,
     process::{StopSignals, announce, limit_stop_time, server_runtime},
 };
@@ -38,6 +39,10 @@ pub(crate) struct BrokerCommand {
     /// Can be repeated, or have one user per line
     #[arg(long, env = "DIBS_BROKER_ADD_SCRAM", hide_env_values = true, value_name = "MECHANISM=[…]")]
     add_scram: Vec<Redacted>,
+
+    /// Export the lag of each consumer group for Prometheus at this address
+    #[arg(long, value_name = "ADDR:PORT", value_parser = dibs_server::config::listen_address)]
+    metrics: Option<SocketAddr>,
 }
 
 pub(crate) fn run(command: &BrokerCommand) -> anyhow::Result<()> {
@@ -62,6 +67,10 @@ async fn serve(command: &BrokerCommand, config: BrokerConfig) -> anyhow::Result<
     }
     let broker = Broker::start_beside(store.clone(), config, own_topics).await?;
     add_scram_users(&broker, &command.add_scram)?;
+    if let Some(address) = command.metrics {
+        let lags = broker.lag_metrics();
+        metrics_listener::serve(address, move || lags.render()).await?;
+    }
     announce(broker.addresses().iter().map(|address| format!("dibs broker is listening on {address}")));
     stop_signals.recv().await;
     tracing::info!("stopping");

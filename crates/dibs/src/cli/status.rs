@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Context;
 use dibs_api::{
     campaigns::{Campaign, CampaignState},
-    health::{Finding, NodeHealth, Severity},
+    health::{Finding, NodeHealth, SagaQueue, Severity},
 };
 use serde::Serialize;
 use serde_json::json;
@@ -15,6 +15,7 @@ use super::{
     campaign,
     outcome::{Outcome, Refused},
     output::print_body,
+    table::format_table,
 };
 
 /// A server that does not answer its readiness probe within this time counts as unreachable.
@@ -37,6 +38,9 @@ struct Status {
     /// Open, paused and scheduled campaigns, and sold-out ones with reservations, queued wins, unwritten
     /// coupons or a later opening. `None` if unknown.
     campaigns: Option<Vec<Campaign>>,
+    /// The topics in which commands of sagas wait for their replies.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    saga_queues: Vec<SagaQueue>,
     attention: Vec<Finding>,
     /// Warnings of the server and of the pre-launch checks. They do not affect `ok`.
     warnings: Vec<Finding>,
@@ -49,9 +53,10 @@ pub(crate) fn run(api: &ApiClient) -> anyhow::Result<Outcome> {
 }
 
 fn fetch(api: &ApiClient) -> anyhow::Result<Status> {
-    let Health { ready, nodes, findings } = fetch_health(api)?;
+    let Health { ready, nodes, findings, saga_queues } = fetch_health(api)?;
     let (warnings, attention) = findings.into_iter().partition(|finding| finding.severity == Severity::Info);
-    let mut status = Status { ok: false, ready, nodes, backlog: None, campaigns: None, attention, warnings };
+    let mut status =
+        Status { ok: false, ready, nodes, backlog: None, campaigns: None, saga_queues, attention, warnings };
     if !ready {
         return Ok(status);
     }
@@ -75,6 +80,7 @@ struct Health {
     ready: bool,
     nodes: Option<u64>,
     findings: Vec<Finding>,
+    saga_queues: Vec<SagaQueue>,
 }
 
 fn fetch_health(api: &ApiClient) -> anyhow::Result<Health> {
@@ -86,11 +92,15 @@ fn fetch_health(api: &ApiClient) -> anyhow::Result<Health> {
             ready: health.not_ready.is_none(),
             nodes: health.nodes,
             findings: health.typed.findings.context(OLDER_SERVER)?,
+            saga_queues: health.typed.saga_queues,
         }),
         // A server that pauses for an erasure or a failover gives the same response to every request.
-        (Err(_), Err(error)) => {
-            Ok(Health { ready: false, nodes: None, findings: vec![not_ready(error.to_string())] })
-        }
+        (Err(_), Err(error)) => Ok(Health {
+            ready: false,
+            nodes: None,
+            findings: vec![not_ready(error.to_string())],
+            saga_queues: Vec::new(),
+        }),
         (Err(error), Ok(_)) => Err(error),
     }
 }
@@ -133,7 +143,19 @@ fn format_status(status: &Status) -> String {
         findings += "\nNothing needs attention.\n";
     }
     let nodes = status.nodes.map(|nodes| format!("Nodes    {nodes} running\n")).unwrap_or_default();
-    format!("Server   {health}\nBacklog  {backlog}\n{nodes}\n{campaigns}{findings}")
+    let queues = format_queues(&status.saga_queues);
+    format!("Server   {health}\nBacklog  {backlog}\n{nodes}\n{campaigns}{queues}{findings}")
+}
+
+fn format_queues(queues: &[SagaQueue]) -> String {
+    if queues.is_empty() {
+        return String::new();
+    }
+    let row = |SagaQueue { topic, commands, oldest_sent_at, oldest_saga }: &SagaQueue| {
+        vec![topic.clone(), commands.to_string(), oldest_sent_at.to_string(), oldest_saga.clone()]
+    };
+    let rows = Vec::from_iter(queues.iter().map(row));
+    format!("\n{}", format_table(&["COMMAND_TOPIC", "WAITING", "OLDEST_SENT_AT", "OLDEST_SAGA"], &rows))
 }
 
 fn format_items(heading: &str, items: &[Finding]) -> String {

@@ -155,6 +155,9 @@ fn fill_the_disk(served: &mut Served) {
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 5})).expect_status(201);
     api.claim("c", "kim").expect_status(201);
     served.expect(&server, "dibs_sagas{", is_positive);
+    served.expect(&server, "dibs_saga_queue_commands{", is_positive);
+    served.expect(&server, "dibs_relay_active", is_positive);
+    served.expect(&server, "dibs_consumer_committed_offset{group=\"dibs-sagas\"", is_positive);
     back_up(&server, &copy);
     assert!(!api.get("/metrics").text().contains("dibs_standby_age_seconds"), "a backup is no standby");
     let [data, to] = [server.folder(), &copy].map(|path| path.to_str().unwrap());
@@ -192,6 +195,11 @@ fn every_alert_has_a_test_a_line_in_the_docs_and_metrics_that_a_server_serves() 
     let folder = tempfile::tempdir().unwrap();
     served.expect(&start_with_damaged_log(folder.path()), "dibs_log_damaged", is_positive);
 
+    // `dibs reconcile` serves these, and its own test reads them.
+    for name in ["dibs_reconcile_differences", "dibs_reconcile_last_success_seconds"] {
+        served.0.insert(name.to_owned(), BTreeSet::new());
+    }
+
     let tested =
         Vec::from_iter(find_all(r"- series: (dibs_.*)", RULE_TESTS).into_iter().map(name_and_labels));
     for metric in find_all(r"\b(dibs_\w+)", RULES) {
@@ -215,8 +223,8 @@ fn every_kind_of_finding_has_one_alert_with_its_severity() {
     let excluded =
         BTreeSet::from_iter(find_all(r#"kind!~"([\w|]+)""#, RULES).iter().flat_map(|list| list.split('|')));
     assert!(excluded.is_subset(&kinds) && find_all(r#"kind="(\w+)""#, RULES).is_subset(&excluded));
-    // A shop may accept the warnings of a campaign, so their alert would never end.
-    for kind in kinds.into_iter().filter(|kind| *kind != "check_warning") {
+    // A shop may accept the warnings of a campaign and other rows, so their alert would never end.
+    for kind in kinds.into_iter().filter(|kind| !["check_warning", "table_rows"].contains(kind)) {
         let own = Vec::from_iter(rules.iter().filter(|rule| rule.contains(&format!("kind=\"{kind}\""))));
         assert_eq!(own.len(), usize::from(excluded.contains(kind)), "the rules of {kind}");
         let severity = find_all(&format!(r#"kind="{kind}",severity="(\w+)""#), metrics.text());

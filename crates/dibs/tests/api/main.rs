@@ -7,6 +7,7 @@
 
 mod alerts;
 mod apply;
+mod arrivals;
 mod audit;
 mod backup;
 mod batches;

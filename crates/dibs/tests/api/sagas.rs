@@ -1,7 +1,8 @@
 //! Tests of sagas in a server: the API, the command line, and the coupon of a failed saga.
 
 mod accounts;
-mod shop;
+mod queues;
+pub(crate) mod shop;
 mod starts;
 
 use std::path::PathBuf;

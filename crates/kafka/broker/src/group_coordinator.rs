@@ -223,6 +223,13 @@ impl GroupCoordinator {
         self.topic.read_all(|shard| shard.groups().for_each(|(id, group)| read(id, group))).await
     }
 
+    /// Like [`GroupCoordinator::each`], without waiting. What it reads may not be durable yet.
+    pub(crate) fn peek(&self, mut read: impl FnMut(&str, &Group)) {
+        for log in self.topic.partitions() {
+            log.lock().machine.groups().for_each(|(id, group)| read(id, group));
+        }
+    }
+
     /// JoinGroup. Waits until the other members have joined. An error comes with the member's id.
     pub(crate) async fn join(&self, join: JoinRequest) -> Result<JoinAnswer, (ResponseError, String)> {
         let group = join.group.clone();

@@ -28,6 +28,7 @@ mod group_coordinator;
 #[cfg(test)]
 mod histories;
 mod ids;
+mod lag;
 mod logged_state;
 mod producer_ids;
 mod quota;
@@ -46,6 +47,7 @@ mod wire;
 
 pub use api::read_requests;
 pub use config::{BrokerConfig, ConfigError, Listener};
+pub use lag::LagMetrics;
 pub use security::Protocol;
 pub use server::{Broker, InProcess, StartError};
 pub use topics::OwnedTopic;

@@ -17,6 +17,7 @@ use crate::{
     config::{BrokerConfig, Listener},
     connection,
     ids::random_uuid,
+    lag::LagMetrics,
     quota::{Quota, QuotaSubject},
     security::users::scram_user,
     shared::Shared,
@@ -119,6 +120,11 @@ impl Broker {
     /// Connects clients within this process.
     pub fn in_process(&self) -> InProcess {
         self.in_process.clone()
+    }
+
+    /// Reads how far the consumer groups are behind.
+    pub fn lag_metrics(&self) -> LagMetrics {
+        LagMetrics(Arc::downgrade(&self.shared))
     }
 
     /// The address of each listener, in the order of the setting `listeners`. Port 0 is replaced by the

@@ -23,6 +23,22 @@ pub struct NodeHealth {
     pub warnings: Vec<String>,
     /// With `findings=true`: every line of `dibs status`.
     pub findings: Option<Vec<Finding>>,
+    /// With `findings=true`: the topics in which commands of sagas wait for their replies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub saga_queues: Vec<SagaQueue>,
+}
+
+/// The commands to one topic that wait for their replies.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct SagaQueue {
+    /// Name of the topic.
+    pub topic: String,
+    /// Number of commands.
+    pub commands: usize,
+    /// When the oldest one was sent.
+    pub oldest_sent_at: Time,
+    /// ID of its saga.
+    pub oldest_saga: String,
 }
 
 /// The extent of a health report.

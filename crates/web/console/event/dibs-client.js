@@ -98,6 +98,8 @@ export class Dibs extends EventTarget {
   retryAt;
   // Whether to ask for the user although this browser has done so before.
   mustAsk = false;
+  // The latest answer to a press that has not got as far as a verdict.
+  #rejection;
   // A token that the server has accepted long after its end. Tokens do not follow a test clock.
   timelessToken;
 
@@ -238,9 +240,10 @@ export class Dibs extends EventTarget {
     if (this.campaign && !this.#isOpen) return undefined;
     if (name === 'closed' && this.campaign?.needs_choice) return 'choice_closed';
     if (answer.field === 'choice') return 'choice_needed';
-    if (answer.status === 422 && this.#wish) return 'invalid';
+    if (answer.status === 422 && this.#wish && answer.field !== 'user') return 'invalid';
     if (isPartlySoldOut(answer)) return 'partly_sold_out';
-    return name === 'draw_pending' ? name : undefined;
+    if (name === 'draw_pending') return name;
+    return answer === this.#rejection ? 'rejected' : undefined;
   }
 
   // Start of the next round, unless a limit stays full in it.
@@ -256,7 +259,9 @@ export class Dibs extends EventTarget {
     const { state, campaign } = this;
     if (state === 'expired' && !campaign?.round) return campaign?.state === 'open' || campaign?.waitlist === true;
     if (state === 'held' || state === 'queued') return this.#isOpen && Boolean(this.#isOutdated);
-    return this.#isOpen && ['open', 'waitlist', 'expired', 'partly_sold_out', 'draw_pending'].includes(state);
+    return (
+      this.#isOpen && ['open', 'waitlist', 'expired', 'partly_sold_out', 'draw_pending', 'rejected'].includes(state)
+    );
   }
 
   // Leaves the latest answer behind, so that the user can press for another coupon.
@@ -431,6 +436,7 @@ export class Dibs extends EventTarget {
       this.campaign = { ...this.campaign, state, waitlist: false, opens_at, reopens_at };
     }
     if (state === 'sold_out' && this.#isStarted && !body.limit) this.#askForNumber();
+    if (status >= 400 && !body.verdict) this.#rejection = body;
     this.#setAnswer(body);
     if (body.verdict === 'limit_reached' && this.#isStarted) this.#askForOwn();
     return body;

@@ -102,7 +102,8 @@ function nextOf({ campaign, rules }, person, has, now) {
   const opensIn = Date.parse(opensAt ?? '') - now;
   const isGone = phase === 'closed' || (phase === 'sold_out' && !isOpen && !(opensIn <= OPENING));
   // Without rules, only an answer that has ended shows that another press can win.
-  const isOffered = /^(expired|partly_sold_out|draw_pending)$/.test(person.state) || isOver(person.answer, round);
+  const isOffered =
+    /^(expired|partly_sold_out|draw_pending|rejected)$/.test(person.state) || isOver(person.answer, round);
   return { phase, round, canPress, isOffered, isGone, opensAt, opensIn };
 }
 

@@ -337,7 +337,7 @@ impl<'a> Page<'a> {
         match state {
             "form" | "early" | "paused" | "busy" => Some(self.word("submit")),
             "queued_form" | "queue_held" => Some(self.word("checkTurn")),
-            "expired" | "draw_pending" => Some(self.word("again")),
+            "expired" | "draw_pending" | "rejected" => Some(self.word("again")),
             _ => None,
         }
     }

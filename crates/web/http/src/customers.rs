@@ -9,6 +9,7 @@ pub mod event_page;
 mod params;
 pub(crate) mod pictures;
 pub mod presses;
+pub(crate) mod rejections;
 pub mod streams;
 pub mod symbols;
 pub mod wins;

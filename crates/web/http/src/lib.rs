@@ -23,10 +23,10 @@ pub use caller::{
     jwt::{JwtConfig, KeySource, KeyUrl, LoginHealth, Verifier},
     origin::WebOrigin,
     port::Port,
-    user::UserSource,
+    user::{READ_ONLY_LOGIN, UserSource},
 };
 pub use customers::presses::Presses;
-use customers::{answer_times::AnswerTimes, pictures::Pictures, streams::Streams};
+use customers::{answer_times::AnswerTimes, pictures::Pictures, rejections::Rejections, streams::Streams};
 use dibs_console::Offer;
 pub use dibs_console::Shop;
 use dibs_flow::{Answer, Flow, Line, Settings, SettingsError};
@@ -111,6 +111,7 @@ pub struct App {
     is_stop_announced: AtomicBool,
     /// How long the latest claims have taken.
     pub answer_times: AnswerTimes,
+    rejections: Rejections,
     verifications: Verifications,
     /// The defaults of all event pages.
     pub shop: Shop,
@@ -152,6 +153,7 @@ impl App {
             stop,
             is_stop_announced: AtomicBool::new(false),
             answer_times: AnswerTimes::new(Instant::now()),
+            rejections: Rejections::default(),
             verifications: Verifications::default(),
             shop: Shop::default(),
             pictures: Pictures::default(),

@@ -157,6 +157,9 @@ pub trait Machine: Send + Sync {
     /// Number of running nodes, with this one. `None` unless the log is in a database.
     fn running_nodes(&self) -> Option<u64>;
 
+    /// The metrics of the built-in broker, as Prometheus text.
+    fn broker_metrics(&self) -> String;
+
     /// Rehearses an opening with a temporary server.
     fn rehearse(&self, opening: SimulatedOpening) -> BoxFuture<'_, Result<RehearsalResult, CheckFailed>>;
 

@@ -118,6 +118,9 @@ impl Machine for Unused {
     fn running_nodes(&self) -> Option<u64> {
         None
     }
+    fn broker_metrics(&self) -> String {
+        String::new()
+    }
     fn rehearse(&self, _: SimulatedOpening) -> BoxFuture<'_, Result<RehearsalResult, CheckFailed>> {
         unreachable!()
     }

@@ -10,14 +10,20 @@ use dibs_reconcile::Report;
 
 use crate::cli::metrics_listener;
 
-/// The text of `/metrics`. Empty before the first comparison.
-#[derive(Clone, Default)]
+const LAST_SUCCESS: &str = "\
+    # HELP dibs_reconcile_last_success_seconds Time of the latest complete comparison, in seconds since 1970.\n\
+    # TYPE dibs_reconcile_last_success_seconds gauge\n\
+    dibs_reconcile_last_success_seconds";
+
+/// The text of `/metrics`.
+#[derive(Clone)]
 pub(super) struct Metrics(Arc<Mutex<String>>);
 
 impl Metrics {
     /// Serves the metrics in the background.
     pub(super) async fn serve(address: SocketAddr) -> anyhow::Result<Metrics> {
-        let metrics = Metrics::default();
+        // The alert needs the series even if no comparison ever succeeds.
+        let metrics = Metrics(Arc::new(Mutex::new(format!("{LAST_SUCCESS} 0\n"))));
         let text = metrics.0.clone();
         let render = move || text.lock().unwrap_or_else(PoisonError::into_inner).clone();
         metrics_listener::serve(address, render).await?;
@@ -30,9 +36,7 @@ impl Metrics {
             "# HELP dibs_reconcile_differences Number of keys that differ.\n\
              # TYPE dibs_reconcile_differences gauge\n\
              dibs_reconcile_differences {}\n\
-             # HELP dibs_reconcile_last_success_seconds Time of the latest complete comparison, in seconds since 1970.\n\
-             # TYPE dibs_reconcile_last_success_seconds gauge\n\
-             dibs_reconcile_last_success_seconds {now}\n",
+             {LAST_SUCCESS} {now}\n",
             report.differences.len()
         );
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = text;

@@ -89,6 +89,7 @@ fn the_number_of_differences_is_a_metric() {
         connection.write_all(b"GET /metrics HTTP/1.1\r\nhost: dibs\r\nconnection: close\r\n\r\n").unwrap();
         let mut response = String::new();
         connection.read_to_string(&mut response).unwrap();
+        assert!(response.contains("\ndibs_reconcile_last_success_seconds "), "{response}");
         response.contains("\ndibs_reconcile_differences 1\n").then_some(())
     });
 }

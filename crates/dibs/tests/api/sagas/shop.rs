@@ -4,7 +4,7 @@ use std::path::Path;
 
 use dibs_client::{
     TopicPartition, TopicReader,
-    batch::{BatchBuilder, Failure, Record},
+    batch::{BatchBuilder, Failure, Header, Record},
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -26,7 +26,7 @@ pub(super) fn read_repository_file(path: &str) -> String {
 }
 
 /// The first saga definition on a page of the manual.
-pub(super) fn documented_definition(page: &str) -> String {
+pub(crate) fn documented_definition(page: &str) -> String {
     let text = read_repository_file(&format!("docs/{page}"));
     let mut blocks = text.split("```").filter_map(|block| block.strip_prefix("toml\n"));
     blocks.find(|block| block.starts_with("[saga.")).unwrap().to_owned()
@@ -40,15 +40,15 @@ pub(super) fn value(record: &Record<'_>) -> Value {
     serde_json::from_slice(record.value.unwrap()).unwrap()
 }
 
-pub(super) struct Shop {
-    pub(super) server: Server,
-    pub(super) api: Api<'static>,
+pub(crate) struct Shop {
+    pub(crate) server: Server,
+    pub(crate) api: Api<'static>,
     producer: Producer,
     folder: TempDir,
 }
 
 impl Shop {
-    pub(super) fn start(definition: &str) -> Shop {
+    pub(crate) fn start(definition: &str) -> Shop {
         Shop::start_in(tempfile::tempdir().unwrap(), definition)
     }
 
@@ -69,12 +69,12 @@ impl Shop {
     }
 
     /// Waits until all events are published, their sagas have started, and all commands are sent.
-    pub(super) fn settle(&self) {
+    pub(crate) fn settle(&self) {
         self.api.advance(1);
     }
 
     /// Creates a campaign that the manual's definition selects, with one coupon for each buyer.
-    pub(super) fn sell(&self, id: &str, buyers: &[&str]) {
+    pub(crate) fn sell(&self, id: &str, buyers: &[&str]) {
         let campaign = json!({"id": id, "stock": buyers.len(), "waitlist": 1, "data": {"saga": "fulfil"}});
         self.api.post("/v1/campaigns", &campaign).expect_status(201);
         for buyer in buyers {
@@ -112,6 +112,24 @@ impl Shop {
 
     pub(super) fn write(&self, target: &TopicPartition, batch: Vec<u8>) {
         self.producer.runtime.block_on(self.producer.cluster.write_batch(target, batch.into())).unwrap();
+    }
+
+    /// The correlation id and the reply partition of each command in a topic, in its order.
+    pub(crate) fn commands(&self, topic: &str) -> Vec<(Vec<u8>, i32)> {
+        let mut commands = Vec::new();
+        self.read(topic, |_, record| {
+            let partition = i32::from_be_bytes(header(record, "kafka_replyPartition").try_into().unwrap());
+            commands.push((header(record, "kafka_correlationId").to_vec(), partition));
+        });
+        commands
+    }
+
+    /// Replies to one of [`Shop::commands`] that its customer has paid.
+    pub(crate) fn reply_paid(&self, (correlation, partition): &(Vec<u8>, i32)) {
+        let mut batch = BatchBuilder::new();
+        let headers = [Header { name: "kafka_correlationId", value: Some(correlation) }];
+        batch.push_at_with(0, None, Some(br#"{"status":"PAID"}"#), &headers);
+        self.write(&TopicPartition::new("dibs.sagas", *partition), batch.finish(0));
     }
 
     /// Dead-letters some records as a failing consumer does, and replays them as its operator does.

@@ -79,6 +79,33 @@ fn a_win_from_a_lower_level_or_an_accepted_hazard_keeps_its_answer() {
 }
 
 #[test]
+fn no_link_and_no_grant_is_made_for_an_id_that_does_not_fit() {
+    let folder = folder_with_table();
+    let server = start(&folder, &["--strict=2", "--public-url=https://event.example"]);
+    let api = Api::new(&server.address);
+    create(&api);
+    let authorization = format!("Bearer {ADMIN_KEY}");
+
+    for (user, fits) in [("kim", false), ("007", false), ("100000000000000000001", false), ("7", true)] {
+        let links = |more| {
+            api.post(
+                "/v1/campaigns/c/links",
+                &json!({"link_users": [user], "id_kind": "member", "for_test": more}),
+            )
+        };
+        let sheet = "/v1/campaigns/c/links/sheet?id_kind=member&skip_lines=0";
+        let headers = [("authorization", &*authorization), ("content-type", "text/csv")];
+        let grant = api.post("/v1/campaigns/c/grants", &json!({"user": user, "grant_reason": "complaint"}));
+
+        for response in [links(false), links(true), api.call("POST", sheet, &headers, user.as_bytes()), grant]
+        {
+            assert_eq!(response.status == 200, fits, "{user}: {}", response.text());
+            assert!(fits || response.text().contains("member"), "{user}: {}", response.text());
+        }
+    }
+}
+
+#[test]
 fn intake_dead_letters_an_id_that_does_not_fit() {
     let folder = folder_with_table();
     let mapping = folder.path().join("table.toml");

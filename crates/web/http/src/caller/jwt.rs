@@ -13,7 +13,7 @@ mod refusal;
 mod renewal;
 mod token;
 
-pub(crate) use token::claims_of;
+pub(crate) use self::{health::IN_A_ROW, token::claims_of};
 
 use std::{
     path::{Path, PathBuf},

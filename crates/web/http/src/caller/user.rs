@@ -11,6 +11,10 @@ use hyper::{HeaderMap, header};
 use super::jwt::Verifier;
 use crate::{App, wire::problem::Problem};
 
+/// The warning for `--backend-only` beside a login.
+pub const READ_ONLY_LOGIN: &str = "with backend_only, the login lets customers read their coupons, but their claims get 401. \
+    To let them claim, remove backend_only, and start once with --drop-protections";
+
 /// Where the user of a request is named.
 pub enum UserSource {
     /// `user` in the body (or the path).
@@ -27,6 +31,11 @@ pub enum UserSource {
 }
 
 impl UserSource {
+    /// Whether the shop's login identifies its customers.
+    pub fn is_login(&self) -> bool {
+        matches!(self, UserSource::Header(_) | UserSource::Jwt(_))
+    }
+
     /// The user that the headers name; `None` if the body or the path does.
     pub(crate) async fn user(&self, headers: &HeaderMap) -> Result<Option<String>, Problem> {
         match self {
@@ -89,7 +98,7 @@ impl App {
             Cow::Borrowed(user) => Ok(user),
             Cow::Owned(_) => Err(Problem::invalid(
                 "the user id has spaces around it, or decomposed letters. The login must send it trimmed and in Unicode's NFC",
-            )),
+            ).field("user")),
         }
     }
 }

@@ -14,7 +14,7 @@ mod reply;
 use std::borrow::Cow;
 
 use axum::http::HeaderMap;
-use dibs_api::{Time, hazards::Hazard};
+use dibs_api::Time;
 use dibs_decide::Claim;
 use dibs_flow::{Arrival, Asked, ClaimForm, ClaimOutcome, CommandError, Partition};
 use dibs_model::{CampaignId, ClaimParams, Rank, Timestamp, Verdict};
@@ -92,6 +92,7 @@ impl<'a> ClaimRequest<'a> {
     /// and [`CheckedClaim::submit`] rejects it only if it is no retry.
     pub(crate) async fn check(self, app: &App, arrival: &mut Arrival) -> Result<CheckedClaim, Problem> {
         let id = self.campaign;
+        let is_of_customer = self.params.caller.proven_user().is_some();
         let form = arrival.through(app.flow.partition(id).claim_form(id)).await?;
 
         let mut obstacle = None;
@@ -116,9 +117,9 @@ impl<'a> ClaimRequest<'a> {
 
         // The shop's table may be unable to hold this user id.
         if obstacle.is_none()
-            && let Some(misfit) = app.flow.user_misfit(id, &self.user)
+            && let Err(problem) = app.check_user_fits(id, &self.user)
         {
-            obstacle = Some(Obstacle::UserMisfit(reject_user(&misfit)));
+            obstacle = Some(Obstacle::UserMisfit(problem));
         }
 
         Ok(CheckedClaim {
@@ -127,6 +128,7 @@ impl<'a> ClaimRequest<'a> {
             lengths: [id.len(), self.user.len(), self.key.len()],
             params,
             has_rounds,
+            is_of_customer,
             obstacle: obstacle.map(Box::new),
             trace: self.trace.map(Box::new),
             ignored: self.ignored,
@@ -165,10 +167,6 @@ fn explain_unknown(app: &App, id: &str, actor: &str) -> Problem {
     problem
 }
 
-fn reject_user(misfit: &str) -> Problem {
-    Problem::invalid(format!("{misfit} [{}]", Hazard::UserIdRejected.info().name)).field("user")
-}
-
 /// What a claim keeps while it waits for its verdict.
 pub(crate) struct CheckedClaim {
     /// Campaign, user, idempotency key and actor, in one allocation.
@@ -177,6 +175,8 @@ pub(crate) struct CheckedClaim {
     lengths: [usize; 3],
     params: Option<Box<ClaimParams>>,
     has_rounds: bool,
+    /// Whether a token, a link or a header has identified its user.
+    is_of_customer: bool,
     obstacle: Option<Box<Obstacle>>,
     trace: Option<Box<Trace>>,
     ignored: Vec<String>,
@@ -197,6 +197,14 @@ impl CheckedClaim {
         let (user, rest) = rest.split_at(self.lengths[1]);
         let (key, actor) = rest.split_at(self.lengths[2]);
         (id, Claim { user, key, params: self.params.as_deref() }, actor)
+    }
+
+    /// Tells the health of the login how the claim has ended. `problem` is that of its response.
+    pub(crate) fn record_outcome(&self, app: &App, problem: Option<&Problem>) {
+        if self.is_of_customer {
+            let (id, claim, _) = self.parts();
+            app.record_customer_claim(id, claim.user, problem);
+        }
     }
 
     /// Waits for the verdict, records the attempt, and returns the response.

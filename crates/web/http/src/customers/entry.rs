@@ -7,16 +7,19 @@ use std::{future::ready, sync::Arc, time::Instant};
 
 use axum::{Extension, extract::State, response::Response};
 use dibs_flow::Arrival;
-use hyper::{Request, header::HeaderValue, http::request::Parts};
+use hyper::{HeaderMap, Request, header::HeaderValue, http::request::Parts};
 
 use super::claims::{ACCESS, CheckedClaim, ClaimRequest, Reply};
 use crate::{
     App,
-    caller::port::Port,
+    caller::{
+        access::{Access, READ_USER},
+        port::Port,
+    },
     wire::{
         arrival_waker::ArrivalWaker,
         extract::{Body, Path},
-        problem::Problem,
+        problem::{Problem, ProblemType},
     },
 };
 
@@ -59,13 +62,33 @@ impl<'a> ClaimEntry<'a> {
         // this request's time of arrival.
         let mut arrival = waker.map_or_else(Arrival::unordered, ArrivalWaker::take_place);
 
-        let checked = async {
-            let (caller, body) = received?;
-            let claim =
-                ClaimRequest::read(app, campaign, &caller, head.uri(), head.headers(), body.as_ref())?;
-            claim.check(app, &mut arrival).await
-        }
-        .await;
+        let checked = match received {
+            Ok((caller, body)) => {
+                let checked = async {
+                    let claim = ClaimRequest::read(
+                        app,
+                        campaign,
+                        &caller,
+                        head.uri(),
+                        head.headers(),
+                        body.as_ref(),
+                    )?;
+                    claim.check(app, &mut arrival).await
+                }
+                .await;
+                if let (Err(problem), Some(user)) = (&checked, caller.proven_user()) {
+                    app.record_customer_claim(campaign, user, Some(problem));
+                }
+                checked
+            }
+            Err(problem) if problem.is(ProblemType::ForeignOrigin) || app.is_backend_only() => {
+                // The claims behind this one must not wait for its token.
+                arrival = Arrival::unordered();
+                Box::pin(record_unadmitted(app, campaign, head.headers(), &problem)).await;
+                Err(problem)
+            }
+            Err(problem) => Err(problem),
+        };
 
         ClaimEntry { allowed_origin, app, started, arrival, checked }
     }
@@ -77,11 +100,23 @@ impl<'a> ClaimEntry<'a> {
     /// Waits for the verdict, and records the response time.
     pub(crate) async fn reply(mut self) -> Reply {
         let reply = match self.checked {
-            Ok(ref mut claim) => claim.submit(self.app, self.arrival).await.unwrap_or_else(Reply::Problem),
+            Ok(ref mut claim) => {
+                let reply = claim.submit(self.app, self.arrival).await;
+                claim.record_outcome(self.app, reply.as_ref().err());
+                reply.unwrap_or_else(Reply::Problem)
+            }
             Err(problem) => Reply::Problem(problem),
         };
         self.app.answer_times.record(self.started, Instant::now());
         reply
+    }
+}
+
+/// Notes a claim that was rejected before anybody asked who sent it, if that was a customer.
+async fn record_unadmitted(app: &App, campaign: &str, headers: &HeaderMap, problem: &Problem) {
+    let caller = app.admit(Access::Customer(READ_USER), headers).await.unwrap_or_default();
+    if let Some(user) = caller.proven_user() {
+        app.record_customer_claim(campaign, user, Some(problem));
     }
 }
 

@@ -275,7 +275,9 @@ fn page_state(status: StatusCode, answer: &Value) -> &str {
         _ if status == StatusCode::UNAUTHORIZED => "user_unknown",
         _ if answer["fact"].is_string() => "not_eligible",
         _ if answer["field"] == "choice" => "choice_needed",
-        _ if status == StatusCode::UNPROCESSABLE_ENTITY => "invalid",
+        _ if answer["field"] == "quantity" => "invalid",
+        _ if matches!(status, StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS) => "busy",
+        _ if status.is_client_error() => "rejected",
         _ => "busy",
     }
 }

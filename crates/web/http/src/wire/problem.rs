@@ -66,6 +66,11 @@ impl Problem {
         self.members.status < 500
     }
 
+    /// Whether the log or the gate has decided it.
+    pub(crate) fn is_verdict(&self) -> bool {
+        self.members.verdict.is_some()
+    }
+
     /// The request is not valid.
     pub fn invalid(detail: impl ToString) -> Problem {
         Problem::new(ProblemType::InvalidRequest).detail(detail)
@@ -236,7 +241,7 @@ pub(crate) const PROBLEM_JSON: header::HeaderValue =
 
 impl Display for Problem {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.kind.info().title)?;
+        f.write_str(&self.members.title)?;
         self.members.detail.iter().try_for_each(|detail| write!(f, ": {detail}"))
     }
 }

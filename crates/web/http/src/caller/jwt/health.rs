@@ -1,6 +1,6 @@
 //! Tells whether the settings reject the shop's own customers.
 //!
-//! Only unexpired tokens with a valid signature count, because everybody can send others.
+//! Only unexpired tokens with a valid signature can show that, because everybody can send others.
 
 use std::sync::{
     Mutex, MutexGuard, PoisonError,
@@ -14,13 +14,15 @@ use super::{
 
 /// Different tokens that must be rejected in a row after an accepted one. A few may be meant for another
 /// service of the same provider.
-const IN_A_ROW: usize = 10;
+pub(crate) const IN_A_ROW: usize = 10;
 
 /// What the tokens since the start, or since the latest change of the settings, say about the login.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LoginHealth {
     /// No token with a valid signature has arrived.
     Untested,
+    /// The latest token had an invalid signature. It was forged, or the shop has changed its key.
+    Unverified,
     /// Tokens are accepted.
     Working,
     /// Tokens with a valid signature are rejected. The text says why the latest one was.
@@ -37,6 +39,8 @@ pub(super) struct Outcomes {
 #[derive(Default)]
 struct Latest {
     has_accepted: bool,
+    /// Whether a token has had an invalid signature since the latest accepted one.
+    is_unverified: bool,
     /// The tokens since the latest accepted one, at most [`IN_A_ROW`].
     refused: Vec<Fingerprint>,
     detail: &'static str,
@@ -56,10 +60,13 @@ impl Outcomes {
     }
 
     pub(super) fn record_refused(&self, token: &str, refusal: Refusal) {
-        // These reasons are found after the signature and the times.
-        if !matches!(refusal.reason, Reason::Issuer | Reason::Audience | Reason::Required | Reason::User) {
-            return;
+        match refusal.reason {
+            Reason::Signature | Reason::UnknownKey => return self.record_unverified(),
+            // These reasons are found after the signature and the times.
+            Reason::Issuer | Reason::Audience | Reason::Required | Reason::User => {}
+            _ => return,
         }
+
         let token = Fingerprint::of(token);
         let mut latest = self.latest();
         self.is_accepting.store(false, Ordering::Relaxed);
@@ -67,6 +74,12 @@ impl Outcomes {
         if latest.refused.len() < IN_A_ROW && !latest.refused.contains(&token) {
             latest.refused.push(token);
         }
+    }
+
+    fn record_unverified(&self) {
+        let mut latest = self.latest();
+        self.is_accepting.store(false, Ordering::Relaxed);
+        latest.is_unverified = true;
     }
 
     pub(super) fn forget(&self) {
@@ -78,6 +91,7 @@ impl Outcomes {
     pub(super) fn health(&self) -> LoginHealth {
         let latest = self.latest();
         match (latest.has_accepted, latest.refused.len()) {
+            (false, 0) | (true, ..IN_A_ROW) if latest.is_unverified => LoginHealth::Unverified,
             (false, 0) => LoginHealth::Untested,
             (true, ..IN_A_ROW) => LoginHealth::Working,
             _ => LoginHealth::Refusing(latest.detail),

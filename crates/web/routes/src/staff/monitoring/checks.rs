@@ -18,7 +18,7 @@ use dibs_flow::{
     rows::{Coupon, largest_row},
 };
 use dibs_health::{Activity, Report, TaskKind};
-use dibs_http::{LoginHealth, Shop};
+use dibs_http::{LoginHealth, READ_ONLY_LOGIN, Shop};
 use dibs_model::{CampaignId, CampaignSpec, CodeSource, Timestamp};
 
 use super::{
@@ -105,6 +105,8 @@ enum Finding {
     SignIn,
     /// Only with JWTs.
     Login(LoginHealth),
+    /// Only if the claims of identified customers get no verdict: the latest cause.
+    RejectedClaims(String),
     /// Only before a draw: why the beacon would give no seed. `None` if an operator must draw.
     Beacon(Option<Result<(), CheckFailed>>),
     /// Only if coupons do not reach the ledger. `failure` holds for all of them.
@@ -172,7 +174,7 @@ impl Finding {
             // proxy.
             Finding::Link(_) | Finding::SignIn => true,
             Finding::Claimers { .. } => true,
-            Finding::Disk(Err(_)) | Finding::Database(Err(_)) => false,
+            Finding::Disk(Err(_)) | Finding::Database(Err(_)) | Finding::RejectedClaims(_) => false,
         }
     }
 
@@ -185,7 +187,7 @@ impl Finding {
             Finding::Nodes(nodes) => nodes < 2,
             Finding::SignIn
             | Finding::Link(None | Some((_, Err(_))))
-            | Finding::Login(LoginHealth::Untested)
+            | Finding::Login(LoginHealth::Untested | LoginHealth::Unverified)
             | Finding::Beacon(None)
             | Finding::TableWarning(_)
             | Finding::Withheld { .. }
@@ -258,6 +260,7 @@ impl Finding {
             Finding::Login(LoginHealth::Refusing(why)) => {
                 (CheckName::Login, CheckValue { error: Some(why.to_owned()), ..none })
             }
+            Finding::RejectedClaims(why) => (CheckName::Login, CheckValue { error: Some(why), ..none }),
             Finding::Login(health) => {
                 (CheckName::Login, CheckValue { is_tested: Some(health == LoginHealth::Working), ..none })
             }
@@ -355,7 +358,7 @@ pub(crate) async fn show(
     findings.extend(intake.map(Finding::Intake));
     findings.extend(table);
     findings.extend(link);
-    findings.extend(login(&app));
+    findings.extend(login(&app, &id));
     findings.extend(beacon);
     findings.extend(check_operation(&app));
     findings.extend(risks.into_iter().map(|(name, why)| Finding::Risk(name, why)));
@@ -481,10 +484,23 @@ fn log(app: &RouteState) -> Finding {
     }
 }
 
-fn login(app: &RouteState) -> Option<Finding> {
-    let UserSource::Jwt(verifier) = &app.users else { return None };
-    let no_keys = LoginHealth::Refusing("the keys of the identity provider were not fetched yet");
-    Some(Finding::Login(if verifier.has_keys() { verifier.health() } else { no_keys }))
+fn login(app: &RouteState, id: &str) -> Option<Finding> {
+    if let Some(cause) = app.rejected_campaigns().remove(id) {
+        return Some(Finding::RejectedClaims(cause));
+    }
+
+    let health = match &app.users {
+        UserSource::Jwt(verifier) if verifier.has_keys() => Some(verifier.health()),
+        UserSource::Jwt(_) => {
+            Some(LoginHealth::Refusing("the keys of the identity provider were not fetched yet"))
+        }
+        _ => None,
+    };
+    let is_refusing = matches!(health, Some(LoginHealth::Refusing(_)));
+    if app.is_backend_only() && app.users.is_login() && !is_refusing {
+        return Some(Finding::Risk(CheckName::Login, READ_ONLY_LOGIN.to_owned()));
+    }
+    health.map(Finding::Login)
 }
 
 /// `draw` is the definition of a campaign that has a draw to come.

@@ -4,6 +4,7 @@ pub(crate) mod gauge;
 mod kind;
 mod node;
 mod openings;
+mod sagas;
 mod survey;
 mod table_rows;
 
@@ -50,5 +51,8 @@ pub(crate) async fn show(
 
     let problems = problems.into_iter().map(|Finding { message, .. }| message).collect();
     let nodes = app.host.machine.running_nodes();
-    Json(NodeHealth { not_ready, nodes, tasks, problems, warnings, findings: wants_all.then_some(findings) })
+    let saga_queues =
+        if wants_all && not_ready.is_none() { sagas::list_queues(&app).await } else { Vec::new() };
+    let findings = wants_all.then_some(findings);
+    Json(NodeHealth { not_ready, nodes, tasks, problems, warnings, findings, saga_queues })
 }

@@ -93,6 +93,7 @@ pub(crate) async fn make(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
     let users = user_ids(&write, &link_users)?;
     check_usable(&write).await?;
     if for_test {
+        users.iter().try_for_each(|user| write.app.check_user_fits(&write.variable, user))?;
         return Ok(prepare_links(write, users, None));
     }
 

@@ -47,6 +47,8 @@ kinds! {
     DRAW("draw", "draws", Critical)
     REFUSED_EVENTS("refused_events", "events", Warning)
     STUCK_SAGAS("stuck_sagas", "sagas", Warning)
+    SAGA_TIMEOUTS("saga_timeouts", "sagas", Critical)
+    SAGA_FILE("saga_file", "sagas", Warning)
     DEAD_LETTERS("dead_letters", "dead_letters", Warning)
     FAILED_CHECK("failed_check", "checks", Warning)
     UNCHECKED("unchecked", "server", Warning)

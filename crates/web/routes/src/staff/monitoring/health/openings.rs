@@ -77,7 +77,7 @@ fn cause_of(check: &CampaignCheck) -> &str {
         CheckName::Database => "the ledger's database responds slowly",
         CheckName::Withheld => "stock is withheld since a restore. See `dibs take-over show`",
         CheckName::Login => {
-            "no valid token has arrived since the start. Sign in on the event page. If this stays, the node has the wrong JWT key or secret"
+            "no valid token has arrived since the start, or since an invalid one. Sign in on the event page. If this stays, the node has the wrong JWT key or secret"
         }
         CheckName::SignIn => "the event page cannot send customers to your login. Set sign_in_page (docs/event-page.md)",
         CheckName::Nodes => "only one node runs",

@@ -8,29 +8,26 @@ use dibs_api::{
     campaigns::{Campaign, CampaignState},
     health::Finding,
     operations::RefusedCoupons,
-    sagas::{Saga, SagaPage, SagaSelection},
 };
 use dibs_flow::now;
+use dibs_http::{LoginHealth, UserSource};
 use dibs_model::Setting;
 
 use super::{
     kind::{self, Kind, unchecked},
-    openings, table_rows,
+    openings, sagas, table_rows,
 };
 use crate::{
     RouteState,
     staff::{
-        messaging::{dead_letters, refused_events, sagas},
+        messaging::{dead_letters, refused_events},
         monitoring::ledger,
         reports::overview::read_current,
         running::intake,
     },
     view::with_note,
-    wire::{extract::Query, problem::Problem},
+    wire::problem::Problem,
 };
-
-/// Maximum number of stuck sagas that their finding names.
-const NAMED_SAGAS: usize = 10;
 
 type Messages = Result<Vec<String>, Problem>;
 
@@ -58,17 +55,11 @@ pub(super) async fn run(app: &Arc<RouteState>, may_operate: bool) -> Vec<Finding
     add(kind::QUEUE, Ok(campaigns.iter().filter_map(check_queue).collect()));
     add(kind::INTAKE, Ok(check_intake(app).await));
     add(kind::DRAW, Ok(check_draws(app)));
+    add(kind::CHECK_WARNING, Ok(Vec::from_iter(check_signatures(app))));
 
     if may_operate && has_database {
         add(kind::REFUSED_EVENTS, check_events(app).await);
     }
-
-    // If the sagas cannot be read, skip their second check, so that only one finding reports it.
-    let stuck = check_stuck_sagas(app).await;
-    if stuck.is_ok() {
-        add(kind::OVERDUE_SAGAS, check_overdue_sagas(app).await);
-    }
-    add(kind::STUCK_SAGAS, stuck);
 
     if may_operate {
         add(kind::DEAD_LETTERS, check_dead_letters(app).await);
@@ -79,6 +70,7 @@ pub(super) async fn run(app: &Arc<RouteState>, may_operate: bool) -> Vec<Finding
         );
     }
 
+    findings.extend(sagas::check(app).await);
     if has_database {
         findings.extend(openings::check(app, &campaigns).await);
         findings.extend(table_rows::check(app, &campaigns).await);
@@ -140,38 +132,19 @@ fn check_draws(app: &RouteState) -> Vec<String> {
     ids.iter().map(|id| format!("A draw waits for its seed. See `dibs campaign draw {id}`")).collect()
 }
 
+/// Only a warning, because everybody can send such a token.
+fn check_signatures(app: &RouteState) -> Option<String> {
+    let UserSource::Jwt(verifier) = &app.users else { return None };
+    let message = "The login is untested, because the latest JWT had an invalid signature. Sign in on the event page. If this stays, \
+                   the node has the wrong JWT key or secret";
+    (verifier.health() == LoginHealth::Unverified).then(|| message.to_owned())
+}
+
 async fn check_events(app: &Arc<RouteState>) -> Messages {
     let causes = refused_events::list(State(app.clone())).await?.0.causes.into_iter();
     Ok(causes
         .map(|cause| format!("Events that their receiver rejects: {} ({})", cause.count, cause.reason))
         .collect())
-}
-
-async fn check_stuck_sagas(app: &Arc<RouteState>) -> Messages {
-    let stuck = SagaSelection {
-        state: Some("needs_attention".into()),
-        limit: Some(NAMED_SAGAS),
-        ..SagaSelection::default()
-    };
-    let SagaPage { matching: count, sagas, .. } = sagas::list(State(app.clone()), Query(stuck)).await?.0;
-
-    let describe = |saga: &Saga| {
-        let step = saga.step.as_deref().unwrap_or_default();
-        let error = saga.describe_error().unwrap_or_default();
-        format!(". {} at {step} ({error:.200})", saga.id)
-    };
-    let first: String = sagas.iter().map(describe).collect();
-    let message = format!("Stuck sagas: {count}. See `dibs saga list --state needs_attention`{first}");
-    Ok(Vec::from_iter((count > 0).then_some(message)))
-}
-
-async fn check_overdue_sagas(app: &RouteState) -> Messages {
-    let Some(sagas) = &app.host.sagas else { return Ok(Vec::new()) };
-    let counts = sagas.count_overdue().await.map_err(Problem::unavailable)?;
-    let describe = |(saga, count)| {
-        format!("Sagas that take longer than expected: {count}. See `dibs saga list --saga {saga}`")
-    };
-    Ok(counts.into_iter().filter(|(_, count)| *count > 0).map(describe).collect())
 }
 
 async fn check_dead_letters(app: &RouteState) -> Messages {

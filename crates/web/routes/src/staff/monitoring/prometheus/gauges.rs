@@ -63,6 +63,7 @@ impl RouteState {
         self.render_security(&mut text);
         self.render_backups(&mut text);
         self.render_tasks(&mut text);
+        text += &self.host.machine.broker_metrics();
 
         let name = "dibs_kafka_requests_total";
         let requests = dibs_client::requests_sent();

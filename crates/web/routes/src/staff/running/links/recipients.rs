@@ -98,6 +98,7 @@ impl Recipients {
                     return Err(no_effect(why).field("state"));
                 }
                 Ok(user) => {
+                    app.check_user_fits(campaign, &user).map_err(|problem| at_row(problem, &customer))?;
                     seen.insert(user.clone());
                     recipients.holders.push(app.holder_hashes(campaign, &user));
                     // The row has come this far, so any doubt was overridden. The response lists such rows.
@@ -125,6 +126,15 @@ impl Recipients {
         }
         settings.add_link_holders(&self.holders).map(|()| true)
     }
+}
+
+/// Adds the row to a problem that rejects the whole list.
+fn at_row(problem: Problem, customer: &Customer<'_>) -> Problem {
+    problem.with(|members| {
+        members.detail = members.detail.take().map(|detail| format!("line {}: {detail}", customer.line));
+        members.line = Some(customer.line);
+        members.cell = Some(customer.id.into());
+    })
 }
 
 /// The reasons against a row that a caller can override.

@@ -1,0 +1,52 @@
+//! A busy service costs nobody a coupon, and an ignored saga file is reported.
+
+use serde_json::json;
+
+use super::shop::{Shop, documented_definition};
+use crate::{alerts::expect_finding, cli::stdout, server::run_dibs};
+
+const PAYMENTS: &str = "payments.commands";
+
+#[test]
+fn a_queue_that_outlasts_all_attempts_times_out_no_command() {
+    let shop = Shop::start(&documented_definition("saga.md"));
+    let campaign = json!({"id": "mug", "stock": 40, "data": {"saga": "fulfil"}});
+    shop.api.post("/v1/campaigns", &campaign).expect_status(201);
+    // In one batch, so that the commands of each partition of the sagas leave together.
+    let claims = Vec::from_iter((0..40).map(|user| json!({"campaign": "mug", "claim": {"user": user}})));
+    shop.api.post("/v1/claims", &json!({ "claims": claims })).expect_status(200);
+    shop.settle();
+
+    let commands = shop.commands(PAYMENTS);
+    for (index, command) in commands.iter().enumerate() {
+        shop.api.advance(20);
+        shop.reply_paid(command);
+        if index == 29 {
+            let status = stdout(&run_dibs(&["status", "--url", &shop.server.url()]));
+            assert!(
+                status.contains("COMMAND_TOPIC") && status.contains("Nothing needs attention"),
+                "{status}"
+            );
+        }
+    }
+
+    shop.settle();
+    assert_eq!(shop.commands(PAYMENTS).len(), 40);
+    let health = shop.api.get("/v1/health?findings=true").expect_status(200);
+    assert_eq!(health["saga_queues"][0]["topic"], "shipping.commands");
+    assert_eq!(health["saga_queues"][0]["commands"], 40);
+}
+
+#[test]
+fn a_file_that_new_sagas_do_not_follow_is_reported() {
+    let with = |version: u32, timeout: &str| {
+        documented_definition("saga.md")
+            .replace("version = 1", &format!("version = {version}"))
+            .replace("2h", timeout)
+    };
+    let mut shop = Shop::start(&with(2, "2h"));
+    for (file, is_ignored) in [(with(1, "2h"), true), (with(2, "3h"), true), (with(3, "3h"), false)] {
+        shop = shop.crash_and_restart(&file);
+        expect_finding(&shop.server, "saga_file", is_ignored);
+    }
+}
