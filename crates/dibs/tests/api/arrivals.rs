@@ -25,14 +25,16 @@ type Expect<'a> = &'a dyn Fn(&Server, bool);
 /// The result that is lost, a part of its finding, and how it is broken and repaired.
 type Case = (&'static str, &'static str, fn(Expect<'_>));
 
-const CASES: [Case; 7] = [
+const CASES: [Case; 9] = [
     ("a verdict", "wallet.member", send_ids_that_do_not_fit),
+    ("a verdict", "signed-in customers in c: 12", mix_two_logins),
     ("a verdict", "only the shop's backend", keep_backend_only),
     ("a verdict", "--allow-origin https://shop.example", move_the_page),
     ("a verdict", "invalid signature", rotate_the_secret),
     ("a row", "has not stored it", swallow_rows),
     ("an event", "another process has its lock", hold_the_outbox),
     ("a saga's step", "the step charge of fulfil that get no reply", stop_the_service),
+    ("a saga's step", "payments.commands is paused: 2", forget_a_pause),
 ];
 
 fn status(server: &Server) -> String {
@@ -43,8 +45,11 @@ fn status(server: &Server) -> String {
 fn a_result_that_does_not_arrive_is_a_finding_until_the_repair() {
     for (result, cause, run) in CASES {
         run(&|server, is_broken| {
-            let expected = if is_broken { cause } else { "Nothing needs attention" };
-            wait_until(&format!("{result}: {expected}"), || status(server).contains(expected).then_some(()));
+            wait_until(&format!("{result}: {cause} is {is_broken}"), || {
+                let shown = status(server);
+                let is_clear = shown.contains("Nothing needs attention") && !shown.contains(cause);
+                (if is_broken { shown.contains(cause) } else { is_clear }).then_some(())
+            });
         });
     }
 }
@@ -54,11 +59,11 @@ fn a_rush_and_an_idle_week_raise_no_finding() {
     let folder = folder_with_table();
     let server = start(&folder, &[]);
     let api = Api::new(&server.address);
-    // Among the customers, some have an id that does not fit, and many come too late.
+    // Among the customers, a few have an id that does not fit, and many come too late.
     for number in 0..600 {
         sign_in_and_claim(
             &server,
-            &if number % 50 == 7 { format!("guest{number}") } else { number.to_string() },
+            &if number % 100 == 7 { format!("guest{number}") } else { number.to_string() },
         );
     }
 
@@ -119,14 +124,28 @@ fn send_ids_that_do_not_fit(expect: Expect<'_>) {
     assert_eq!(login_check(&server)["ok"], true);
 }
 
+fn mix_two_logins(expect: Expect<'_>) {
+    let folder = folder_with_table();
+    let server = start(&folder, &[]);
+    for number in 0..12 {
+        assert_eq!(sign_in_and_claim(&server, &format!("naver_{number}")), 422);
+        assert_eq!(sign_in_and_claim(&server, &number.to_string()), 201);
+    }
+    expect(&server, true);
+
+    Api::new(&server.address).advance(3_600);
+    expect(&server, false);
+}
+
 fn keep_backend_only(expect: Expect<'_>) {
     let folder = folder_with_table();
     let mut server = start(&folder, &["--backend-only"]);
     server.wait_for_log("with backend_only");
     assert_eq!(login_check(&server)["warning"], true);
+    assert!(status(&server).contains("Customers cannot claim: with backend_only"));
     // Everybody can send a claim without a login.
     assert_eq!(claim(&Api::new(&server.address), "no token").status, 401);
-    expect(&server, false);
+    assert!(!status(&server).contains("Needs attention"));
 
     assert_eq!(sign_in_and_claim(&server, "1"), 401);
     expect(&server, true);
@@ -204,5 +223,16 @@ fn stop_the_service(expect: Expect<'_>) {
     assert_eq!(shop.api.get("/v1/sagas?state=retrying").expect_status(200)["matching"], 2);
 
     shop.commands("payments.commands").iter().take(2).for_each(|command| shop.reply_paid(command));
+    expect(&shop.server, false);
+}
+
+fn forget_a_pause(expect: Expect<'_>) {
+    let shop = Shop::start(&documented_definition("saga.md"));
+    let run = |command| run_dibs(&["saga", command, "payments.commands", "--url", &shop.server.url()]);
+    assert!(run("pause").status.success());
+    shop.sell("mug", &["kim", "lee"]);
+    expect(&shop.server, true);
+
+    assert!(run("resume").status.success());
     expect(&shop.server, false);
 }

@@ -40,6 +40,8 @@ struct Latest {
     /// Whether any customer has got a verdict since the start.
     has_verdict: bool,
     streaks: BTreeMap<String, Streak>,
+    /// By campaign, the invalid claims of the streaks that were too short to be reported.
+    scattered: BTreeMap<String, Scattered>,
 }
 
 /// The rejections in a campaign since its latest verdict.
@@ -47,13 +49,33 @@ struct Streak {
     /// Hashes of at most [`IN_A_ROW`] user ids.
     customers: BTreeSet<u64>,
     cause: String,
+    /// Whether the latest claim was invalid, so that repeating it cannot help.
+    is_invalid: bool,
+    at: Timestamp,
+}
+
+/// Invalid claims between the verdicts of other customers, as when only one of two logins has ids that fit.
+struct Scattered {
+    claims: usize,
+    cause: String,
     at: Timestamp,
 }
 
 impl Latest {
     fn forget_old_streaks(&mut self) {
         let now = now();
-        self.streaks.retain(|_, streak| now < streak.at.plus_seconds(FORGET_AFTER_SECONDS));
+        let is_recent = |at: Timestamp| now < at.plus_seconds(FORGET_AFTER_SECONDS);
+        self.streaks.retain(|_, streak| is_recent(streak.at));
+        self.scattered.retain(|_, scattered| is_recent(scattered.at));
+    }
+
+    fn end_streak(&mut self, campaign: &str) {
+        let Some(Streak { customers, cause, is_invalid, at }) = self.streaks.remove(campaign) else { return };
+        if is_invalid && customers.len() < IN_A_ROW {
+            let earlier = self.scattered.get(campaign).map_or(0, |scattered| scattered.claims);
+            let claims = earlier + customers.len();
+            self.scattered.insert(campaign.to_owned(), Scattered { claims, cause, at });
+        }
     }
 }
 
@@ -69,8 +91,8 @@ impl Rejections {
         // If the lock is taken, the next verdict does this.
         let Ok(mut latest) = self.latest.try_lock() else { return };
         latest.has_verdict = true;
-        latest.streaks.remove(campaign);
         latest.forget_old_streaks();
+        latest.end_streak(campaign);
         self.is_clear.store(latest.streaks.is_empty(), Ordering::Relaxed);
     }
 
@@ -84,7 +106,8 @@ impl Rejections {
         if customers.len() < IN_A_ROW {
             customers.insert(self.hasher.hash_one(user));
         }
-        latest.streaks.insert(campaign.to_owned(), Streak { customers, cause, at: now() });
+        let is_invalid = problem.is(ProblemType::InvalidRequest);
+        latest.streaks.insert(campaign.to_owned(), Streak { customers, cause, is_invalid, at: now() });
     }
 }
 
@@ -113,5 +136,16 @@ impl App {
         let enough = if latest.has_verdict { IN_A_ROW } else { 1 };
         let streaks = latest.streaks.iter().filter(|(_, streak)| streak.customers.len() >= enough);
         streaks.map(|(campaign, streak)| (campaign.clone(), streak.cause.clone())).collect()
+    }
+
+    /// The campaigns in which many claims are invalid while others get a verdict, each with their number and
+    /// the latest cause.
+    pub fn partly_rejected_campaigns(&self) -> Vec<(String, usize, String)> {
+        let mut latest = self.rejections.latest();
+        latest.forget_old_streaks();
+
+        let many = latest.scattered.iter().filter(|(_, scattered)| scattered.claims >= IN_A_ROW);
+        many.map(|(campaign, scattered)| (campaign.clone(), scattered.claims, scattered.cause.clone()))
+            .collect()
     }
 }

@@ -8,6 +8,7 @@ use dibs_api::{
     health::Finding,
     live::{CampaignCheck, CheckName},
 };
+use dibs_http::READ_ONLY_LOGIN;
 
 use super::kind::{CHECK_WARNING, FAILED_CHECK, unchecked};
 use crate::{RouteState, staff::monitoring::checks, wire::extract::Path};
@@ -67,7 +68,8 @@ pub(super) async fn check(app: &Arc<RouteState>, campaigns: &[Campaign]) -> Vec<
 }
 
 fn needs_line(check: &CampaignCheck) -> bool {
-    let has_own_kind = matches!(check.name, CheckName::Tasks | CheckName::Durability | CheckName::Outbox);
+    let has_own_kind = matches!(check.name, CheckName::Tasks | CheckName::Durability | CheckName::Outbox)
+        || check.value.error.as_deref() == Some(READ_ONLY_LOGIN);
     !has_own_kind && (!check.ok || check.warning)
 }
 

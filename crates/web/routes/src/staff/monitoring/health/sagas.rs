@@ -6,7 +6,7 @@ use axum::extract::State;
 use dibs_api::{
     Time,
     health::{Finding, SagaQueue},
-    sagas::{Saga, SagaPage, SagaSelection},
+    sagas::{PausedTopic, Saga, SagaPage, SagaSelection},
 };
 use dibs_saga::CommandQueue;
 
@@ -27,7 +27,12 @@ pub(super) async fn check(app: &Arc<RouteState>) -> Vec<Finding> {
 }
 
 async fn find(app: &Arc<RouteState>) -> Result<Vec<Finding>, Problem> {
-    let stuck = find_stuck(app).await?;
+    let stuck = SagaSelection {
+        state: Some("needs_attention".into()),
+        limit: Some(NAMED_SAGAS),
+        ..SagaSelection::default()
+    };
+    let stuck = sagas::list(State(app.clone()), Query(stuck)).await?.0;
     let Some(sagas) = &app.host.sagas else { return Ok(Vec::new()) };
     let mut findings = Vec::new();
 
@@ -36,7 +41,12 @@ async fn find(app: &Arc<RouteState>) -> Result<Vec<Finding>, Problem> {
             format!("Sagas that take longer than expected: {count}. See `dibs saga list --saga {saga}`");
         findings.extend((count > 0).then(|| OVERDUE_SAGAS.with(message)));
     }
-    findings.extend(stuck);
+    for PausedTopic { topic, waiting } in &stuck.paused_topics {
+        findings.push(OVERDUE_SAGAS.with(format!(
+            "Sagas that wait because {topic} is paused: {waiting}. Continue with `dibs saga resume {topic}`"
+        )));
+    }
+    findings.extend(describe_stuck(&stuck));
 
     for (topic, queue) in sagas.queues().await.map_err(Problem::unavailable)? {
         for ((saga, step), count) in queue.timed_out {
@@ -52,14 +62,7 @@ async fn find(app: &Arc<RouteState>) -> Result<Vec<Finding>, Problem> {
     Ok(findings)
 }
 
-async fn find_stuck(app: &Arc<RouteState>) -> Result<Option<Finding>, Problem> {
-    let stuck = SagaSelection {
-        state: Some("needs_attention".into()),
-        limit: Some(NAMED_SAGAS),
-        ..SagaSelection::default()
-    };
-    let SagaPage { matching: count, sagas, .. } = sagas::list(State(app.clone()), Query(stuck)).await?.0;
-
+fn describe_stuck(SagaPage { matching: count, sagas, .. }: &SagaPage) -> Option<Finding> {
     let describe = |saga: &Saga| {
         let step = saga.step.as_deref().unwrap_or_default();
         let error = saga.describe_error().unwrap_or_default();
@@ -67,7 +70,7 @@ async fn find_stuck(app: &Arc<RouteState>) -> Result<Option<Finding>, Problem> {
     };
     let first: String = sagas.iter().map(describe).collect();
     let message = format!("Stuck sagas: {count}. See `dibs saga list --state needs_attention`{first}");
-    Ok((count > 0).then(|| STUCK_SAGAS.with(message)))
+    (*count > 0).then(|| STUCK_SAGAS.with(message))
 }
 
 /// The topics in which commands wait. None if the sagas cannot be read, which [`check`] reports.

@@ -10,7 +10,7 @@ use dibs_api::{
     operations::RefusedCoupons,
 };
 use dibs_flow::now;
-use dibs_http::{LoginHealth, UserSource};
+use dibs_http::{LoginHealth, READ_ONLY_LOGIN, UserSource};
 use dibs_model::Setting;
 
 use super::{
@@ -55,7 +55,7 @@ pub(super) async fn run(app: &Arc<RouteState>, may_operate: bool) -> Vec<Finding
     add(kind::QUEUE, Ok(campaigns.iter().filter_map(check_queue).collect()));
     add(kind::INTAKE, Ok(check_intake(app).await));
     add(kind::DRAW, Ok(check_draws(app)));
-    add(kind::CHECK_WARNING, Ok(Vec::from_iter(check_signatures(app))));
+    add(kind::CHECK_WARNING, Ok(check_login(app)));
 
     if may_operate && has_database {
         add(kind::REFUSED_EVENTS, check_events(app).await);
@@ -132,12 +132,23 @@ fn check_draws(app: &RouteState) -> Vec<String> {
     ids.iter().map(|id| format!("A draw waits for its seed. See `dibs campaign draw {id}`")).collect()
 }
 
-/// Only a warning, because everybody can send such a token.
-fn check_signatures(app: &RouteState) -> Option<String> {
-    let UserSource::Jwt(verifier) = &app.users else { return None };
-    let message = "The login is untested, because the latest JWT had an invalid signature. Sign in on the event page. If this stays, \
-                   the node has the wrong JWT key or secret";
-    (verifier.health() == LoginHealth::Unverified).then(|| message.to_owned())
+/// Only warnings: everybody can send an invalid token, and the others may be intended.
+fn check_login(app: &RouteState) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if matches!(&app.users, UserSource::Jwt(verifier) if verifier.health() == LoginHealth::Unverified) {
+        warnings.push(
+            "The login is untested, because the latest JWT had an invalid signature. Sign in on the event page. \
+             If this stays, the node has the wrong JWT key or secret"
+                .to_owned(),
+        );
+    }
+    if app.is_backend_only() && app.users.is_login() {
+        warnings.push(format!("Customers cannot claim: {READ_ONLY_LOGIN}"));
+    }
+    for (campaign, claims, cause) in app.partly_rejected_campaigns() {
+        warnings.push(format!("Invalid claims of signed-in customers in {campaign}: {claims}. {cause}"));
+    }
+    warnings
 }
 
 async fn check_events(app: &Arc<RouteState>) -> Messages {
