@@ -268,7 +268,8 @@ async fn an_idle_relay_leaves_a_read_only_server() {
          SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'TABLE_'",
         "ALTER ROLE TABLE_ RESET default_transaction_read_only",
     ];
-    checks::rights::leave_a_read_only_server(&postgres(), "GRANT ALL ON TABLE_ TO TABLE_", switch).await;
+    let admin = Database { url: postgres().url.replace("dibs@", "postgres@"), ..postgres() };
+    checks::rights::leave_a_read_only_server(&admin, "GRANT ALL ON TABLE_ TO TABLE_", switch).await;
 }
 
 #[tokio::test]
