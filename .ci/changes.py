@@ -12,7 +12,7 @@ CRATES = {
     "flow presses health": "demo crash databases failover crash-long stall cluster-faults fresh-seeds",
     "coupon keys audit beacon": "demo docs console examples",
     "ledger sql conformance": "databases crash ledger-faults relay-faults",
-    "relay": "databases docs examples relay-faults",
+    "relay": "databases docs examples whole-shop relay-faults",
     "reconcile backup dead-letters trace outbound setting-file": "databases docs",
     "takeover clock": "databases crash ledger-faults fresh-seeds",
     "erasure": "databases docs cluster-erasure",
@@ -22,8 +22,9 @@ CRATES = {
     "broker certificate": "broker-crash kafka-client broker-crash-long kafka-clients fresh-seeds fuzz",
     "client cluster": "databases failover database-failover database-faults mariadb-faults"
     " cluster-faults cluster-migration client-failover truncation apache-kafka",
-    "saga": "docs kafka-clients fresh-seeds",
+    "saga": "docs whole-shop kafka-clients fresh-seeds",
     "server dibs": "reference databases java crash docs failover cluster-migration deploy containers packages",
+    "server dibs client sql outbound dead-letters reconcile": "whole-shop",
     "api http routes server dibs": "released-clients",
     # The formats that old and new nodes share.
     "model decide ledger cluster": "upgrade mariadb-upgrade rollback",
@@ -50,6 +51,7 @@ PATHS = {
     "Cargo.lock deny.toml": f"{RUST} licences databases advisories macos",
     "deploy/*": "tests alerts gateway event-page deploy containers kubernetes packages",
     "examples/*": "tests examples",
+    "examples/whole-shop/*": "format clippy whole-shop",
     "clients/*": "tests java examples",
     "fuzz/*": "fuzz",
     "browser-tests/console/*": "console event-page pictures site",

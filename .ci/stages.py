@@ -115,7 +115,7 @@ STAGES = (
     # The tests that compare a page of the manual with the program.
     Stage(
         "page-tests",
-        "cargo test --workspace --locked --test api -- the_docs sagas::accounts sagas::starts",
+        "cargo test --workspace --locked --test api -- the_docs arrivals sagas::accounts sagas::queues sagas::starts",
         30 * MINUTE,
         part_of="tests",
     ),
@@ -134,6 +134,7 @@ STAGES = (
         *DATABASES,
         is_background=True,
     ),
+    debug_suite("whole-shop", "examples/whole-shop/check", 20, *DATABASES),
     debug_suite("kafka-client", f"{SHORT_JVM} interop/run java spring-intake", 15, "java", "maven"),
     Stage(
         "databases",

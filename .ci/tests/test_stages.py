@@ -57,6 +57,7 @@ def test_no_page_selects_all_rust_tests():
 
 def test_a_page_selects_the_rust_tests_that_read_it():
     (command,) = [stage.command for stage in STAGES if stage.name == "page-tests"]
+    modules = [word.split("::")[-1] for word in command.split()]
     readers = 0
     for source in ROOT.glob("crates/**/*.rs"):
         for page in re.findall(r'"(?:(?:\.\./)+docs/)?([\w./-]+\.md)"', source.read_text()):
@@ -64,5 +65,5 @@ def test_a_page_selects_the_rust_tests_that_read_it():
                 readers += 1
                 stage = "databases" if "servers" in source.parts else "page-tests"
                 assert stage in stages_for(f"docs/{page}"), f"{source} reads {page}"
-                assert stage == "databases" or "the_docs" in source.read_text() or f"::{source.stem}" in command, source
+                assert stage == "databases" or "the_docs" in source.read_text() or source.stem in modules, source
     assert readers > 0

@@ -79,6 +79,7 @@ nav:
       - testing.md
       - Examples:
           - examples/README.md
+          - examples/whole-shop/README.md
           - examples/spring-boot/README.md
           - examples/node/README.md
           - examples/go/README.md
