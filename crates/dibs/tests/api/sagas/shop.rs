@@ -101,6 +101,10 @@ impl Shop {
         grant(&self.api, campaign, "friend", &settings).expect_status(200);
     }
 
+    pub(super) fn create_topic(&self, name: &str) {
+        self.producer.create_topic(name, 1);
+    }
+
     pub(super) fn read(&self, topic: &str, mut each: impl FnMut(&TopicPartition, &Record<'_>)) {
         let Producer { cluster, runtime } = &self.producer;
         runtime.block_on(async {

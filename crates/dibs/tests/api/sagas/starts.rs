@@ -1,5 +1,9 @@
 //! Which coupons start a saga.
 
+use dibs_client::{
+    TopicPartition,
+    batch::{BatchBuilder, Header},
+};
 use serde_json::Value;
 
 use super::{
@@ -59,6 +63,34 @@ fn a_late_event_starts_no_saga_for_a_cancelled_coupon_and_reports_a_replaced_one
     let status = run_dibs(&["status", "--url", &shop.server.url()]);
     assert_eq!(status.status.code(), Some(1), "{status:?}");
     assert!(stdout(&status).contains("dibs.ReplacedCoupon"), "{status:?}");
+}
+
+#[test]
+fn an_event_with_a_known_id_and_another_value_is_dead_lettered() {
+    let topic = "outbox.event.order";
+    let shop = Shop::start(&read_repository_file("examples/whole-shop/sagas.toml"));
+    shop.create_topic(topic);
+    let send = |events: &[(&str, &str)]| {
+        let mut batch = BatchBuilder::new();
+        for (id, value) in events {
+            let headers = [("ce_id", *id), ("ce_type", "placed")];
+            let headers = headers.map(|(name, value)| Header { name, value: Some(value.as_bytes()) });
+            batch.push_with(None, Some(value.as_bytes()), &headers);
+        }
+        shop.write(&TopicPartition::new(topic, 0), batch.finish(dibs_flow::real_now().0));
+        shop.settle();
+    };
+
+    // Two outboxes both count from 1. The first one also repeats its events.
+    send(&[("1", r#"{"app":1,"n":1}"#), ("1", r#"{"web":1}"#), ("2", r#"{"app":2}"#), ("2", r#"{"app":2}"#)]);
+    send(&[("1", r#"{"n": 1, "app": 1}"#), ("2", r#"{"web":2}"#)]);
+
+    let mut letters = Vec::new();
+    shop.read(&format!("{topic}-dlt"), |_, record| letters.push(value(record).to_string()));
+    assert_eq!(letters, [r#"{"web":1}"#, r#"{"web":2}"#]);
+    assert_eq!(shop.api.get("/v1/sagas").expect_status(200)["matching"], 2);
+    let status = run_dibs(&["status", "--url", &shop.server.url()]);
+    assert!(stdout(&status).contains("dibs.ReusedEventId"), "{status:?}");
 }
 
 #[test]

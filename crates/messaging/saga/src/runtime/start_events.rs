@@ -13,7 +13,10 @@ use super::{
     coupons::{Coupon, CouponState, ReadCoupons},
     node::Node,
 };
-use crate::{Definition, LogRecord, MAX_INPUT, StartEvent, check_id, definition::ISSUED, reply::has_mark};
+use crate::{
+    Definition, LogRecord, MAX_INPUT, StartEvent, check_id, definition::ISSUED, reply::has_mark,
+    stored::StoredSaga,
+};
 
 /// Size at which a batch of dead letters is full.
 const BATCH_BYTES: usize = 256 * 1024;
@@ -28,7 +31,8 @@ pub(crate) struct StartRules {
 /// What some events lead to.
 #[derive(Default)]
 pub(crate) struct Starts {
-    pub(crate) records: Vec<LogRecord>,
+    /// Each with the offset of its event.
+    pub(crate) records: Vec<(u64, LogRecord)>,
     /// The events that should start a saga, and cannot.
     pub(crate) dead_letters: Vec<BatchBuilder>,
 }
@@ -75,7 +79,9 @@ impl StartRules {
 
             let id = saga_id(name, partition, event);
             match coupon {
-                None | Some(CouponState::NotCancelled) => starts.records.push(start_record(name, &id, event)),
+                None | Some(CouponState::NotCancelled) => {
+                    starts.records.push((event.offset, start_record(name, &id, event)))
+                }
                 // The coupon was replaced, and this saga does not start for replacements. So neither the old
                 // nor the new coupon would start it, and the customer would keep the new one without paying.
                 // An operator must decide.
@@ -153,6 +159,46 @@ impl Starts {
         };
         self.dead_letters.last_mut().expect("was added above").push_dead_letter(event, &failure);
     }
+}
+
+/// Dead-letters the events whose saga has another input, because an earlier event had the same id. `started`
+/// has the offset and the saga's id of each start.
+///
+/// Call it once the node has applied these starts. Only the log knows which of two events came first.
+pub(crate) fn find_reused_ids(
+    node: &Node,
+    fetched: &FetchedBatches,
+    started: &[(u64, String)],
+) -> Result<Vec<BatchBuilder>, ClientError> {
+    let mut found = Starts::default();
+    let mut started = started.iter().peekable();
+    fetched.for_each(|_, event| {
+        let mut reused = None;
+        while let Some((_, id)) = started.next_if(|(offset, _)| *offset == event.offset) {
+            reused = reused.or(has_other_input(node, id, event.value.unwrap_or_default()).then_some(id));
+        }
+
+        if let Some(id) = reused {
+            let message = format!(
+                "an earlier event with the same id and another value has started the saga {id}. Start this one with \
+                 `dibs saga start` and another key. Then drop this record, and give your events unique ids"
+            );
+            found.add_dead_letter(&fetched.partition, event, "dibs.ReusedEventId", &message);
+        }
+        ControlFlow::Continue(())
+    })?;
+    Ok(found.dead_letters)
+}
+
+fn has_other_input(node: &Node, id: &str, value: &[u8]) -> bool {
+    let replica = node.partitions[node.partition_of(id)].read();
+    let Some(row) = replica.machine.table.find(id) else { return false };
+    let saga = StoredSaga(replica.machine.table.get(row));
+    let input = saga.input(&replica.machine.versions[usize::from(saga.header().definition)].dictionary);
+
+    // A sender that repeats an event may format its JSON in another way.
+    let parse = |json| serde_json::from_slice::<Value>(json).ok();
+    input != value.trim_ascii() && parse(&input) != parse(value)
 }
 
 /// Whether a start includes the campaign of an event, and the origin of its coupon.

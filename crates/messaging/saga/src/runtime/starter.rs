@@ -3,8 +3,8 @@
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use dibs_client::{
-    ClientError, Cluster, Fetcher, FetcherConfig, Isolation, OffsetReset, OffsetSpec, Properties,
-    TopicPartition, batch::BatchBuilder,
+    ClientError, Cluster, FetchedBatches, Fetcher, FetcherConfig, Isolation, OffsetReset, OffsetSpec,
+    Properties, TopicPartition, batch::BatchBuilder,
 };
 use dibs_health::{Task, TaskKind};
 use tokio::{sync::mpsc, time::sleep};
@@ -13,7 +13,7 @@ use super::{
     log_writer::PendingOffset,
     node::{Node, Positions},
     now,
-    start_events::{StartRules, Starts},
+    start_events::{StartRules, Starts, find_reused_ids},
 };
 use crate::Definition;
 
@@ -95,7 +95,7 @@ async fn run(
     let (written, pending) = mpsc::channel(MAX_PENDING);
     tokio::select! {
         ended = read_events(node, rules, fetcher, written, task) => ended,
-        ended = confirm(pending, positions, task) => ended,
+        ended = confirm(node, pending, positions, task) => ended,
     }
 }
 
@@ -114,8 +114,14 @@ async fn find_offset(
     Ok(find(since).await?.or(end).unwrap_or(0))
 }
 
-/// A partition, its next position, and the starts that must be in the log before.
-type Pending = (TopicPartition, i64, Vec<PendingOffset>);
+/// Events whose starts are being written. The position passes them afterwards.
+struct Pending {
+    fetched: FetchedBatches,
+    /// The offset of the event and the id of the saga, for each start.
+    started: Vec<(u64, String)>,
+    /// The partition of the sagas and the offset there, for each start.
+    appended: Vec<(usize, PendingOffset)>,
+}
 
 async fn read_events(
     node: &Node,
@@ -131,27 +137,36 @@ async fn read_events(
         if !dead_letters.is_empty() {
             write_dead_letters(&node.cluster, &fetched.partition, dead_letters).await?;
         }
-        let mut appended = Vec::new();
-        for record in records {
-            let partition = node.partition_of(std::str::from_utf8(&record.key).unwrap_or_default());
-            appended.push(node.writer.push(partition, record).await);
+
+        let mut pending = Pending { fetched, started: Vec::new(), appended: Vec::new() };
+        for (offset, record) in records {
+            let id = String::from_utf8_lossy(&record.key).into_owned();
+            let partition = node.partition_of(&id);
+            pending.appended.push((partition, node.writer.push(partition, record).await));
+            pending.started.push((offset, id));
         }
         // Fails only if `confirm` has ended, which also ends this function.
-        let _ = written.send((fetched.partition.clone(), fetched.next, appended)).await;
+        let _ = written.send(pending).await;
     }
 }
 
 async fn confirm(
+    node: &Node,
     mut pending: mpsc::Receiver<Pending>,
     positions: &Positions,
     task: &Task,
 ) -> Result<Infallible, ClientError> {
     loop {
-        let (partition, next, starts) = pending.recv().await.expect("the sender lives as long");
-        for offset in starts {
-            offset.offset().await?;
+        let Pending { fetched, started, appended } = pending.recv().await.expect("the sender lives as long");
+        for (partition, offset) in appended {
+            node.reach(&[(partition, offset.offset().await? + 1)]).await;
         }
-        positions.lock().insert(partition, next);
+
+        let reused = find_reused_ids(node, &fetched, &started)?;
+        if !reused.is_empty() {
+            write_dead_letters(&node.cluster, &fetched.partition, reused).await?;
+        }
+        positions.lock().insert(fetched.partition, fetched.next);
         task.progress();
     }
 }
