@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    io::ErrorKind,
     os::unix::fs::{MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
     sync::Arc,
@@ -200,11 +201,21 @@ pub fn is_in_use(folder: &Path) -> bool {
 ///
 /// Turns a backup into a live data directory. Commands that only read use [`open_to_read`].
 pub fn open_existing(folder: &Path) -> anyhow::Result<Arc<Store>> {
-    dibs_backup::prepare_folder(folder)?;
-    if !folder.join(TOPICS_FILE).is_file() {
-        return Err(missing(folder, TOPICS_FILE));
-    }
+    check_existing(folder)?;
     with_claims(folder, open(folder, BTreeMap::new())?)
+}
+
+/// Finishes an interrupted backup into a folder. Then fails unless the folder has a log.
+pub fn check_existing(folder: &Path) -> anyhow::Result<()> {
+    dibs_backup::prepare_folder(folder)?;
+    match std::fs::metadata(folder.join(TOPICS_FILE)) {
+        Ok(_) => Ok(()),
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            Err(missing(folder, TOPICS_FILE))
+        }
+        // For example, NFS lets even root read only what everybody may read.
+        Err(error) => Err(error).with_context(|| format!("cannot read {}", folder.display())),
+    }
 }
 
 /// Like [`open_existing`], but leaves a backup unchanged, and returns its view too. Later backups may arrive

@@ -19,7 +19,7 @@ use std::{
 
 use anyhow::{Context, anyhow, bail, ensure};
 use dibs_backup::{BackupError, Known, RestorePoint, Source, Step, Target, Writer};
-use dibs_log::folder::{SECRET_FILE, TOPICS_FILE};
+use dibs_log::folder::SECRET_FILE;
 
 use super::{
     config_file::ConfigFile,
@@ -74,7 +74,7 @@ pub(crate) fn back_up(command: &BackupCommand) -> anyhow::Result<()> {
     raise_open_file_limit();
     let Some(to) = &command.to else { return read::verify(&command.verify, &command.data, &command.secret) };
 
-    check_data_folder(&command.data)?;
+    dibs_server::data::check_existing(&command.data)?;
     if let Some(ledger) = command.ledger.as_ref().filter(|ledger| !ledger.is_file()) {
         bail!("there is no SQLite ledger {}", ledger.display());
     }
@@ -104,17 +104,6 @@ fn explain_mismatch(error: anyhow::Error, command: &BackupCommand) -> anyhow::Er
         command.data.display(),
         delete_checkpoint.unwrap_or_default()
     )
-}
-
-fn check_data_folder(folder: &Path) -> anyhow::Result<()> {
-    dibs_backup::prepare_folder(folder)?;
-    let name = TOPICS_FILE;
-    ensure!(
-        folder.join(name).is_file(),
-        "{} is not a Dibs data directory: {name} is missing",
-        folder.display()
-    );
-    Ok(())
 }
 
 /// A running `dibs backup`.

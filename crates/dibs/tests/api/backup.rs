@@ -309,6 +309,24 @@ fn two_copies_run_at_the_same_time() {
 }
 
 #[test]
+fn a_folder_that_cannot_be_read_is_not_called_empty() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().to_str().unwrap();
+    let complaints = || {
+        [["backup", "--verify", path], ["audit", "--data", path]]
+            .map(|command| String::from_utf8(run_dibs(&command).stderr).unwrap())
+    };
+    assert!(complaints().iter().all(|text| text.contains("is not a Dibs data directory")));
+
+    // Unlike a missing permission, a link to itself also stops root.
+    let file = folder.path().join(dibs_log::folder::TOPICS_FILE);
+    std::os::unix::fs::symlink(&file, &file).unwrap();
+    for text in complaints() {
+        assert!(text.contains("cannot read") && text.contains("symbolic links"), "{text}");
+    }
+}
+
+#[test]
 fn a_backup_does_not_replace_what_is_no_file() {
     let (server, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
     let socket = folder.path().join("socket");

@@ -12,7 +12,7 @@ use dibs_flow::CLAIMS_TOPIC;
 use dibs_log::folder::LEDGER_FILE;
 use dibs_server::{data, memory};
 
-use super::{BUFFER_BYTES, check_data_folder, time};
+use super::{BUFFER_BYTES, time};
 use crate::cli::{
     audit::audit_scratch, config_file::ConfigFile, outcome::Refused, process::raise_open_file_limit,
     secret::InstallationSecret,
@@ -124,7 +124,7 @@ pub(super) fn verify(copies: &[PathBuf], data: &Path, secret: &InstallationSecre
     let mut target = Target::open(scratch.path())?;
     let point = match copies {
         [folder] if folder.is_dir() => {
-            check_data_folder(folder)?;
+            data::check_existing(folder)?;
             Source::new(folder, None, Known::default()).round(&mut |step| target.apply(step))?
         }
         files if files.iter().any(|file| file.is_dir()) => bail!("--verify takes one folder, or files"),
