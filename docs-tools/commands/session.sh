@@ -20,16 +20,25 @@ database() (
   "$REPOSITORY/interop/database" "$@"
 )
 
-# Stands in for systemd. It runs the installed unit of Dibs with its user, variables and capabilities.
-systemctl() { # enable --now | start | stop | restart | reload | daemon-reload
-  case $1 in
-  enable | start) start_unit ;;
-  stop) stop_unit ;;
-  restart) stop_unit && start_unit ;;
-  reload) kill -HUP "$unit_pid" ;;
-  daemon-reload) ;;
+# Stands in for systemd. It runs the installed units of Dibs with their users, variables and capabilities.
+# As with Type=exec, a start returns before the server is ready.
+systemctl() { # (enable --now | start | stop | restart | reload) UNIT | daemon-reload
+  case "$1 ${*: -1}" in
+  "enable dibs" | "start dibs") start_unit ;;
+  "stop dibs") stop_unit ;;
+  "restart dibs") stop_unit && start_unit ;;
+  "reload dibs") kill -HUP "$unit_pid" ;;
+  "start dibs-backup") run_backup_unit ;;
+  "enable dibs-backup.timer") test -f /etc/systemd/system/dibs-backup.timer ;;
+  "daemon-reload "*) ;;
   *) return 1 ;;
   esac
+}
+
+run_backup_unit() {
+  # shellcheck disable=SC2046 # the setting is a list of words
+  env -i PATH=/usr/local/bin:/usr/bin /usr/sbin/runuser -u "$(unit_setting User dibs-backup)" -- \
+    $(unit_setting ExecStart dibs-backup) >~/backup.log 2>&1
 }
 
 start_unit() {
@@ -42,7 +51,10 @@ start_unit() {
   env -i $(cat "$(unit_setting EnvironmentFile)") setpriv --reuid "$user" --regid "$user" --init-groups \
     --inh-caps "$capabilities" --ambient-caps "$capabilities" $(unit_setting ExecStart) >~/unit.log 2>&1 &
   unit_pid=$!
+}
 
+# Waits as a reader does between two steps. Prints the log, and fails, if the server has ended.
+wait_for_unit() {
   until curl -f -o /dev/null http://127.0.0.1:8080/readyz 2>/dev/null; do
     kill -0 "$unit_pid" || { cat ~/unit.log && return 1; }
     sleep 0.1
@@ -53,8 +65,8 @@ stop_unit() {
   if kill "$unit_pid" 2>/dev/null; then wait "$unit_pid"; fi
 }
 
-unit_setting() { # NAME
-  cat /etc/systemd/system/dibs.service{,.d/*.conf} 2>/dev/null | sed -n "s/^$1=-\?//p" | tail -1
+unit_setting() { # NAME [UNIT]
+  cat "/etc/systemd/system/${2:-dibs}.service"{,.d/*.conf} 2>/dev/null | sed -n "s/^$1=-\?//p" | tail -1
 }
 
 # Stands in for certbot. It makes a self-signed certificate that this session trusts, and runs the hook.

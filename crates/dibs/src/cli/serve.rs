@@ -77,7 +77,7 @@ pub(crate) fn run(command: &ServeCommand) -> anyhow::Result<()> {
     server.run()
 }
 
-/// Prints the settings with their defaults. Then fails if a server could not start with them.
+/// Prints the settings with their defaults. Then fails if one is invalid, or strict mode rejects it.
 fn print_config(command: &ServeCommand) -> anyhow::Result<()> {
     let settings = command.source.read().context(InvalidConfig)?;
     print!("{}", settings.clone().with_defaults().to_toml()?);
