@@ -857,7 +857,7 @@ await test('a claim that gets no verdict is shown, and can be repeated', async (
   await page.route('**/claims', (route) => route.fulfill({ status: 422, json: problem }), { times: 1 });
   await press(page);
   await state(page, 'rejected');
-  await press(page, 'Try again');
+  await press(page, '다시 받기');
   await state(page, 'won');
   await page.finish();
 });
