@@ -348,7 +348,7 @@ await test('the editor asks for each field that the coupon table needs, and a co
   await fill(page, { [POLICY]: 16 });
   await press(page, '게시하기');
   // It concerns all values together, and appears at the first one.
-  await refusedAt(page, BRAND, '발급된 쿠폰이 이미 있습니다');
+  await refusedAt(page, BRAND, '이 이벤트의 수량은 여기에 더해집니다');
   await inspect(page, 'editor-table-rows');
   await fill(page, { [POLICY]: 17 });
   await inspect(page, 'editor-table-data');
