@@ -1,8 +1,12 @@
 //! "Nothing needs attention" means that the results arrive. Each case breaks a far end without giving Dibs an
 //! error, and expects a finding that names the cause and ends after the repair.
 
-use std::fs::{self, File};
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+};
 
+use dibs_client::TopicPartition;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -10,6 +14,8 @@ use crate::{
     cli::stdout,
     contract::Api,
     endpoint::{Endpoint, Tls},
+    intake::KAFKA,
+    producer::{Producer, message},
     sagas::shop::{Shop, documented_definition},
     server::{ADMIN_KEY, Server, fixture, run_dibs, wait_until},
     users::{claim, hs256, secret, token, valid_claims},
@@ -71,6 +77,24 @@ fn a_rush_and_an_idle_week_raise_no_finding() {
         api.advance(seconds);
         let shown = status(&server);
         assert!(shown.contains("Nothing needs attention"), "{shown}");
+    }
+}
+
+#[test]
+fn the_lag_of_a_group_includes_a_partition_without_a_commit() {
+    let mut server = Server::start(&KAFKA);
+    let producer = Producer::connect(&server.kafka_address());
+    producer.create_topic("orders", 2);
+    producer.send("orders", ["a", "b", "c", "d", "e", "f"].map(message));
+
+    // Each partition has three records.
+    for (partition, offset, lag) in [(0, 2, 4), (0, 3, 3), (1, 3, 0)] {
+        let offsets = BTreeMap::from([(TopicPartition::new("orders", partition), offset)]);
+        producer.runtime.block_on(producer.cluster.commit("shipping", None, &offsets)).unwrap();
+
+        let expected = format!(r#"dibs_consumer_lag_records{{group="shipping",topic="orders"}} {lag}"#);
+        let metrics = Api::new(&server.address).get("/metrics");
+        assert!(metrics.text().lines().any(|line| line == expected), "{expected}");
     }
 }
 

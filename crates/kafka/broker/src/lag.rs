@@ -1,6 +1,6 @@
 //! The metrics of how far each consumer group is behind.
 
-use std::{cmp::Reverse, fmt::Write, sync::Weak};
+use std::{cmp::Reverse, collections::BTreeMap, fmt::Write, sync::Weak};
 
 use dibs_log::{Marker, batch::Batch};
 
@@ -13,8 +13,7 @@ const SERIES: usize = 1_000;
 #[derive(Clone, Debug, Default)]
 pub struct LagMetrics(pub(crate) Weak<Shared>);
 
-/// The progress of a group in one topic, summed over its partitions. One without a committed offset does not
-/// count, because its consumer may start at the end.
+/// The progress of a group in one topic, summed over all its partitions.
 struct Progress {
     labels: String,
     committed: u64,
@@ -48,7 +47,8 @@ fn read_progress(shared: &Shared) -> Vec<Progress> {
     let mut commits = Vec::new();
     shared.groups.peek(|id, group| {
         for (topic, partitions) in group.offsets.iter() {
-            let offsets = Vec::from_iter(partitions.iter().map(|(number, commit)| (*number, commit.offset)));
+            let offsets =
+                BTreeMap::from_iter(partitions.iter().map(|(number, commit)| (*number, commit.offset)));
             commits.push((id.to_owned(), topic.to_owned(), offsets));
         }
     });
@@ -59,13 +59,12 @@ fn read_progress(shared: &Shared) -> Vec<Progress> {
         let mut progress =
             Progress { labels: format!(r#"group="{group}",topic="{topic}""#), committed: 0, lag: 0 };
 
-        for (number, offset) in offsets {
-            if let (Some(partition), Ok(offset)) =
-                (shared.topics.partition(&topic, number), u64::try_from(offset))
-            {
-                progress.committed = progress.committed.saturating_add(offset);
-                progress.lag += lag_of(&partition, offset);
-            }
+        let partitions = shared.topics.get(&topic).map(|topic| topic.partitions()).unwrap_or_default();
+        for (number, partition) in (0..).zip(&partitions) {
+            // A consumer that is stuck at the first record has committed nothing.
+            let offset = offsets.get(&number).map_or(0, |offset| u64::try_from(*offset).unwrap_or(0));
+            progress.committed = progress.committed.saturating_add(offset);
+            progress.lag += lag_of(partition, offset);
         }
         all.push(progress);
     }
