@@ -213,7 +213,7 @@ pub fn check_existing(folder: &Path) -> anyhow::Result<()> {
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
             Err(missing(folder, TOPICS_FILE))
         }
-        // For example, NFS lets even root read only what everybody may read.
+        // For example, NFS with root_squash denies root the access.
         Err(error) => Err(error).with_context(|| format!("cannot read {}", folder.display())),
     }
 }

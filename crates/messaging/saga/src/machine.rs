@@ -229,7 +229,7 @@ impl Machine {
             }
         });
 
-        // Last, because the time up to its own reply is not one in which a command has waited for its turn.
+        // This comes last. Otherwise the command's own reply would count as waiting for its turn.
         if let Some((topic, sent_at)) = topic.zip(sent_at) {
             self.queues.add_reply(topic, sent_at, self.now);
         }

@@ -4,7 +4,7 @@
 //! partition that is read first does not take the whole stock.
 //!
 //! Many claims are in flight at once. If one of them is lost or meets a pause, no later one may be appended
-//! before it is repeated. Only the claims for a paused part step aside.
+//! before it is repeated. Only a claim for a paused part is held while later ones go on.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 

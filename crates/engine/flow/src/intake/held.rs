@@ -24,7 +24,7 @@ struct FirstHeld {
 /// The held claims of one partition.
 #[derive(Default)]
 pub(super) struct HeldClaims {
-    /// What the position said from which the partition is being read.
+    /// The held claims of the position at which this reading began.
     earlier: Option<Held>,
     /// By [`hash_choice`].
     first: BTreeMap<u32, FirstHeld>,
@@ -63,9 +63,10 @@ impl HeldClaims {
     /// Whether the pause of a held claim has ended.
     pub(super) fn is_any_resumed(&self, flow: &Flow, campaign: &str) -> bool {
         // Without a user, the claim repeats no earlier one.
-        let claims =
-            self.first.values().map(|first| Claim { user: "", key: "", params: first.params.as_deref() });
-        claims.into_iter().any(|claim| !is_in_paused_part(flow, campaign, claim))
+        self.first.values().any(|first| {
+            let claim = Claim { user: "", key: "", params: first.params.as_deref() };
+            !is_in_paused_part(flow, campaign, claim)
+        })
     }
 
     /// The offset of the earliest held claim, and the counts before it.

@@ -198,11 +198,12 @@ impl Source {
     pub(super) fn position(&self, in_flight: Option<&TopicClaim>) -> Position {
         let mut position = self.read_to.clone();
         let open = in_flight.or(self.claims.front()).map(|claim| (claim.offset, claim.counts_before));
-        let front = open.unwrap_or((position.next, position.progress.counts));
+        let (front, counts) = open.unwrap_or((position.next, position.progress.counts));
+        position.progress.held = self.held.summarize(front, counts);
 
-        position.progress.held = self.held.summarize(front.0, front.1);
-        (position.next, position.progress.counts) =
-            self.held.earliest().filter(|held| held.0 < front.0).unwrap_or(front);
+        // A restart must read the held claims again.
+        let held = self.held.earliest().filter(|(offset, _)| *offset < front);
+        (position.next, position.progress.counts) = held.unwrap_or((front, counts));
         position
     }
 

@@ -62,7 +62,7 @@ struct Scattered {
 }
 
 impl Latest {
-    fn forget_old_streaks(&mut self) {
+    fn forget_old_rejections(&mut self) {
         let now = now();
         let is_recent = |at: Timestamp| now < at.plus_seconds(FORGET_AFTER_SECONDS);
         self.streaks.retain(|_, streak| is_recent(streak.at));
@@ -91,7 +91,7 @@ impl Rejections {
         // If the lock is taken, the next verdict does this.
         let Ok(mut latest) = self.latest.try_lock() else { return };
         latest.has_verdict = true;
-        latest.forget_old_streaks();
+        latest.forget_old_rejections();
         latest.end_streak(campaign);
         self.is_clear.store(latest.streaks.is_empty(), Ordering::Relaxed);
     }
@@ -131,7 +131,7 @@ impl App {
     /// Before the first verdict, one customer is enough. Later, a few may send claims that are really wrong.
     pub fn rejected_campaigns(&self) -> BTreeMap<String, String> {
         let mut latest = self.rejections.latest();
-        latest.forget_old_streaks();
+        latest.forget_old_rejections();
 
         let enough = if latest.has_verdict { IN_A_ROW } else { 1 };
         let streaks = latest.streaks.iter().filter(|(_, streak)| streak.customers.len() >= enough);
@@ -142,7 +142,7 @@ impl App {
     /// the latest cause.
     pub fn partly_rejected_campaigns(&self) -> Vec<(String, usize, String)> {
         let mut latest = self.rejections.latest();
-        latest.forget_old_streaks();
+        latest.forget_old_rejections();
 
         let many = latest.scattered.iter().filter(|(_, scattered)| scattered.claims >= IN_A_ROW);
         many.map(|(campaign, scattered)| (campaign.clone(), scattered.claims, scattered.cause.clone()))

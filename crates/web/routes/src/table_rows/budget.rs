@@ -1,4 +1,4 @@
-//! Limits the time that queries may take which can read a whole table of the shop.
+//! Limits the time spent on counts, because each can read the shop's whole table.
 
 use std::sync::Arc;
 

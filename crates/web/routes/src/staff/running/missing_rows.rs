@@ -85,7 +85,7 @@ async fn carry_out(
     Ok(Done::new(result).count(changed))
 }
 
-/// Returns the number of rows.
+/// Leaves out the undecided rows, and returns their number.
 async fn leave_out(write: &Write, is_dry_run: bool) -> Result<u64, Unavailable> {
     let table = &write.app.host.shop_table;
     let rows = table.count_undecided_rows(Some(&write.variable)).await?.into_values().sum();

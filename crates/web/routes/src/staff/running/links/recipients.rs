@@ -130,10 +130,10 @@ impl Recipients {
 
 /// Adds the row to a problem that rejects the whole list.
 fn at_row(problem: Problem, customer: &Customer<'_>) -> Problem {
-    problem.with(|members| {
-        members.detail = members.detail.take().map(|detail| format!("line {}: {detail}", customer.line));
-        members.line = Some(customer.line);
-        members.cell = Some(customer.id.into());
+    problem.with(|fields| {
+        fields.detail = fields.detail.take().map(|detail| format!("line {}: {detail}", customer.line));
+        fields.line = Some(customer.line);
+        fields.cell = Some(customer.id.into());
     })
 }
 
