@@ -36,8 +36,9 @@ use crate::{
 const NODES: usize = 3;
 /// Load before and after a fault.
 const MARGIN: Duration = Duration::from_secs(2);
-/// Most statements that a node may run for the log in one second.
-const MOST_STATEMENTS: usize = 200;
+/// Most statements that a node may run for the log in one second. The average over ten minutes is longer than
+/// a run, so the tests of the follower's budget check it.
+const MOST_STATEMENTS: usize = 2_100;
 const MOST_IDLE_STATEMENTS: usize = 5;
 const IDLE_SECONDS: u64 = 10;
 

@@ -16,6 +16,7 @@
 //! it without lost commits.
 
 mod block;
+mod budget;
 mod copy;
 mod durability;
 mod follower;

@@ -15,11 +15,13 @@ use dibs_log::{Store, batch::BatchBuilder};
 use dibs_model::{Offset, limits::MIN_OUTAGE_MS};
 use tokio::{
     sync::{mpsc, oneshot},
+    task::yield_now,
     time::{Instant, sleep, sleep_until},
 };
 
 use super::{
     block::{BlockBuilder, FULL_BYTES, Layout, PartitionIndex},
+    budget::StatementBudget,
     copy::{LocalCopy, save_position},
     repair::Repair,
     storage::{Block, Head, LogStorage, NewBlock, Page, Placement, random_id},
@@ -30,9 +32,6 @@ use crate::{
     queue::{self, CommandQueue, Outgoing},
 };
 
-/// Time that each statement takes from the budget. With leases and attempts, a node stays below 200
-/// statements a second.
-const STATEMENT_COST: Duration = Duration::from_millis(6);
 /// Time between two reads while the log does not change. With the lease, an idle node stays below 5
 /// statements a second.
 const IDLE_POLL: Duration = Duration::from_millis(400);
@@ -148,6 +147,7 @@ impl Follower {
         let _running = task.running();
         let mut logged_error = None;
         let mut has_database_failed = false;
+        let mut budget = StatementBudget::new(Instant::now());
 
         loop {
             task.rest(self.wait_for_work()).await;
@@ -192,7 +192,14 @@ impl Follower {
 
             // Limit the load on the database: a round has one read, and perhaps one append.
             let statements = if will_append { 2 } else { 1 };
-            sleep_until(began + STATEMENT_COST * statements).await;
+            let next_round = budget.spend(began, statements);
+            if next_round > Instant::now() {
+                // Even for a time in the past, the timer can wait for its next millisecond.
+                sleep_until(next_round).await;
+            } else {
+                // The member shares this thread.
+                yield_now().await;
+            }
         }
     }
 
