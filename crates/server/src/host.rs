@@ -11,6 +11,7 @@ use dibs_ledger::{
     AnyLedger, CampaignKeys, Coupon, EventKind, Insertion, KEY_ADVICE, Ledger, OpenError, OwnRows,
     TableComparison, event_id,
 };
+use dibs_log::folder::OTHER_NODES_FILE;
 use dibs_model::{Offset, Rank, Timestamp};
 use dibs_relay::RefusedEvents;
 use dibs_routes::{
@@ -220,6 +221,10 @@ impl Machine for LocalMachine {
 
     fn running_nodes(&self) -> Option<u64> {
         self.count_nodes.as_ref().map(|count| count())
+    }
+
+    fn has_seen_other_nodes(&self) -> bool {
+        self.data.join(OTHER_NODES_FILE).exists()
     }
 
     fn broker_metrics(&self) -> String {

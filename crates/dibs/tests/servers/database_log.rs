@@ -217,37 +217,64 @@ fn nodes_behind_pgbouncer_hold_a_draw_and_reject_an_intake_topic() {
 }
 
 #[test]
-fn a_node_needs_the_protections_of_the_others_and_the_checks_notice_a_missing_node() {
+fn a_node_needs_the_protections_of_the_others() {
     let cluster = Installation::new("DIBS_TEST_MARIADB");
-    let mut first = cluster.start("first", &["--issue-rate", "100/s"]);
+    let first = cluster.start("first", &["--issue-rate", "100/s"]);
     create(&first, &json!({"id": "c", "stock": 1}));
     // Twice, as a service manager does.
     for _ in 0..2 {
         assert!(cluster.refuse_settings("second").contains("issue_rate"));
     }
     let second = cluster.start("second", &["--drop-protections"]);
-    let check = |name: &str| {
-        let checks = ready(&second).get("/v1/campaigns/c/checks").json();
-        checks["checks"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .find(|check| check["name"] == name)
-            .cloned()
-            .unwrap_or_default()
-    };
-    assert_eq!(check("protections"), Value::Null);
-    let with_nodes = |count: u64| {
-        wait_until("the number of nodes", || {
-            Some(check("nodes")).filter(|check| check["value"]["nodes"] == count)
-        })
-    };
-    assert_ne!(with_nodes(2)["warning"], true);
-    first.kill();
-    assert_eq!(with_nodes(1)["warning"], true);
+    assert_eq!(read_check(&second, "protections"), Value::Null);
+}
 
-    let status = run_dibs(&["status", "--url", &second.url()]);
+/// Returns a pre-launch check of the campaign `c`, or null if it has none with that name.
+fn read_check(node: &Server, name: &str) -> Value {
+    let checks = ready(node).get("/v1/campaigns/c/checks").json();
+    checks["checks"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|check| check["name"] == name)
+        .cloned()
+        .unwrap_or_default()
+}
+
+#[test]
+fn one_node_is_normal_until_it_has_lost_another_one() {
+    let cluster = Installation::new("DIBS_TEST_MARIADB");
+    let warns_with = |node: &Server, count: u64| {
+        let check = wait_until("the number of nodes", || {
+            Some(read_check(node, "nodes")).filter(|check| check["value"]["nodes"] == count)
+        });
+        check["warning"] == true
+    };
+
+    let mut first = cluster.start("first", &[]);
+    create(&first, &json!({"id": "c", "stock": 9}));
+    assert!(!warns_with(&first, 1));
+
+    // The lease that a crash leaves is not another node. A row shows that the new one has read the leases.
+    first.kill();
+    let mut first = cluster.start("first", &[]);
+    claim(&first, "c", "kim");
+    first.wait_for_ledger();
+    assert!(!warns_with(&first, 1));
+
+    let mut second = cluster.start("second", &[]);
+    assert!(!warns_with(&first, 2));
+    second.kill();
+    assert!(warns_with(&first, 1));
+
+    assert!(first.stop().success());
+    let first = cluster.start("first", &[]);
+    assert!(warns_with(&first, 1));
+    let status = run_dibs(&["status", "--url", &first.url()]);
     assert!(String::from_utf8_lossy(&status.stdout).contains("\nNodes    1 running\n"), "{status:?}");
+
+    std::fs::remove_file(cluster.path("first/other-nodes.seen")).unwrap();
+    assert!(!warns_with(&first, 1));
 }
 
 #[test]

@@ -54,6 +54,8 @@ pub const LEDGER_FILE: &str = "ledger.db";
 pub const COPIED_TOPICS_FILE: &str = "copied.topics";
 /// Only on a node whose log is in a database: how far the copy is.
 pub const COPIED_POSITION_FILE: &str = "copied.position";
+/// Only on such a node: exists once another node has run beside it. An operator deletes it to go on with one.
+pub const OTHER_NODES_FILE: &str = "other-nodes.seen";
 /// The time at which a server last used the folder.
 pub const LAST_SEEN: &str = "last-seen";
 /// The latest keys of the identity provider.

@@ -139,7 +139,7 @@ const ko = {
     durability: '데이터베이스 커밋 설정',
     outbox: '읽지 않은 이벤트 메시지',
     backup: '백업',
-    nodes: '서버 이중화',
+    nodes: '서버',
     protections: '빠진 보호 설정',
   },
   check: {
@@ -158,7 +158,7 @@ const ko = {
     outbox: ({ error }) => error,
     issuing: ({ refused, error }) => (error ? '데이터베이스에 저장되지 않음' : `${count(refused)}장 거부됨`),
     backup: ({ backed_up_at: at }) => (at ? `${timeWords(at)}에 마지막 백업` : '백업한 적 없음'),
-    nodes: ({ nodes }) => (nodes > 1 ? `서버 ${nodes}대 실행 중` : '서버가 한 대뿐이라 멈추면 이벤트도 멈춤'),
+    nodes: ({ nodes, error }) => (error ? '여러 대 중 한 대만 실행 중, 개발팀에 전달' : `${nodes}대 실행 중`),
     protections: ({ lost, file }) => `${lost.join(', ')}. 의도한 변경이면 ${file} 삭제`,
     link: ({ url, error }) => error ?? (url ? '정상' : '주소 없음 (--public-url)'),
     page: ({ has_button: hasButton }) =>
@@ -393,7 +393,7 @@ const en = {
     durability: 'Database durability',
     outbox: 'Unread event messages',
     backup: 'Backup',
-    nodes: 'Redundancy',
+    nodes: 'Servers',
     protections: 'Disabled protections',
   },
   check: {
@@ -408,8 +408,7 @@ const en = {
     outbox: ({ error }) => error,
     issuing: ({ refused, error }) => error ?? `${count(refused)} rejected by the database`,
     backup: ({ backed_up_at: at }) => (at ? `latest: ${timeWords(at)}` : 'no backup yet'),
-    nodes: ({ nodes }) =>
-      nodes > 1 ? `${nodes} servers are running` : 'only one server; if it fails, the event stops',
+    nodes: ({ nodes, error }) => (error ? 'only one of several still runs; tell your developers' : `${nodes} running`),
     protections: ({ lost, file }) => `${lost.join(', ')}. If this is intended, delete ${file}`,
     link: ({ url, error }) => error ?? (url ? 'OK' : 'no address (--public-url)'),
     page: ({ has_button: hasButton }) =>

@@ -157,6 +157,9 @@ pub trait Machine: Send + Sync {
     /// Number of running nodes, with this one. `None` unless the log is in a database.
     fn running_nodes(&self) -> Option<u64>;
 
+    /// Whether another node has run beside this one, and no operator has given it up since.
+    fn has_seen_other_nodes(&self) -> bool;
+
     /// The metrics of the built-in broker, as Prometheus text.
     fn broker_metrics(&self) -> String;
 

@@ -118,6 +118,9 @@ impl Machine for Unused {
     fn running_nodes(&self) -> Option<u64> {
         None
     }
+    fn has_seen_other_nodes(&self) -> bool {
+        false
+    }
     fn broker_metrics(&self) -> String {
         String::new()
     }

@@ -95,7 +95,7 @@ impl DatabaseLog {
             head.state.ensure_open()?;
 
             let vitals = SharedVitals::default();
-            let mut member = Member::new(leases, node, vitals.clone());
+            let mut member = Member::new(leases, node, vitals.clone(), store.clone());
             let has_earlier_nodes = member.inherit_uptime().await?;
             if !has_earlier_nodes {
                 // Outages count from the last time that a node worked. For the first node, that is now.

@@ -8,6 +8,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use dibs_flow::Flow;
 use dibs_health::TaskKind;
+use dibs_log::{Store, folder::OTHER_NODES_FILE};
 use dibs_presses::{SharedPresses, gap_batch};
 use tokio::time::{Instant, sleep_until};
 
@@ -34,6 +35,12 @@ fn owners(leases: &[Lease]) -> Vec<&Lease> {
     owners
 }
 
+/// Counts the nodes that have renewed their leases since this one joined. The lease that a crash of this
+/// node has left is not among them.
+fn count_running(leases: &[Lease], own: &Lease) -> u64 {
+    leases.iter().filter(|lease| !lease.has_expired() && lease.seen_ms >= own.joined_ms).count() as u64
+}
+
 /// This node among the others.
 pub(super) struct Member {
     storage: Box<dyn LogStorage>,
@@ -41,11 +48,17 @@ pub(super) struct Member {
     pub(super) presses: Option<Arc<dyn SharedPresses>>,
     assigned: BTreeSet<u32>,
     vitals: SharedVitals,
+    store: Arc<Store>,
 }
 
 impl Member {
-    pub(super) fn new(storage: Box<dyn LogStorage>, node: i64, vitals: SharedVitals) -> Member {
-        Member { storage, node, presses: None, assigned: BTreeSet::new(), vitals }
+    pub(super) fn new(
+        storage: Box<dyn LogStorage>,
+        node: i64,
+        vitals: SharedVitals,
+        store: Arc<Store>,
+    ) -> Member {
+        Member { storage, node, presses: None, assigned: BTreeSet::new(), vitals, store }
     }
 
     /// Learns until when the other nodes have worked. Returns false if there have been none.
@@ -98,9 +111,8 @@ impl Member {
         self.storage.renew(self.node, &report).await?;
         let leases = self.storage.members().await?;
         if let Some(own_lease) = leases.iter().find(|lease| lease.node == self.node) {
-            let mut vitals = self.vitals.lock();
-            vitals.record_renewal(began, own_lease.seen_ms);
-            vitals.running_nodes = leases.iter().filter(|lease| !lease.has_expired()).count() as u64;
+            self.vitals.lock().record_renewal(began, own_lease.seen_ms);
+            self.record_running(count_running(&leases, own_lease));
         }
 
         // The owners are the nodes that get partitions. Only they remove expired leases.
@@ -113,6 +125,18 @@ impl Member {
             }
         }
         Ok(())
+    }
+
+    /// Notes in the data directory when another node appears. So its loss is reported after a restart too.
+    fn record_running(&self, nodes: u64) {
+        let was_alone = self.vitals.lock().running_nodes <= 1;
+        if was_alone
+            && nodes > 1
+            && let Err(error) = self.store.put_file(OTHER_NODES_FILE, b"")
+        {
+            tracing::warn!(%error, "cannot write {OTHER_NODES_FILE}, so the loss of a node may not be reported");
+        }
+        self.vitals.lock().running_nodes = nodes;
     }
 
     /// Gives the partitions to the owners in turn. Of those of other nodes, it learns how far the ledger is.

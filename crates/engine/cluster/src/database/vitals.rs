@@ -42,7 +42,7 @@ pub(super) struct Vitals {
     pub(super) is_sealed: bool,
     /// Up to this time of the database, the log has taken commands, or has a record of the outage.
     pub(super) worked_ms: i64,
-    /// Number of leases that have not expired.
+    /// Number of nodes that renew their leases.
     pub(super) running_nodes: u64,
 }
 

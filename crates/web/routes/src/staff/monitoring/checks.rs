@@ -44,6 +44,8 @@ const TABLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of reasons whose rejected events are counted.
 const CAUSES: usize = 1_000;
 
+const LEFT_ALONE: &str = "only one of several nodes still runs. Start the others. To go on with one node, delete \
+                          other-nodes.seen in its data directory";
 const NO_DATA: &str = "this campaign has no data, so its coupons get no rows in the table";
 
 /// What a check has found.
@@ -122,8 +124,11 @@ enum Finding {
     },
     /// Only without a cluster: time of the latest backup.
     Backup(Option<Timestamp>),
-    /// Only if the log is in a database: number of running nodes.
-    Nodes(u64),
+    /// Only if the log is in a database.
+    Nodes {
+        running: u64,
+        is_left_alone: bool,
+    },
     /// Only if a database has a risk that does no harm yet.
     Risk(CheckName, String),
     /// Only if some are lost.
@@ -166,7 +171,7 @@ impl Finding {
             Finding::Tasks { is_vital, .. } => !is_vital,
             // These are at most warnings.
             Finding::Backup(_)
-            | Finding::Nodes(_)
+            | Finding::Nodes { .. }
             | Finding::Risk(..)
             | Finding::Protections { .. }
             | Finding::TableWarning(_) => true,
@@ -184,7 +189,7 @@ impl Finding {
             Finding::Certificate { valid_until, .. } => is_certificate_expiring(valid_until),
             Finding::Intake(ref status) => status.problem.is_some(),
             Finding::Backup(at) => at.is_none_or(is_backup_overdue),
-            Finding::Nodes(nodes) => nodes < 2,
+            Finding::Nodes { is_left_alone, .. } => is_left_alone,
             Finding::SignIn
             | Finding::Link(None | Some((_, Err(_))))
             | Finding::Login(LoginHealth::Untested | LoginHealth::Unverified)
@@ -278,7 +283,10 @@ impl Finding {
                 (CheckName::Tasks, CheckValue { error: Some(causes.join("; ")), ..none })
             }
             Finding::Risk(name, why) => (name, CheckValue { error: Some(why), ..none }),
-            Finding::Nodes(nodes) => (CheckName::Nodes, CheckValue { nodes: Some(nodes), ..none }),
+            Finding::Nodes { running, is_left_alone } => {
+                let error = is_left_alone.then(|| LEFT_ALONE.to_owned());
+                (CheckName::Nodes, CheckValue { nodes: Some(running), error, ..none })
+            }
             Finding::Backup(at) => (CheckName::Backup, CheckValue { backed_up_at: at.map(Time), ..none }),
             Finding::Protections { lost, file } => {
                 (CheckName::Protections, CheckValue { lost: Some(lost), file: Some(file), ..none })
@@ -413,7 +421,10 @@ async fn check_server(app: &RouteState, opening: &NextOpening) -> Vec<Finding> {
 /// Checks the background tasks, and whether the server would survive a failure.
 fn check_operation(app: &RouteState) -> Vec<Finding> {
     let backup = (!app.flow.is_in_cluster()).then(|| Finding::Backup(app.host.machine.last_backup()));
-    let nodes = app.host.machine.running_nodes().map(Finding::Nodes);
+    let nodes = app.host.machine.running_nodes().map(|running| Finding::Nodes {
+        running,
+        is_left_alone: running == 1 && app.host.machine.has_seen_other_nodes(),
+    });
     [issuing(app), tasks(app), backup, nodes, protections(app)].into_iter().flatten().collect()
 }
 

@@ -82,7 +82,6 @@ fn cause_of(check: &CampaignCheck) -> &str {
             "no valid token has arrived since the start, or since an invalid one. Sign in on the event page. If this stays, the node has the wrong JWT key or secret"
         }
         CheckName::SignIn => "the event page cannot send customers to your login. Set sign_in_page (docs/event-page.md)",
-        CheckName::Nodes => "only one node runs",
         _ => "the event's overview in the console explains why",
     })
 }
