@@ -99,7 +99,8 @@ fn applies(command: Option<&str>, given: &ArgMatches, flag: &str, value: &OsStr)
         // A running server audits itself.
         (Some("audit"), "data") => !is_given(given, "url") && !data::is_in_use(Path::new(value)),
         // `campaign` has a --data of its own.
-        (Some("audit" | "backup" | "restore" | "erase" | "replay" | "take-over"), _) | (_, "url") => true,
+        (Some("audit" | "backup" | "restore" | "erase" | "replay" | "take-over" | "migrate"), _) => true,
+        (_, "url") => true,
         _ => false,
     }
 }

@@ -20,12 +20,12 @@ use dibs_server::{
 };
 use dibs_sql::DatabaseUrl;
 
-use super::{ledger::LedgerLogin, outcome::InvalidConfig, process::StopSignals};
+use super::{config_file::ConfigFile, ledger::LedgerLogin, outcome::InvalidConfig, process::StopSignals};
 
 /// An export or one node's folder cannot prove that the log is complete.
 const AFTER_RESTORE: &str = "The database has all records of this folder, but another node may have had later wins. Before you start any node:
 1. Unless this folder was exported after the nodes had stopped, run this command for the folder of every other node.
-2. Run `dibs take-over declare --log URL` (docs/database-log.md).
+2. Run `dibs take-over declare` with the settings of a node (docs/database-log.md).
 Your own tables may lack writes too, such as orders and used coupons";
 
 /// `dibs migrate`
@@ -54,7 +54,7 @@ pub(crate) struct MigrateCommand {
     log_config: Option<PathBuf>,
 
     /// File with the secret, which encrypts a log in a database [default: secret.key in the folder of --from]
-    #[arg(long, env = "DIBS_SECRET_FILE", value_name = "FILE")]
+    #[arg(long, env = "DIBS_SECRET_FILE", value_name = "FILE", conflicts_with = "secret")]
     secret_file: Option<PathBuf>,
 
     /// The secret itself, as 64 hexadecimal digits
@@ -63,6 +63,9 @@ pub(crate) struct MigrateCommand {
 
     #[command(flatten)]
     login: LedgerLogin,
+
+    #[command(flatten)]
+    _config: ConfigFile,
 }
 
 /// A copy of the data directory of a running server. It is like the disk after a power cut, so opening it
