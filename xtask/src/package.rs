@@ -20,6 +20,11 @@ use crate::server;
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Most licences of libraries require that their text comes with the program.
 const NOTICES: &str = include_str!("../../deploy/THIRD-PARTY-NOTICES.txt");
+/// No package enables them, because only the operator knows a disk for the backup.
+const BACKUP_UNITS: [(&str, &str); 2] = [
+    ("dibs-backup.service", include_str!("../../deploy/dibs-backup.service")),
+    ("dibs-backup.timer", include_str!("../../deploy/dibs-backup.timer")),
+];
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
@@ -132,6 +137,9 @@ fn archive(program: &Program, out: &Path) -> anyhow::Result<PathBuf> {
     tree.add(&format!("{name}/THIRD-PARTY-NOTICES.txt"), NOTICES)?;
     tree.add(&format!("{name}/README.md"), include_str!("../../deploy/package/archive/README.md"))?;
     tree.add(&format!("{name}/dibs.service"), include_str!("../../deploy/dibs.service"))?;
+    for (file, unit) in BACKUP_UNITS {
+        tree.add(&format!("{name}/{file}"), unit)?;
+    }
     tree.add(&format!("{name}/completions/dibs.bash"), bash)?;
     tree.add(&format!("{name}/completions/_dibs"), zsh)?;
     tree.add(&format!("{name}/completions/dibs.fish"), fish)?;

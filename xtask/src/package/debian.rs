@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, ensure};
 
-use super::{NOTICES, Program, Tree, VERSION};
+use super::{BACKUP_UNITS, NOTICES, Program, Tree, VERSION};
 
 pub(super) fn build(program: &Program, out: &Path) -> anyhow::Result<PathBuf> {
     let mut tree = Tree::new()?;
@@ -17,6 +17,9 @@ pub(super) fn build(program: &Program, out: &Path) -> anyhow::Result<PathBuf> {
     let [bash, zsh, fish] = &program.completions;
     tree.add_program("usr/bin/dibs", &program.binary)?;
     tree.add("usr/lib/systemd/system/dibs.service", unit.replace("/usr/local/bin/dibs", "/usr/bin/dibs"))?;
+    for (file, unit) in BACKUP_UNITS {
+        tree.add(&format!("usr/lib/systemd/system/{file}"), unit)?;
+    }
     tree.add("etc/dibs.toml", include_str!("../../../deploy/package/debian/dibs.toml"))?;
     tree.add("usr/share/bash-completion/completions/dibs", bash)?;
     tree.add("usr/share/zsh/vendor-completions/_dibs", zsh)?;
