@@ -12,8 +12,6 @@ x-dibs: &dibs
     # For production, with a login or DIBS_BACKEND_ONLY: rejects dangerous settings and campaigns.
     # DIBS_STRICT: 2
   secrets: [dibs-secret, ledger-password]
-  # A copy of the log. A node makes it again if it is missing.
-  volumes: [/var/lib/dibs]
   depends_on:
     postgres:
       condition: service_healthy
@@ -29,6 +27,8 @@ x-dibs: &dibs
 services:
   dibs1:
     <<: *dibs
+    # A replica of the log. With it, a node notices that the database was restored from an older dump.
+    volumes: [dibs1:/var/lib/dibs]
     # Only one service builds the image. Two builds of one name can collide.
     build:
       context: ..
@@ -36,6 +36,7 @@ services:
   dibs2:
     <<: *dibs
     pull_policy: never
+    volumes: [dibs2:/var/lib/dibs]
 
   postgres:
     image: postgres:17-alpine
@@ -73,4 +74,6 @@ secrets:
     file: ./secrets/ledger-password
 
 volumes:
+  dibs1:
+  dibs2:
   postgres:

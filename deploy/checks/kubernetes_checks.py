@@ -1,4 +1,4 @@
-"""The checks of kubernetes.py. Each leaves three ready pods for the next one, except the last."""
+"""The checks of kubernetes.py. Each check of a Deployment leaves three ready pods, except the last."""
 
 import http.client
 import time
@@ -60,8 +60,8 @@ def manifests_pass_strict_validation_and_restricted_pod_security(installation: I
 
     kubectl("apply", f"--kustomize={installation.manifests}", "--validate=strict", "--warnings-as-errors")
 
-    # For a Deployment, a violation of the level is only a warning, and only when its pods change.
-    kubectl("set", "env", "deployment/dibs", "RUST_LOG=info", "--dry-run=server", "--warnings-as-errors")
+    # For a workload, a violation of the level is only a warning, and only when its pods change.
+    kubectl("set", "env", installation.variant.workload, "RUST_LOG=info", "--dry-run=server", "--warnings-as-errors")
 
 
 def three_pods_are_created(installation: Installation) -> None:
@@ -160,7 +160,7 @@ def dibs_answers_the_probes_and_the_health_check(installation: Installation) -> 
 def dibs_serves_a_renewed_certificate_without_a_restart(installation: Installation) -> None:
     port = installation.customers_service()["spec"]["ports"][0]["targetPort"]
     certificate = installation.folder / "tls.crt"
-    store_certificate, _ = documented_commands("Publish the event pages on Kubernetes")
+    _, store_certificate, _ = documented_commands("Publish the event pages on Kubernetes")
     node = Node(installation)
 
     with node.start():
@@ -181,8 +181,29 @@ def a_terminating_pod_stays_only_in_the_service_of_aws(installation: Installatio
     assert routable == (REPLICAS if installation.variant.is_aws else REPLICAS - 1), routable
 
 
+def each_node_keeps_its_own_volume(installation: Installation) -> None:
+    def scale(replicas: int) -> None:
+        installation.kubectl("scale", "statefulset/dibs", f"--replicas={replicas}")
+        wait_until(lambda: len(installation.pods()) == replicas, f"{replicas} pods exist")
+
+    scale(2)
+    scale(0)
+
+    claims = installation.kubectl.get("persistentvolumeclaims")["items"]
+    assert list(map(name_of, claims)) == ["data-dibs-0", "data-dibs-1"], claims
+    assert not any("deletionTimestamp" in claim["metadata"] for claim in claims), claims
+
+    node = Node(installation)
+    (mount,) = [mount for mount in node.container["volumeMounts"] if mount["name"] == "data"]
+    assert node.read_variables()["DIBS_DATA"].startswith(f"{mount['mountPath']}/"), mount
+
+
 def checks_of(variant: Variant) -> Iterator[Callable[[Installation], None]]:
     yield manifests_pass_strict_validation_and_restricted_pod_security
+    if variant.is_backend:
+        yield each_node_keeps_its_own_volume
+        yield the_grace_period_covers_the_whole_stop
+        return
     yield three_pods_are_created
     yield unready_pods_stay_only_in_the_service_of_aws
     yield the_grace_period_covers_the_whole_stop

@@ -20,6 +20,15 @@ class Variant:
     name: str
     has_load_balancer: bool
     components: tuple[str, ...]
+    is_backend: bool = False
+
+    @property
+    def folder(self) -> str:
+        return "deploy/kubernetes/backend" if self.is_backend else "deploy/kubernetes"
+
+    @property
+    def workload(self) -> str:
+        return "statefulset/dibs" if self.is_backend else "deployment/dibs"
 
     @property
     def has_tls(self) -> bool:
@@ -35,6 +44,7 @@ class Variant:
 
 
 VARIANTS = [
+    Variant("backend", has_load_balancer=False, components=(), is_backend=True),
     Variant("ingress", has_load_balancer=False, components=()),
     Variant("generic-tls", has_load_balancer=True, components=("tls",)),
     Variant("aws-tls", has_load_balancer=True, components=("tls", "eks")),
@@ -55,16 +65,16 @@ class Installation:
         self.variant = variant
         self.kubectl = Kubectl(cluster, variant.name)
         self.folder = cluster.folder / variant.name
-        self.manifests = self.folder / "deploy/kubernetes"
+        self.manifests = self.folder / variant.folder
         self.addresses = (f"10.1.0.{number}" for number in itertools.count(1))
 
     def follow_readme(self) -> None:
-        create_files, create_nodes = documented_commands("Kubernetes")
-        store_certificate, label_namespace = documented_commands("Publish the event pages on Kubernetes")
-        shutil.copytree(DEPLOY / "kubernetes", self.manifests)
+        create_files, create_backend = documented_commands("Kubernetes")
+        create_nodes, store_certificate, label_namespace = documented_commands("Publish the event pages on Kubernetes")
+        shutil.copytree(DEPLOY / "kubernetes", self.folder / "deploy/kubernetes")
 
         own_files = "openssl rand -hex 16 > ledger-password; openssl rand -hex 32 > jwt-secret\n"
-        self.run_script(create_files + own_files + create_nodes)
+        self.run_script(create_files + own_files + (create_backend if self.variant.is_backend else create_nodes))
 
         if self.variant.has_tls:
             create_certificate(self.folder)
@@ -85,7 +95,7 @@ class Installation:
         file.write_text(text.replace(f"#{line}\n", f"{line}\n"))
 
     def pod_template(self) -> Object:
-        spec: Object = self.kubectl.get("deployment/dibs")["spec"]["template"]["spec"]
+        spec: Object = self.kubectl.get(self.variant.workload)["spec"]["template"]["spec"]
         return spec
 
     def customers_service(self) -> Object:

@@ -1,4 +1,5 @@
-# Nodes need no persistent volume. A new one downloads the log, and then becomes ready.
+# These nodes have no persistent volume. A new one downloads the log, and then becomes ready.
+# So export the log before you restore the database (docs/database-log.md).
 apiVersion: apps/v1
 kind: Deployment
 metadata:

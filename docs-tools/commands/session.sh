@@ -20,12 +20,51 @@ database() (
   "$REPOSITORY/interop/database" "$@"
 )
 
+# Prints the first code block in a language. The page `-` is the standard input.
+first_block() { # PAGE LANGUAGE
+  (cd "$REPOSITORY/docs" && awk -v start="\`\`\`$2" '$0 == start { on = 1; next } on && /^```/ { exit } on' "$1")
+}
+
+# Starts MariaDB at db.example, with the table and the user of first-coupon.md.
+start_shop_database() {
+  start_database mariadb 3306 || return
+  echo 127.0.0.1 db.example >>/etc/hosts
+  printf '[client]\nhost=127.0.0.1\nuser=root\n' >~/.my.cnf
+  mysql -e 'DROP USER dibs; CREATE DATABASE shop' && eval "$(first_block first-coupon.md sh)"
+}
+
+wait_for_rows() { # NUMBER
+  until [ "$(mysql shop -Ne 'SELECT count(*) FROM member_coupon')" = "$1" ]; do sleep 0.1; done
+}
+
+# Does the first step of production.md, and loads the admin key.
+install_service() {
+  id dibs || useradd --system dibs
+  install "$(command -v dibs)" /usr/local/bin/
+  cp "$REPOSITORY/deploy/dibs.service" /etc/systemd/system/
+  DIBS_ADMIN_KEY=$(openssl rand -hex 16)
+  export DIBS_ADMIN_KEY
+  echo "DIBS_ADMIN_KEY=$DIBS_ADMIN_KEY" >/etc/dibs.env
+}
+
+# Starts the node of production.md.
+install_production() {
+  install_service && start_shop_database || return
+  install -d -o dibs /etc/dibs
+  echo change-me >/etc/dibs/db-password
+  openssl rand -hex 32 >/etc/dibs/secret
+  first_block first-coupon.md toml | sed '1i checkout_updates_conditionally = true' >/etc/dibs/table.toml
+  first_block production.md toml >/etc/dibs.toml
+  chown -R dibs: /etc/dibs && chmod -R go-rwx /etc/dibs
+  systemctl start dibs && wait_for_unit
+}
+
 # Stands in for systemd. It runs the installed units of Dibs with their users, variables and capabilities.
 # As with Type=exec, a start returns before the server is ready.
-systemctl() { # (enable --now | start | stop | restart | reload) UNIT | daemon-reload
+systemctl() { # (enable --now | disable --now | start | stop | restart | reload) UNIT | daemon-reload
   case "$1 ${*: -1}" in
   "enable dibs" | "start dibs") start_unit ;;
-  "stop dibs") stop_unit ;;
+  "disable dibs" | "stop dibs") stop_unit ;;
   "restart dibs") stop_unit && start_unit ;;
   "reload dibs") kill -HUP "$unit_pid" ;;
   "start dibs-backup") run_backup_unit ;;

@@ -98,12 +98,13 @@ nav:
       - brakes.md
   - Operate:
       - production.md
+      - database-log.md
+      - disk-log.md
       - deployment.md
       - deploy/README.md
       - operations.md
       - failure-model.md
       - crowd.md
-      - database-log.md
       - cluster.md
       - load-balancer.md
       - scale.md

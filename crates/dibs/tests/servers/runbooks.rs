@@ -34,7 +34,7 @@ fn read_commands<const N: usize>(english: &str, korean: &str) -> [String; N] {
 fn run(cluster: &Installation, line: &str, node: Option<&Server>) -> String {
     let line = line
         .replace(" /saved/", &format!(" {}/", cluster.path("saved")))
-        .replace("postgres://dibs@db.example/shop", &cluster.log);
+        .replace("'mysql://dibs@db.example:3306/shop?prefix=dibs_'", &cluster.log);
     let volume = tempfile::tempdir().unwrap();
     let mut command = dibs_command(&Vec::from_iter(line.split(' ').skip(1)));
     command.current_dir("/proc").envs([NO_TMP, ("DIBS_LOG", &cluster.log), ("DIBS_SECRET", SECRET)]);
@@ -51,7 +51,7 @@ fn start(cluster: &Installation, name: &str) -> Server {
 
 #[test]
 fn a_restore_and_a_rebuild_of_the_ledger_keep_what_happened_after_the_backup() {
-    let [export, import, declare, show, resume] = read_commands("Restore the database", "DB 복원");
+    let [show, resume, export, import, declare] = read_commands("Restore the database", "DB 복원");
     let cluster = Installation::new("DIBS_TEST_POSTGRES");
     let (database, schema) = cluster.log.split_once("?schema=").unwrap();
     let postgres = |program: &str, args: &[&str]| {
