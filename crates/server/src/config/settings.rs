@@ -333,7 +333,7 @@ pub struct ServerSettings {
 
     /// Start although a protection of an earlier start or of the other nodes is missing, such as
     /// --backend-only, and forget it
-    #[arg(long, help_heading = "Safety")]
+    #[arg(long, env = "DIBS_DROP_PROTECTIONS", help_heading = "Safety")]
     #[serde(skip)]
     pub drop_protections: bool,
 
