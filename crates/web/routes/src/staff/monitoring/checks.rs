@@ -44,8 +44,8 @@ const TABLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of reasons whose rejected events are counted.
 const CAUSES: usize = 1_000;
 
-const LEFT_ALONE: &str = "only one of several nodes still runs. Start the others. To go on with one node, delete \
-                          other-nodes.seen in its data directory";
+pub(super) const LEFT_ALONE: &str = "Only one of several nodes still runs. Start the others. To go on with one node, \
+                                     delete other-nodes.seen in its data directory";
 const NO_DATA: &str = "this campaign has no data, so its coupons get no rows in the table";
 
 /// What a check has found.
@@ -418,13 +418,19 @@ async fn check_server(app: &RouteState, opening: &NextOpening) -> Vec<Finding> {
     findings
 }
 
+/// Whether this node has run beside others, and is now the only one.
+pub(super) fn is_left_alone(app: &RouteState) -> bool {
+    app.host.machine.running_nodes() == Some(1) && app.host.machine.has_seen_other_nodes()
+}
+
 /// Checks the background tasks, and whether the server would survive a failure.
 fn check_operation(app: &RouteState) -> Vec<Finding> {
     let backup = (!app.flow.is_in_cluster()).then(|| Finding::Backup(app.host.machine.last_backup()));
-    let nodes = app.host.machine.running_nodes().map(|running| Finding::Nodes {
-        running,
-        is_left_alone: running == 1 && app.host.machine.has_seen_other_nodes(),
-    });
+    let nodes = app
+        .host
+        .machine
+        .running_nodes()
+        .map(|running| Finding::Nodes { running, is_left_alone: is_left_alone(app) });
     [issuing(app), tasks(app), backup, nodes, protections(app)].into_iter().flatten().collect()
 }
 

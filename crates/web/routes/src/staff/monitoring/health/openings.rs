@@ -44,7 +44,12 @@ pub(super) async fn check(app: &Arc<RouteState>, campaigns: &[Campaign]) -> Vec<
         Vec::from_iter(campaigns.iter().filter(|campaign| campaign.state == CampaignState::Scheduled));
     scheduled.sort_by_key(|campaign| campaign.next_opening.as_ref().map(|opening| opening.at));
 
+    // A running campaign needs its second node too, so this does not wait for a scheduled one.
     let mut findings = Vec::new();
+    if checks::is_left_alone(app) {
+        findings.push(CHECK_WARNING.with(checks::LEFT_ALONE));
+    }
+
     let mut affected = BTreeMap::<Complaint, Vec<&str>>::new();
     for Campaign { id, .. } in scheduled.iter().take(CAMPAIGNS) {
         match checks::show(State(app.clone()), Path(id.clone())).await {
@@ -68,8 +73,9 @@ pub(super) async fn check(app: &Arc<RouteState>, campaigns: &[Campaign]) -> Vec<
 }
 
 fn needs_line(check: &CampaignCheck) -> bool {
-    let has_own_kind = matches!(check.name, CheckName::Tasks | CheckName::Durability | CheckName::Outbox)
-        || check.value.error.as_deref() == Some(READ_ONLY_LOGIN);
+    let has_own_kind =
+        matches!(check.name, CheckName::Tasks | CheckName::Nodes | CheckName::Durability | CheckName::Outbox)
+            || check.value.error.as_deref() == Some(READ_ONLY_LOGIN);
     !has_own_kind && (!check.ok || check.warning)
 }
 
