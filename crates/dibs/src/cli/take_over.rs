@@ -130,9 +130,11 @@ WINS MISSING AT MOST is the worst case: all unsold or reserved units. It does no
 It omits a lost restock or a lost higher total. Repeating either oversells, so first find out how many of its
 units were sold. Applying a file with that higher `stock` repeats it too, so hold back your deployments.
 A win with the quantity 3 counts as 3.
-If you have restored an export that was made after all nodes had stopped, nothing is lost: go to step 3, with N = 0.
 
-Next steps (docs/disaster-recovery.md):
+With the log in a database, nothing is lost if `dibs migrate` had the data directory of every node, or an export
+from after their stop. Then run: dibs take-over resume --missing-wins 0
+
+Otherwise (docs/disaster-recovery.md):
 1. Repeat lost payments, redemptions and cancellations. Each cancellation raises the worst case.
    Also repeat lost revocations of API keys and links, and lost erasures.
 2. Recover the wins that have a receipt: dibs take-over receipts FILE

@@ -271,7 +271,11 @@ fn one_node_is_normal_until_it_has_lost_another_one() {
     let first = cluster.start("first", &[]);
     assert!(warns_with(&first, 1));
     let status = run_dibs(&["status", "--url", &first.url()]);
-    assert!(String::from_utf8_lossy(&status.stdout).contains("\nNodes    1 running\n"), "{status:?}");
+    let printed = String::from_utf8_lossy(&status.stdout);
+    assert!(
+        printed.contains("\nNodes    1 running\n") && printed.contains("one of several nodes"),
+        "{status:?}"
+    );
 
     std::fs::remove_file(cluster.path("first/other-nodes.seen")).unwrap();
     assert!(!warns_with(&first, 1));
@@ -290,6 +294,9 @@ fn a_stale_folder_changes_nothing_at_a_start_and_restores_lost_commits_on_reques
         cluster.lose_blocks_after(&kept);
         assert!(cluster.fail_to_start("a", SECRET).contains("has lost commits"));
         assert_eq!(cluster.last_block(), kept, "the node has appended nothing");
+        let folder = cluster.path("a");
+        let declare = ["take-over", "declare", "--log", &cluster.log, "--secret", SECRET, "--data", &folder];
+        assert!(expect_exit(&run_dibs(&declare), 3).1.contains("First run `dibs migrate"));
         assert_eq!(cluster.sql("SELECT is_open FROM @log_head"), ["1"]);
 
         assert!(
@@ -297,7 +304,7 @@ fn a_stale_folder_changes_nothing_at_a_start_and_restores_lost_commits_on_reques
                 .migrate(&cluster.path("a"), &cluster.log, 0)
                 .contains("another node may have had later wins")
         );
-        expect_exit(&run_dibs(&["take-over", "declare", "--log", &cluster.log, "--secret", SECRET]), 0);
+        expect_exit(&run_dibs(&declare), 0);
         for name in ["a", "new"] {
             let node = cluster.start(name, &[]);
             let resume = ["campaign", "resume", "c", "--missing-wins", "0", "--url", &node.url()];
@@ -306,6 +313,27 @@ fn a_stale_folder_changes_nothing_at_a_start_and_restores_lost_commits_on_reques
             assert_eq!(claim(&node, "c", "late")["verdict"], "sold_out");
         }
     }
+}
+
+#[test]
+fn a_folder_that_comes_after_the_declaration_is_not_called_behind() {
+    let cluster = Installation::new("DIBS_TEST_MARIADB");
+    let mut behind = cluster.start("behind", &[]);
+    create(&behind, &json!({"id": "c", "stock": 2}));
+    behind.wait_for_ledger();
+    assert!(behind.stop().success());
+
+    let kept = cluster.last_block();
+    let own_ledger = Installation::new("DIBS_TEST_MARIADB").log;
+    let mut forgotten = cluster.start("forgotten", &["--ledger", &own_ledger]);
+    claim(&forgotten, "c", "lost");
+    forgotten.kill();
+    cluster.lose_blocks_after(&kept);
+    expect_exit(&run_dibs(&["take-over", "declare", "--log", &cluster.log, "--secret", SECRET]), 0);
+
+    assert!(cluster.fail_to_start("forgotten", SECRET).contains("Keep this data directory"));
+    assert!(cluster.migrate(&cluster.path("forgotten"), &cluster.log, 3).contains("WINS MAY BE MISSING"));
+    assert!(cluster.migrate(&cluster.path("behind"), &cluster.log, 3).contains("go on with the folders"));
 }
 
 #[test]

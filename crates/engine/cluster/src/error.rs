@@ -113,9 +113,9 @@ pub enum ClusterError {
     Migrating,
     /// The data directory has records that the database lacks.
     #[error(
-        "the database has lost commits: it lacks records that this node has read, so their wins could be given out again. Stop all \
-         nodes, run `dibs migrate --from DIR --to URL --secret-file FILE` for each data directory, and declare the restore. If you have \
-         already declared a restore, start with an empty --data (docs/database-log.md)"
+        "the database has lost commits: it lacks records that this node has read, so their wins could be given out again. Keep this \
+         data directory. Stop all nodes, and follow \"Restore the database\" in docs/database-log.md from step 3, even if you have done \
+         that before"
     )]
     LostCommits,
     /// A node has sealed the log, and may still complete it.
@@ -130,6 +130,12 @@ pub enum ClusterError {
          continue without the lost wins, run `dibs take-over declare` with the settings of a node (docs/database-log.md)"
     )]
     Diverged,
+    /// An operator declares a restore, although a data directory has the records that the database lacks.
+    #[error(
+        "the data directory has records that the database lacks, and a restore would give their wins up. Nothing was changed. First run \
+         `dibs migrate` for each node, as \"Restore the database\" in docs/database-log.md shows"
+    )]
+    NotWrittenBack,
     /// The replica has records that an operator has given up.
     #[error(
         "a restore was declared, and the log continues without some records of this node. Start it with an empty --data"
@@ -141,6 +147,13 @@ pub enum ClusterError {
          the folders of the other nodes. To move a server, use a database or a schema without a log"
     )]
     NoPrefix,
+    /// A replica and the database each have records that the other one lacks.
+    #[error(
+        "the data directory has records that the log lacks, and the log has gone on without them. They cannot be copied, so WINS MAY \
+         BE MISSING. Do not resume with --missing-wins 0, and pause the campaigns that are open. Keep this directory, start its node \
+         with an empty one, and see \"If a directory cannot be copied\" in docs/database-log.md"
+    )]
+    Forked,
     /// A migration into a folder finds records there that the database lacks.
     #[error("the folder has records that the log in the database lacks. Copy to an empty folder")]
     UsedFolder,

@@ -49,7 +49,7 @@ impl NodeSettings {
         let ledger = open_ledger(self.ledger.as_ref().unwrap_or(&database.url), &options, None)?;
         block_on(declare_database_restored(database, &ledger, data))??;
         println!(
-            "The log in {} is now marked as restored, and may lack its last wins. Start the nodes with empty data directories, and run \
+            "The log in {} is now marked as restored, and may lack its last wins. Start the nodes, and run \
              `dibs take-over show`",
             database.url
         );

@@ -36,7 +36,8 @@ use crate::{ClusterError, identity};
 /// in the database is then opened, so that nodes can start.
 ///
 /// # Errors
-/// [`ClusterError::NoPrefix`] if the database has a record that the folder lacks.
+/// [`ClusterError::NoPrefix`] if the database has a record that the folder lacks, and [`ClusterError::Forked`]
+/// if the folder is a replica that also has records of its own.
 pub fn copy_to_database<'a>(
     store: &'a Store,
     database: &'a Database,
@@ -68,8 +69,15 @@ pub fn copy_to_database<'a>(
         let later_stream =
             load_position(store).map(|saved| saved.stream).filter(|stream| *stream > head.stream);
         let is_erased_since = later_stream.is_some();
-        let position =
-            check_prefix(&mut tables, Position::start(head.stream, &layout), &logs, is_erased_since).await?;
+        let start = Position::start(head.stream, &layout);
+        let is_older_stream = load_position(store).is_some_and(|saved| saved.stream < head.stream);
+        let position = match check_prefix(&mut tables, start, &logs, is_erased_since).await {
+            // The records of another server, or those from before an erasure, differ without any loss.
+            Err(ClusterError::Forked) if log_id != head.log_id || is_older_stream => {
+                Err(ClusterError::NoPrefix)
+            }
+            checked => checked,
+        }?;
         let last = position.last().expect("a stream has a block");
 
         // Normally, append to the database's stream. If the folder has a later one, copy everything into
@@ -116,12 +124,26 @@ async fn check_prefix(
     is_erased_since: bool,
 ) -> Result<Position, ClusterError> {
     let is_same = if is_erased_since { has_same_place } else { <[u8]>::eq };
-    let compare = async |_: &mut dyn LogStorage, index: PartitionIndex, batch: &[u8]| match &logs[index] {
-        Some(log) if own_batch(log, batch)?.is_some_and(|own| is_same(&own, batch)) => Ok(()),
-        _ => Err(ClusterError::NoPrefix),
+
+    // A partition that is only behind must not hide another one that differs.
+    let mut is_behind = false;
+    let compare = async |_: &mut dyn LogStorage, index: PartitionIndex, batch: &[u8]| {
+        let own = logs[index].as_ref().map(|log| own_batch(log, batch)).transpose()?.flatten();
+        match own {
+            Some(own) if !is_same(&own, batch) => return Err(ClusterError::Forked),
+            Some(_) => {}
+            None => is_behind = true,
+        }
+        Ok(())
     };
     position.read_to_end(tables, compare).await?;
-    Ok(position)
+    if !is_behind {
+        return Ok(position);
+    }
+
+    let mut partitions = logs.iter().zip(&position.ends);
+    let is_ahead = partitions.any(|(log, end)| log.as_ref().is_some_and(|log| log.high_watermark() > *end));
+    Err(if is_ahead { ClusterError::Forked } else { ClusterError::NoPrefix })
 }
 
 /// Lifts the seal `state`, if a folder with this many records has completed the log.

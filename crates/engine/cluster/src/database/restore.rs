@@ -12,7 +12,7 @@ use super::{
     tables::Tables,
     vitals::{last_worked_ms, outage_batch},
 };
-use crate::ClusterError;
+use crate::{ClusterError, identity};
 
 /// A sealed log that continues without its lost commits. It stays sealed until [`DeclaredRestore::commit`].
 pub struct DeclaredRestore {
@@ -24,7 +24,14 @@ pub struct DeclaredRestore {
 
 impl DeclaredRestore {
     /// Seals the log, and copies it into an empty store. Append the records of the restore there.
-    pub fn begin<'a>(database: &'a Database, store: &'a Store) -> StorageFuture<'a, DeclaredRestore> {
+    ///
+    /// # Errors
+    /// [`ClusterError::NotWrittenBack`] if `node_folder` has records that `dibs migrate` could still restore.
+    pub fn begin<'a>(
+        database: &'a Database,
+        store: &'a Store,
+        node_folder: Option<&'a Store>,
+    ) -> StorageFuture<'a, DeclaredRestore> {
         Box::pin(async move {
             let mut tables = Tables::new(database);
             let mut copy = LocalCopy::open(store, tables.head().await?)?;
@@ -33,6 +40,13 @@ impl DeclaredRestore {
             dibs_flow::check_log_version(store).map_err(ClusterError::Unreadable)?;
 
             let head = tables.head().await?;
+            if let Some(folder) = node_folder
+                && head.state != LogState::DIVERGED
+                && is_ahead(folder, &copy, head)?
+            {
+                return Err(ClusterError::NotWrittenBack);
+            }
+
             match head.state {
                 LogState::Moved => return Err(ClusterError::Migrating),
                 LogState::DIVERGED => {}
@@ -68,6 +82,19 @@ impl DeclaredRestore {
             change_state(&mut tables, LogState::DIVERGED, LogState::Open { restored_ms: head.now_ms }).await
         })
     }
+}
+
+/// Whether a folder is a replica of this log, and has records beyond its end.
+fn is_ahead(folder: &Store, log: &LocalCopy, head: Head) -> Result<bool, ClusterError> {
+    if identity::copied_id(folder)? != Some(head.log_id) {
+        return Ok(false);
+    }
+
+    let layout = Layout::new(head.partitions);
+    let mut partitions = layout.partitions().zip(&log.position.ends);
+    Ok(partitions.any(|((topic, number), end)| {
+        folder.partition(topic, number).is_some_and(|own| own.high_watermark() > *end)
+    }))
 }
 
 /// Removes the report of lost commits from the status of all nodes.
