@@ -107,19 +107,19 @@ hazards! {
         "Set `\"data\": {\"FIELD\": VALUE}` (--data). Only if such campaigns should never get rows, set skip_without_data = true in the mapping."
     KeyRepeats("key_repeats", 1, Campaign, Some(CheckName::CouponTable))
         "A user can win two coupons with the same key in your coupon table, and the second gets no row."
-        "Set `\"per_user_limit\": 1`, or add code or rank to the key. See \"Change the key\" in docs/ledger.md."
+        "Set `\"per_user_limit\": 1`, or add code or rank to the key. See \"Change the key\" in docs/coupon-table.md."
     KeyRepeatsAfterCancel("key_repeats_after_cancel", 1, Campaign, Some(CheckName::CouponTable))
         "A user who wins again after a cancellation or a return gets no row in your coupon table, because the first has its key."
         "Set `\"claim_again_after_cancel\": false`, and do not set unused_coupons to return. Or add code or rank to the key. See \
-         \"Change the key\" in docs/ledger.md."
+         \"Change the key\" in docs/coupon-table.md."
     KeyShared("key_shared", 1, Campaign, Some(CheckName::CouponTable))
         "A coupon of another campaign can have the same key in your coupon table, and the second gets no row."
-        "Give this campaign its own policy with `\"data\": {\"FIELD\": VALUE}`, or add campaign to the key. See \"Change the key\" in docs/ledger.md."
+        "Give this campaign its own policy with `\"data\": {\"FIELD\": VALUE}`, or add campaign to the key. See \"Change the key\" in docs/coupon-table.md."
     RowsExist("rows_exist", 1, Campaign, Some(CheckName::CouponTable))
         "Your coupon table already has rows with this campaign's key, such as its policy id. The stock comes on top of them. \
          Their owners would win stock, and get no new row."
         "If Dibs wrote these rows and has lost its data, recover it first (docs/disaster-recovery.md). Otherwise use a new policy with \
-         `\"data\": {\"FIELD\": VALUE}`, or see \"Move a running policy\" in docs/ledger.md."
+         `\"data\": {\"FIELD\": VALUE}`, or see \"Move a running policy\" in docs/coupon-table.md."
     RowsRejected("rows_rejected", 1, Campaign, Some(CheckName::CouponTable))
         "The coupons of this campaign do not fit a column of your coupon table, so winners can get no row."
         "Change the campaign or that column."

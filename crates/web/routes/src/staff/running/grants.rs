@@ -346,7 +346,7 @@ fn key_of_missing_row_is_taken(id: &str, rank: Rank) -> Problem {
 fn key_is_taken() -> Problem {
     Problem::new(ProblemType::RowExists).detail(
         "your coupon table has one row for each user and campaign, and this user has had a coupon of this campaign. Grant one from \
-         another campaign, or see \"Change the key\" in docs/ledger.md",
+         another campaign, or see \"Change the key\" in docs/coupon-table.md",
     )
 }
 
