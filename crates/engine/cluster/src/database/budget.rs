@@ -1,7 +1,7 @@
 //! Limits the statements that the follower sends to the shop's database (docs/decisions/0062).
 //!
-//! A rush lasts seconds, and its claims wait for each pause. So the follower may spend what it has saved while
-//! it was idle, and slows down only under a lasting load.
+//! A rush lasts seconds, and its claims wait for each pause. So the follower may spend what it has saved
+//! while it was idle, and slows down only under a lasting load.
 
 use std::time::Duration;
 
@@ -47,7 +47,7 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// Runs rounds of one append and one read as fast as the budget allows. Returns the time of each statement.
+    /// Runs rounds of one append and one read as fast as the budget allows. Returns the statements' times.
     fn run_flat_out(budget: &mut StatementBudget, start: Instant, length: Duration) -> Vec<Instant> {
         let mut statements = Vec::new();
         let mut now = start;

@@ -36,8 +36,8 @@ use crate::{ClusterError, identity};
 /// in the database is then opened, so that nodes can start.
 ///
 /// # Errors
-/// [`ClusterError::NoPrefix`] if the database has a record that the folder lacks, and [`ClusterError::Forked`]
-/// if the folder is a replica that also has records of its own.
+/// [`ClusterError::NoPrefix`] if the database has a record that the folder lacks, and
+/// [`ClusterError::Forked`] if the folder is a replica that also has records of its own.
 pub fn copy_to_database<'a>(
     store: &'a Store,
     database: &'a Database,
