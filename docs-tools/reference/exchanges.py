@@ -20,7 +20,7 @@ LONG_MAP = "can_change"
 
 
 def shorten(value: Json, member_name: str = "") -> Json:
-    if member_name == LONG_MAP:
+    if member_name == LONG_MAP and isinstance(value, dict):
         return dict([*list(value.items())[:MAX_ITEMS], (CUT, CUT)])
     if isinstance(value, dict):
         return {name: shorten(member, name) for name, member in value.items()}

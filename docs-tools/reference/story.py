@@ -73,6 +73,7 @@ def use_coupons(server: Server, codes: list[str]) -> None:
     server.record("POST", f"/v1/coupons/{codes[2]}/cancel", {"cancel_reason": "abuse"})
     server.record("POST", f"{SUMMER}/restock", {"units": 100}, key="second-delivery")
     server.record("POST", f"{SUMMER}/reduce", {"units": 20}, key="damaged-box")
+    server.record("POST", f"{SUMMER}/quantity", {"quantity": 1100})
     server.record("POST", f"{SUMMER}/grants", {"user": "choi", "grant_reason": "complaint"}, key="ticket-311")
     for action in ("pause", "resume", "redemptions/stop", "redemptions/resume", "close"):
         server.record("POST", f"{SUMMER}/{action}")

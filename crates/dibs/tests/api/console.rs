@@ -145,7 +145,10 @@ fn find_people(api: &Api<'_>, code: &str) {
     let mut expected = find(code).expect_status(200);
     (expected["user"], expected["campaigns"]) = (json!("ji•••"), json!([]));
     expected["claims"][0]["user"] = json!("ji•••");
-    expected["claims"][0].as_object_mut().unwrap().remove("receipt");
+    expected["claims"][0]
+        .as_object_mut()
+        .unwrap()
+        .retain(|name, _| name != "receipt" && name != "can_replace");
     expected.as_object_mut().unwrap().remove("presses_searched");
     assert_eq!(seen.json(), expected);
     at_the_till("jiwoo88").expect_problem(404, "unknown_coupon");

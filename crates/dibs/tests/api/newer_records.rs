@@ -1,7 +1,7 @@
 //! A log with a record of a newer Dibs. `interop/rollback` tests the real last release.
 
 use dibs_flow::{CLAIMS_TOPIC, OWN_RECORD};
-use dibs_model::RULES;
+use dibs_model::{RECORD_RULES, RULES};
 use rusqlite::Connection as Db;
 use serde_json::json;
 
@@ -38,7 +38,7 @@ fn every_reader_stops_at_a_record_of_a_newer_release() {
         server.stop();
         let store = dibs_server::data::open_existing(server.folder()).unwrap();
         let log = store.partition(CLAIMS_TOPIC, 0).unwrap();
-        log.append_with(Some(b"c"), command(kind, RULES + 1).value.as_deref(), &[OWN_RECORD]).unwrap();
+        log.append_with(Some(b"c"), command(kind, RECORD_RULES + 1).value.as_deref(), &[OWN_RECORD]).unwrap();
         log.append(Some(b"c"), Some(br#"{"type":"claim","user":"lee"}"#)).unwrap();
         log.commit(dibs_flow::real_now().0).unwrap();
         store.close().unwrap();
@@ -83,6 +83,24 @@ fn high_rules_from_another_producer_are_dead_lettered() {
     server.kill();
     expect_exit(&run_dibs(&["audit", "--data", server.folder().to_str().unwrap()]), 0);
     create(&Server::start_in(server.folder(), &[]));
+}
+
+#[test]
+fn a_resize_from_another_producer_is_dead_lettered() {
+    let mut server = Server::start(&KAFKA);
+    let kafka = server.kafka_address();
+    create(&server);
+
+    let resize = |rules| {
+        format!(r#"{{"type":"brake",{rules}"brake":"resize","difference":-2,"per":{{}},"reach":"stock"}}"#)
+    };
+    let records =
+        ["", r#""rules":11,"#].map(|rules| Message { key: Some(b"c".into()), ..message(resize(rules)) });
+    Producer::connect(&kafka).send(CLAIMS_TOPIC, records);
+
+    let consume = ["consume", "--topic", "dibs.claims-dlt", "--from-beginning", "--max-messages", "2"];
+    assert_eq!(run_tool(&kafka, &consume, "").lines().count(), 2);
+    assert_eq!(Api::new(&server.address).get("/v1/campaigns/c").json()["stock"], 5);
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! Quantity, won, used and left, day by day.
 
 mod histories;
+mod reports;
+mod setting;
 
 use serde_json::{Value, json};
 

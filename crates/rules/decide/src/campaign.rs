@@ -44,6 +44,7 @@ mod returns;
 mod rounds;
 mod safeguards;
 mod schedule;
+mod sell_outs;
 mod serving;
 mod stock;
 mod terms;
@@ -91,6 +92,7 @@ use self::{
     returns::Returns,
     rounds::Rounds,
     schedule::{Schedule, Switch},
+    sell_outs::SellOuts,
     serving::Parking,
     stock::Restocks,
     terms::WinTerms,
@@ -139,6 +141,7 @@ pub struct Campaign {
     lost: Lost,
     parts: Parts,
     recall: Recall,
+    sell_outs: SellOuts,
     outlook: Outlook,
 }
 
@@ -171,6 +174,7 @@ encode_fields!(Campaign {
     lost,
     parts,
     recall,
+    sell_outs,
     outlook
 } then Campaign::with_counters);
 
@@ -213,6 +217,7 @@ impl Campaign {
             lost: Lost::new(timeline),
             parts: Parts::default(),
             recall: Recall::default(),
+            sell_outs: SellOuts::default(),
             outlook: Outlook::default(),
         };
 
@@ -233,6 +238,7 @@ impl Campaign {
         }
 
         self.parking.reset_unless_tracked(command);
+        let earlier_wins = self.win_count();
         let verdict = self.carry_out(context, command, &mut emit);
         // Last guard against overselling (invariant 5). Example: the stock is 100, and a bug lets a claim win
         // unit 101. The process panics here, before the caller or the ledger sees that win.
@@ -240,6 +246,7 @@ impl Campaign {
 
         self.parking.reset_unless_tracked(command);
         self.remember_digest(command, verdict);
+        self.note_sell_outs(earlier_wins);
         self.reset_outlook();
         verdict
     }

@@ -25,6 +25,8 @@ mod times;
 
 use alloc::{boxed::Box, format, string::String, vec::Vec};
 
+use serde::{Deserialize, Serialize};
+
 pub(crate) use self::correction::Kept;
 use self::times::Timetable;
 pub use self::{
@@ -91,6 +93,16 @@ pub struct ParamsError {
 /// A counter of a limit: the index of the limit, its [period](Limit::period) and its
 /// [combination](Limit::combination).
 pub type CounterId = (u8, u32, u32);
+
+/// How far a change of a quantity goes, such as that of one store on one day.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Reach {
+    /// Only the limits that count by this store and this day.
+    Row,
+    /// Also the wider limits, such as that of the whole day, and the stock.
+    Stock,
+}
 
 /// A round, a value of a choice, or that value in that round. The default is the whole campaign.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -336,6 +348,25 @@ impl Allotment {
         let counters =
             raised.iter().map(|(index, limit)| (*index, limit.period(round), limit.combination(combination)));
         Ok(counters.collect())
+    }
+
+    /// Those of [`Allotment::counters_of`] that lie within a reach.
+    pub fn counters_within(&self, reach: Reach, per: &Keys, round: u32) -> Result<Vec<CounterId>, String> {
+        let mut counters = self.counters_of(per, round)?;
+        if reach == Reach::Stock {
+            return Ok(counters);
+        }
+
+        counters.retain(|(index, ..)| {
+            let limit = &self.limits[usize::from(*index)];
+            per.names().all(|key| {
+                if key == "round" { limit.is_per_round() } else { self.counts_by(limit, key, round) }
+            })
+        });
+        if counters.is_empty() {
+            return Err("no limit without a person counts by all of these keys".into());
+        }
+        Ok(counters)
     }
 
     /// Whether the keys of a restock select one counter of a limit.

@@ -139,7 +139,8 @@ pub struct Round {
     pub opens_at: Time,
     /// When it ends. Absent if it stays open.
     pub closes_at: Option<Time>,
-    /// When the next one begins. Absent in the last round.
+    /// When the next one begins. A round whose quantity was changed to 0 does not count. Absent in the last
+    /// round.
     pub next_opens_at: Option<Time>,
     /// Units that can still be won in it. Not in the status.
     pub remaining: Option<u64>,
@@ -287,6 +288,8 @@ pub struct Overview {
 pub struct CampaignSummary {
     /// `benefit` of its page.
     pub benefit: Option<Value>,
+    /// `picture` of its page.
+    pub picture: Option<String>,
     /// When it opened or will open. Absent for a draft that opens when it is published.
     pub started_at: Option<Time>,
     /// Units of all issued coupons, including cancelled ones. A coupon and its replacement count once.

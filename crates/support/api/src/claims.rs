@@ -199,6 +199,10 @@ pub struct WinDetails {
     pub cancel_reason: Option<CancelReason>,
     /// When staff have cancelled it with a reason.
     pub cancelled_at: Option<Time>,
+    /// For staff: whether it is a valid, unused coupon that they can cancel. Absent if not.
+    pub can_cancel: Option<bool>,
+    /// For staff: whether a grant can replace it, also after its expiry. Absent if not.
+    pub can_replace: Option<bool>,
     /// The user's place on the waitlist for another win. Only present when a claim is shown.
     pub waitlist_position: Option<u64>,
 }

@@ -216,6 +216,10 @@ pub struct Live {
     pub sold_out_at: Option<Time>,
     /// The units that were won by then. Grants can have added more since.
     pub sold_out_units: Option<u64>,
+    /// Like `sold_out_at`, but without the units that came back or were added after a sell-out.
+    pub first_sold_out_at: Option<Time>,
+    /// The units that were won by then.
+    pub first_sold_out_units: Option<u64>,
     /// Open event streams of this campaign on this node.
     pub watching: usize,
     /// Absent if attempts are not recorded, or if the campaign opened before this node started.

@@ -77,6 +77,8 @@ pub struct PersonInCampaign {
     pub last_win_at: Option<Time>,
     /// When the last free unit went, by the log. Only with `all_taken`.
     pub sold_out_at: Option<Time>,
+    /// The same without the units that came back or were added after a sell-out.
+    pub first_sold_out_at: Option<Time>,
     /// The place on the waitlist.
     pub waitlist_position: Option<u64>,
     /// The entry of the user in the current draw, before and after it.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use dibs_model::limits;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -21,8 +22,8 @@ pub struct Counts {
     pub won: u64,
     /// Units of reservations and queued wins. They are neither won nor left.
     pub pending: u64,
-    /// The part of `won` that is known to be used. Absent if the uses are unknown. Only the results read them
-    /// from the shop's table.
+    /// The part of `won` that is known to be used. Absent if the uses are unknown, as are those of imported
+    /// codes until one is used here. Only the results read them from the shop's table.
     pub used: Option<u64>,
     /// Units that can still be won, now or later, if none comes back.
     pub left: u64,
@@ -57,12 +58,20 @@ pub struct QuantityRow {
     pub counts: Counts,
     /// Units of cancelled coupons without a replacement, and of reservations that have lapsed.
     pub released: u64,
+    /// The part of `released` that never was a coupon, such as an unpaid reservation.
+    #[serde(default)]
+    pub lapsed: u64,
     /// When its last unit was won. Only in the state `sold_out`.
     pub sold_out_at: Option<Time>,
+    /// The same without the units that came back or were added after a sell-out.
+    pub first_sold_out_at: Option<Time>,
     /// The part of `quantity` that nobody has claimed. Only in the state `over`.
     pub unclaimed: Option<u64>,
     /// The `per` with which `restock` and `reduce` change its quantity. Absent if they cannot.
     pub per: Option<BTreeMap<String, String>>,
+    /// Whether `quantity` can be set. The request names the row by its `round` and `value`.
+    #[serde(default)]
+    pub can_change: bool,
 }
 
 /// All rounds of one value or of their sum, or all values of one round or of their sum.
@@ -77,6 +86,18 @@ pub struct QuantityTable {
     pub total: QuantityRow,
     /// Whether the rows share the stock or a limit, so that their `left` adds up to more than the total's.
     pub rows_share_units: bool,
+}
+
+/// The new quantity of one row.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewQuantity {
+    /// Including the units that are taken. A round or a value with 0 does not open.
+    #[schemars(range(max = limits::STOCK))]
+    pub quantity: u64,
+    /// The row's round, value or both, such as `{"round":3,"store":"gangnam"}`. Leave it out for the total.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub per: BTreeMap<String, Value>,
 }
 
 /// What a write would do to the quantities of a campaign.

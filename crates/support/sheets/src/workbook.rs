@@ -18,6 +18,8 @@ use zip::{
 
 /// Rows of a sheet below its header. Excel has 1,048,576 rows.
 const SHEET_ROWS: usize = 1_000_000;
+/// Longest name of a sheet that Excel opens.
+const SHEET_NAME_CHARS: usize = 31;
 /// Bytes of XML that are compressed at once.
 const BUFFER_BYTES: usize = 64 * 1024;
 
@@ -79,6 +81,8 @@ pub struct Workbook<W: Write> {
     /// Title of each column, and its width in characters.
     columns: Vec<(String, u8)>,
     sheets: usize,
+    /// The names of sheets, by their numbers.
+    names: HashMap<usize, String>,
     /// Rows of the current sheet below its header.
     rows: usize,
     sheet_rows: usize,
@@ -97,6 +101,7 @@ impl<W: Write> Workbook<W> {
             zip,
             columns,
             sheets: 0,
+            names: HashMap::new(),
             rows: 0,
             sheet_rows: SHEET_ROWS,
             xml: String::new(),
@@ -111,6 +116,18 @@ impl<W: Write> Workbook<W> {
         self.end_sheet()?;
         self.columns = columns;
         self.begin_sheet()
+    }
+
+    /// Names the current sheet. It keeps its default name if Excel would reject this one, or another has it.
+    pub fn name_sheet(&mut self, name: &str) {
+        let is_forbidden = |char: char| char.is_control() || r"\/?*[]:'".contains(char) || char > '\u{fffd}';
+        let is_valid = (1..=SHEET_NAME_CHARS).contains(&name.chars().count()) && !name.contains(is_forbidden);
+        let lower = name.to_lowercase();
+        let is_taken =
+            lower.starts_with("sheet") || self.names.values().any(|other| other.to_lowercase() == lower);
+        if is_valid && !is_taken {
+            self.names.insert(self.sheets, name.into());
+        }
     }
 
     /// Appends a row. Each million rows get a sheet of their own.
@@ -177,7 +194,8 @@ impl<W: Write> Workbook<W> {
         let mut targets = String::new();
         for number in 1..=self.sheets {
             kinds += &kind(&format!("worksheets/sheet{number}"), "worksheet");
-            _ = write!(sheets, r#"<sheet name="Sheet{number}" sheetId="{number}" r:id="s{number}"/>"#);
+            let name = self.names.get(&number).map_or(format!("Sheet{number}"), |name| escape(name).into());
+            _ = write!(sheets, r#"<sheet name="{name}" sheetId="{number}" r:id="s{number}"/>"#);
             targets +=
                 &relation(&format!("s{number}"), "worksheet", &format!("worksheets/sheet{number}.xml"));
         }
@@ -344,6 +362,21 @@ mod tests {
         assert!(
             sheet.contains("<v>7</v>") && sheet.contains("<v>46454.50000000</v>") && !sheet.contains("<f>"),
             "{sheet}"
+        );
+    }
+
+    #[test]
+    fn a_name_that_excel_would_reject_is_left_out() {
+        let mut book = Workbook::new(Vec::new(), Vec::new()).unwrap();
+        for name in ["R&D", "r&d", "a/b", &"x".repeat(32), "Sheet1", "요약"] {
+            book.name_sheet(name);
+            book.add_sheet(Vec::new()).unwrap();
+        }
+        let [_, _, (_, listing), ..] = book.closing_parts();
+        let names = listing.split(r#"name=""#).skip(1).filter_map(|rest| rest.split('"').next());
+        assert_eq!(
+            Vec::from_iter(names),
+            ["R&amp;D", "Sheet2", "Sheet3", "Sheet4", "Sheet5", "요약", "Sheet7"]
         );
     }
 

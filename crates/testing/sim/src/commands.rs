@@ -3,6 +3,7 @@
 use dibs_model::{
     Brake, CampaignSpec, Canceller, ClaimParams, Command, CommandKind, Grant, GrantReason, Keys, LostRanks,
     LostWin, RULES, Rule, Setting, SpecChange, Timestamp,
+    allotment::Reach,
     campaign::{SettingValues, Value},
     limits::MAX_CLOCK_SKEW_MS,
 };
@@ -274,6 +275,9 @@ fn random_brake(random: &mut Rng) -> Brake {
         4 | 5 => Brake::PausePart { per },
         6..=8 => Brake::ResumePart { per },
         9 => Brake::ClosePart { per },
+        10 if !per.is_empty() => {
+            Brake::Resize { difference: pick(random, &[-2, -1, 1]), per, reach: Reach::Row }
+        }
         _ => Brake::Reduce { units: 1, per },
     }
 }

@@ -175,7 +175,7 @@ fn shown_settings(spec: &CampaignSpec, audience: Audience, is_lean: bool) -> Sho
 
 /// The open round, or else the next one, with its remaining units.
 fn current_round(campaign: &Campaign, now: Timestamp) -> Option<Round> {
-    let mut shown = round(campaign.spec(), campaign.round_to_show(now))?;
+    let mut shown = round(campaign, campaign.round_to_show(now))?;
     shown.remaining = Some(campaign.offered(now, shown.number, 0, 0).unpaused);
     if campaign.is_closed() {
         shown.next_opens_at = None;
@@ -215,12 +215,13 @@ pub fn campaign_state(phase: Phase) -> CampaignState {
 }
 
 /// A round and its times. `None` for the number 0 of a campaign without rounds.
-pub(crate) fn round(spec: &CampaignSpec, number: u32) -> Option<Round> {
+pub(crate) fn round(campaign: &Campaign, number: u32) -> Option<Round> {
+    let spec = campaign.spec();
     (number > 0).then(|| Round {
         number,
         opens_at: Time(spec.round_start(number)),
         closes_at: Time::if_ever(spec.round_end(number).min(spec.closes_at)),
-        next_opens_at: Time::if_ever(spec.round_start(number + 1)),
+        next_opens_at: campaign.opening_after_round(number).and_then(Time::if_ever),
         remaining: None,
     })
 }

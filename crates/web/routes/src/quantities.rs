@@ -1,11 +1,12 @@
 //! Quantity, won, used and left. Every view of staff takes these numbers from here (docs/decisions/0058).
 //!
 //! `row` defines them for a round or a value, and `table` selects the rows. `preview` compares them before
-//! and after a command, and `sheet` writes them for Excel.
+//! and after a command, `setting` chooses the command for a new quantity, and `sheet` writes them for Excel.
 
 mod adjusted;
 pub(crate) mod preview;
-mod row;
+pub(crate) mod row;
+pub(crate) mod setting;
 pub(crate) mod sheet;
 pub(crate) mod table;
 
@@ -41,7 +42,8 @@ impl RouteState {
     /// The total of a campaign's table. It reads neither the wins nor the shop's table, so lists can afford
     /// it.
     pub(crate) fn counts(&self, campaign: &Campaign, now: Timestamp) -> Counts {
-        let has_uses_in_log = matches!(self.uses_in_log(campaign.spec()), Uses::InLog);
+        let has_uses_in_log =
+            matches!(self.uses_in_log(campaign.spec()), Uses::InLog) && !row::is_used_at_partner(campaign);
         Counts {
             won: campaign.won_units(),
             pending: campaign.pending_units(),

@@ -150,6 +150,7 @@ fn body(path: &str, operation: &Value) -> Option<(String, String)> {
         "/parts/close" | "/parts/pause" | "/parts/resume" => json!({"per": {"store": "s0"}}),
         "/recall" => json!({"recall_reason": "A mistake"}),
         "/reduce" => json!({"units": 1}),
+        "/quantity" => json!({"quantity": 10_000_000}),
         "/resume" | "/v1/coupons/{code}/unredeem" => json!({}),
         "/v1/api-keys" => json!({"name": "new", "role": "admin"}),
         "/v1/erasures" => json!({"user": USER}),

@@ -39,6 +39,7 @@ struct History {
     won: u64,
     used: u64,
     accepted_writes: usize,
+    changed_rows: usize,
 }
 
 fn random_limits(random: &mut fastrand::Rng, keys: &[&[&str]]) -> Value {
@@ -75,6 +76,7 @@ impl History {
             won: 0,
             used: 0,
             accepted_writes: 0,
+            changed_rows: 0,
         }
     }
 
@@ -91,7 +93,7 @@ impl History {
         let units = self.random.u64(1..4);
         let stock = self.random.u64(8..60);
 
-        match self.random.u8(..24) {
+        match self.random.u8(..28) {
             0..6 => _ = self.claim(store),
             6..11 => self.wait(),
             11 => self.redeem(),
@@ -110,6 +112,7 @@ impl History {
                 self.write("change", &json!({"rounds": rounds}));
             }
             21 => self.apply(stock.into()),
+            22..26 => self.change_row(store),
             _ => self.apply(self.file["stock"].clone()),
         }
     }
@@ -169,6 +172,53 @@ impl History {
             assert_eq!(self.event.get("")["stock"], expected);
             self.file = file;
         }
+    }
+
+    /// Gives a random row a new quantity. No other row of its table moves, and `apply` leaves it.
+    fn change_row(&mut self, store: &str) {
+        let queries = [format!("value={store}"), String::new(), "rows=values".into()];
+        let query = &queries[self.random.usize(..queries.len())];
+        let before = self.event.table(query);
+        let rows = before["rows"].as_array().unwrap();
+        let index = self.random.usize(..rows.len());
+        let row = &rows[index];
+
+        let keys = [("round", &row["round"]), ("store", &row["value"])];
+        let per = Value::from_iter(
+            keys.into_iter().filter(|(_, value)| !value.is_null()).map(|(key, value)| (key, value.clone())),
+        );
+        let quantity = self.random.u64(..6).saturating_sub(1);
+        let stock = self.event.get("")["stock"].take();
+        let is_accepted = self.write("quantity", &json!({"quantity": quantity, "per": per}));
+
+        let taken = row["won"].as_u64().unwrap();
+        if row["can_change"] == false {
+            return assert!(!is_accepted, "{row}");
+        }
+        if !is_accepted {
+            // Only a reduction can fail, if the row or the stock lacks free units.
+            let is_short = quantity < taken
+                || self.event.get("")["stock"].as_u64() <= Some(self.won + row["quantity"].as_u64().unwrap());
+            return assert!(quantity < row["quantity"].as_u64().unwrap() && is_short, "{row}");
+        }
+
+        let mut expected = quantities_of(&before);
+        expected[index] = quantity.into();
+        assert_eq!(quantities_of(&self.event.table(query)), expected);
+        if before["rows_share_units"] == true && query.is_empty() && self.won == 0 && self.moment == 0 {
+            assert_eq!(self.event.get("")["stock"], stock, "a shared stock stays");
+        }
+
+        if self.is_as_in_file() {
+            self.apply(self.file["stock"].clone());
+            assert_eq!(quantities_of(&self.event.table(query)), expected, "after apply");
+        }
+        self.changed_rows += 1;
+    }
+
+    /// Whether `apply` would undo no change of the limits or the rounds.
+    fn is_as_in_file(&self) -> bool {
+        self.event.post("apply?dry_run=true", &self.file).json()["result"] == "unchanged"
     }
 
     /// Sends a dry run and then the write, and compares them. Returns whether the write was accepted.
@@ -245,6 +295,10 @@ impl History {
     }
 }
 
+fn quantities_of(table: &Value) -> Vec<Value> {
+    table["rows"].as_array().unwrap().iter().map(|row| row["quantity"].clone()).collect()
+}
+
 fn changed_rows(before: &Value, after: &Value) -> Value {
     let mut changes = Vec::new();
     for index in (0..MOST_DAYS as usize).filter(|index| before["rows"][index] != after["rows"][index]) {
@@ -258,9 +312,17 @@ fn changed_rows(before: &Value, after: &Value) -> Value {
 #[test]
 fn views_dry_runs_and_later_winners_agree() {
     let mut accepted_writes = 0;
+    let mut changed_rows = 0;
     for seed in dibs_cases::seeds(160) {
         println!("SEED={seed}");
         let mut history = History::start(seed);
+        // Few histories would stay before the opening long enough.
+        for store in STORES {
+            if history.random.u8(..6) == 0 {
+                history.grant(store);
+            }
+            history.change_row(store);
+        }
         for _ in 0..STEPS {
             history.step();
             history.check_views();
@@ -268,6 +330,7 @@ fn views_dry_runs_and_later_winners_agree() {
         history.check_left();
         history.check_views();
         accepted_writes += history.accepted_writes;
+        changed_rows += history.changed_rows;
     }
-    assert!(accepted_writes > 0);
+    assert!(accepted_writes > 0 && changed_rows > 0);
 }

@@ -263,6 +263,7 @@ impl World {
                 }
             }
             "recall" => at(json!({"recall_reason": "A wrong price"})).or(json!({"recall_reason": "A leak"})),
+            "quantity" => at(json!({"quantity": 70})).or(json!({"quantity": 80})),
             "reduce" => at(json!({"units": 1})).or(json!({"units": 2})),
             "parts/pause" | "parts/close" => at(part("mug")).or(part("bag")),
             "parts/resume" => {

@@ -1,7 +1,7 @@
 //! Recognises the records of a newer Dibs. A reader that skipped one could sell the same coupon again.
 //!
-//! Such a record starts with `{"type":"…","rules":N`, where N is above [`RULES`], and has the [`OWN_RECORD`]
-//! header. Both are a format, because released programs look for them.
+//! Such a record starts with `{"type":"…","rules":N`, where N is above [`RECORD_RULES`], and has the
+//! [`OWN_RECORD`] header. Both are a format, because released programs look for them.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use dibs_log::{
     batch::Header,
     records::{Entry, RecordError, RecordReader},
 };
-use dibs_model::{Command, Offset, RULES};
+use dibs_model::{Command, Offset, RECORD_RULES};
 
 use super::topics::{CLAIMS_TOPIC, places};
 
@@ -41,17 +41,23 @@ fn is_own(entry: &Entry<'_>) -> bool {
 /// continue, so it must stay malformed.
 pub(crate) fn is_reserved(entry: &Entry<'_>) -> bool {
     // Saves decoding other commands twice. JSON can spell a name with escapes.
-    let may_have_rules = |value: &&[u8]| value.contains(&b'\\') || value.windows(5).any(|w| w == b"rules");
-    let command = entry.value.filter(may_have_rules).map(Command::decode);
-    matches!(command, Some(Ok(Command::Create(spec))) if spec.rules > LAST_UNMARKED_RULES) && !is_own(entry)
+    let may_be_reserved = |value: &&[u8]| {
+        value.contains(&b'\\') || value.windows(5).any(|word| word == b"rules" || word == b"brake")
+    };
+    let rules = match entry.value.filter(may_be_reserved).map(Command::decode) {
+        Some(Ok(Command::Create(spec))) => Some(spec.rules),
+        Some(Ok(Command::Brake { brake, .. })) => brake.stated_rules(),
+        _ => None,
+    };
+    rules.is_some_and(|rules| rules > LAST_UNMARKED_RULES) && !is_own(entry)
 }
 
 /// Fails for a record of a newer Dibs, with a message for the operator.
 pub fn check_record_version(entry: &Entry<'_>) -> Result<(), String> {
     match entry.value.and_then(stated_rules) {
-        Some(rules) if rules > RULES && is_own(entry) => Err(format!(
-            "a newer Dibs has written this record with rules version {rules}, and this program knows only up to {RULES}. \
-             Upgrade Dibs"
+        Some(rules) if rules > RECORD_RULES && is_own(entry) => Err(format!(
+            "a newer Dibs has written this record with rules version {rules}, and this program knows only up to \
+             {RECORD_RULES}. Upgrade Dibs"
         )),
         _ => Ok(()),
     }

@@ -1,7 +1,7 @@
 //! Emergency controls for a running campaign. `brake` is a separate command, so it works under every rules
 //! version.
 
-use dibs_model::{Brake, Keys, Timestamp, Verdict};
+use dibs_model::{Brake, Keys, Timestamp, Verdict, allotment::Reach};
 
 use super::{Campaign, futility::Futility, history::ChangeKind, parts::Stop, schedule::Switch};
 use crate::{event::Event, record::Context};
@@ -21,7 +21,10 @@ impl Campaign {
             Brake::PausePart { per } => self.check_stop(per, Some(Stop::Paused), now).map(drop),
             Brake::ResumePart { per } => self.check_stop(per, None, now).map(drop),
             Brake::ClosePart { per } => self.check_stop(per, Some(Stop::Closed), now).map(drop),
-            Brake::Reduce { units, per } => self.check_reduction(*units, per, now).map(drop),
+            Brake::Reduce { units, per } => self.check_reduction(*units, per, now),
+            Brake::Resize { difference, per, reach } => {
+                self.check_adjustment(*difference, per, *reach, now).map(drop)
+            }
         }
     }
 
@@ -57,8 +60,11 @@ impl Campaign {
                 (self.set_stop(per, Some(Stop::Closed), now), ChangeKind::ClosePart, per)
             }
             Brake::Reduce { units, per } => {
-                self.reduce(*units, per, now);
-                (true, ChangeKind::Reduce { units: *units }, per)
+                (true, self.adjust_quantity(-(*units as i64), per, Reach::Stock, now), per)
+            }
+            Brake::Resize { difference, per, reach } => {
+                self.mark_resized();
+                (true, self.adjust_quantity(*difference, per, *reach, now), per)
             }
         };
 

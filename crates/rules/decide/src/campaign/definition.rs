@@ -171,6 +171,7 @@ impl Campaign {
         self.move_parts(&before.allotment);
         if is_committed {
             self.renumber_restocks(&before.allotment);
+            self.renumber_sell_outs(&before.allotment);
             self.renumber_shares(&before.allotment);
             self.renumber_waitlist(&before.allotment);
             self.renumber_entries(&before.allotment);

@@ -125,8 +125,14 @@ impl Campaign {
         }
     }
 
-    /// Checks that the campaign can issue a usable coupon of this round, for a choice with these times.
+    /// Like [`Campaign::check_usable_coupon`], and its rank must be safe after a restore.
     fn check_issuing(&self, round: u32, times: Times, now: Timestamp, timeline: u32) -> Result<(), Verdict> {
+        self.check_usable_coupon(round, times, now)?;
+        if self.may_reuse_lost_rank(timeline) { Err(Verdict::Paused) } else { Ok(()) }
+    }
+
+    /// Checks that the campaign can issue a usable coupon of this round, for a choice with these times.
+    fn check_usable_coupon(&self, round: u32, times: Times, now: Timestamp) -> Result<(), Verdict> {
         if self.recall_reason().is_some() {
             return Err(Verdict::Recalled);
         }
@@ -151,10 +157,14 @@ impl Campaign {
         if self.unused_ranks() == 0 {
             return Err(Verdict::StockLimit);
         }
-        if self.may_reuse_lost_rank(timeline) {
-            return Err(Verdict::Paused);
-        }
         Ok(())
+    }
+
+    /// Whether a grant could replace this coupon now, for a user whose limits allow it. It may have expired.
+    pub fn is_replaceable(&self, win: &Win<'_>, now: Timestamp) -> bool {
+        win.status == Status::Won
+            && !self.is_withdrawing_rank(win.rank)
+            && self.check_usable_coupon(self.round_of(win), self.times_of(win), now).is_ok()
     }
 
     fn check_replacement(&self, user: &str, old: Rank, now: Timestamp, timeline: u32) -> Result<(), Verdict> {

@@ -26,6 +26,9 @@ use crate::{
     winners::Win,
 };
 
+/// The value of `fixed` for a whole combination.
+pub(super) const ALL_AXES: u32 = u32::MAX;
+
 /// Used units of the stock and of each limit. They are recomputed from the wins and the waitlist, so
 /// snapshots omit them.
 pub(super) struct Counters {
@@ -136,7 +139,7 @@ impl Campaign {
     pub(super) fn left_of(&self, (index, limit): (u8, &Limit), round: u32) -> u64 {
         let period = limit.period(round);
         let tally = &self.counters.tallies[usize::from(index)];
-        let capacity = limit.capacity(period).saturating_add_signed(self.restocked_in(index, period));
+        let capacity = self.capacity_of((index, limit), round);
         capacity.saturating_sub(if period == tally.period { tally.total } else { 0 })
     }
 
@@ -177,11 +180,23 @@ impl Campaign {
         Some(next)
     }
 
-    /// Whether the definition gives these values no units in a round, and no restock does.
+    /// Whether these values have no units in a round. Until the first `resize`, the definition must say so
+    /// too, because a reduction to 0 sells a round out.
     pub(super) fn has_zero_limit(&self, round: u32, combination: u32, fixed: u32) -> bool {
         self.fixed_counters(round, combination, fixed).any(|(limit, counter @ (_, period, combination))| {
-            limit.max(period, combination) == 0 && self.max_of(counter) == 0
+            (self.was_resized() || limit.max(period, combination) == 0) && self.max_of(counter) == 0
         })
+    }
+
+    /// Whether a limit gives a whole round no units, since a `resize`. Nobody waits for it, or in it.
+    pub fn is_round_empty(&self, round: u32) -> bool {
+        self.was_resized() && self.shared_limits().any(|limit| self.capacity_of(limit, round) == 0)
+    }
+
+    /// The maximums of all counters of a limit in a round.
+    fn capacity_of(&self, (index, limit): (u8, &Limit), round: u32) -> u64 {
+        let period = limit.period(round);
+        limit.capacity(period).saturating_add_signed(self.restocked_in(index, period))
     }
 
     fn fixed_counters(

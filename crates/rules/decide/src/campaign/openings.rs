@@ -5,12 +5,10 @@ use dibs_model::{
     allotment::{Demand, Times},
 };
 
-use super::{Campaign, admission::Claim, outlook::cached, parts::Stop};
+use super::{Campaign, admission::Claim, limits::ALL_AXES, outlook::cached, parts::Stop};
 
 /// Maximum number of rounds that a search tries for one combination. Verdicts depend on it.
 const ROUNDS: usize = 1_000;
-/// The value of `fixed` for a whole combination.
-const ALL_AXES: u32 = u32::MAX;
 
 impl Campaign {
     /// The opening that a claim with the verdict `not_open` waits for.
@@ -43,6 +41,12 @@ impl Campaign {
         let find = || self.search(from, combination, fixed, &|_, _| true);
         let found = if fixed == 0 { cached(&self.outlook.next, from, find) } else { find() };
         found.filter(|opening| now < opening.at)
+    }
+
+    /// The start of the first round after this one that is not [empty](Campaign::is_round_empty).
+    pub fn opening_after_round(&self, round: u32) -> Option<Timestamp> {
+        let next = (round + 1..).take(ROUNDS).find(|next| !self.is_round_empty(*next))?;
+        Some(self.spec().round_start(next))
     }
 
     /// Whether a combination with these values is not open yet, and will have units.

@@ -111,6 +111,7 @@ impl Campaign {
         match self.scheduled_phase_at(now) {
             _ if self.has_run_out(now) => Phase::Closed,
             Phase::Scheduled if self.spec().round_at(now) > 0 && self.is_exhausted() => Phase::SoldOut,
+            Phase::Scheduled if self.awaits_only_empty_rounds(now) => Phase::SoldOut,
             Phase::Open => match self.left(now, self.spec().round_at(now)) {
                 Left { all: 0, .. } if self.opens_later(now, 0, 0) => Phase::Scheduled,
                 Left { all: 0, .. } => Phase::SoldOut,
@@ -119,6 +120,13 @@ impl Campaign {
             },
             phase => phase,
         }
+    }
+
+    /// Whether the next round has no units, and no later one has any. Customers must not count down to it.
+    fn awaits_only_empty_rounds(&self, now: Timestamp) -> bool {
+        self.spec().round_at(now) > 0
+            && self.is_round_empty(self.spec().round_to_claim(now))
+            && self.next_units(now, 0, 0).is_none()
     }
 
     /// The opening that customers wait for. `None` if a claim can win now, or if no opening would help.

@@ -9,12 +9,16 @@ use alloc::{
 
 use dibs_model::{
     Allotment, CodeSource, Keys, Rule, Timestamp, Verdict,
-    allotment::{CounterId, Demand, Limit},
+    allotment::{CounterId, Demand, Limit, Reach},
     limits::{RESTOCK_KEYS, STOCK},
 };
 
 use super::{Campaign, futility::Futility, history::ChangeKind};
-use crate::{encoding::encode_fields, event::Event, record::Context};
+use crate::{
+    encoding::{Encoded, Reader, encode_fields},
+    event::Event,
+    record::Context,
+};
 
 #[derive(Default)]
 pub(super) struct Restocks {
@@ -25,7 +29,11 @@ pub(super) struct Restocks {
     of_counters: BTreeMap<(u8, u32), Added>,
     /// Units of the restocks and reductions before the first win, by their round and keys. A new allotment
     /// numbers its counters differently.
-    planned: BTreeMap<(u32, Keys), i64>,
+    planned: BTreeMap<((u32, Keys), Reach), i64>,
+    /// The part of `of_counters` that has left the stock as it was, by limit.
+    beside_stock: BTreeMap<u8, i64>,
+    /// See [`Campaign::was_resized`].
+    was_resized: bool,
     /// See [`Campaign::stock_lowered_at`].
     lowered_at: Option<Timestamp>,
 }
@@ -37,8 +45,18 @@ struct Added {
     total: i64,
 }
 
-encode_fields!(Restocks { latest, of_counters, planned, lowered_at });
+encode_fields!(Restocks { latest, of_counters, planned, beside_stock, was_resized, lowered_at });
 encode_fields!(Added { by_combination, total });
+
+impl Encoded for Reach {
+    fn encode_into(&self, out: &mut Vec<u8>) {
+        (*self == Reach::Row).encode_into(out);
+    }
+
+    fn read(from: &mut Reader<'_>) -> Option<Reach> {
+        Some(if from.read()? { Reach::Row } else { Reach::Stock })
+    }
+}
 
 impl Campaign {
     /// Stock at creation plus restocks.
@@ -118,9 +136,23 @@ impl Campaign {
         })
     }
 
-    /// The round, the keys and the units of the restocks and reductions before the first win.
-    pub fn planned_restocks(&self) -> impl Iterator<Item = (u32, Keys, i64)> {
-        self.restocks.planned.iter().map(|((round, per), units)| (*round, per.clone(), *units))
+    /// By how much the stock has changed together with the counters of a limit.
+    pub fn stock_moved_with(&self, limit: u8) -> i64 {
+        let counters = self.adjusted_counters().filter(|((own, ..), _)| *own == limit);
+        let all: i64 = counters.map(|(_, units)| units).sum();
+        all - self.restocks.beside_stock.get(&limit).copied().unwrap_or(0)
+    }
+
+    /// The round, the keys, the reach and the units of the restocks and reductions before the first win.
+    pub fn planned_restocks(&self) -> impl Iterator<Item = (u32, Keys, Reach, i64)> {
+        let planned = self.restocks.planned.iter();
+        planned.map(|(((round, per), reach), units)| (*round, per.clone(), *reach, *units))
+    }
+
+    /// Whether the log has a `resize` of this campaign. Older releases stop there, so the rules may differ
+    /// from then on.
+    pub(super) fn was_resized(&self) -> bool {
+        self.restocks.was_resized
     }
 
     /// Units that restocks have added to a counter, less those that were taken out.
@@ -169,6 +201,7 @@ impl Campaign {
     pub(super) fn set_stock(&mut self, stock: u64, now: Timestamp) {
         if !self.keeps_adjusted_counters(now) {
             self.restocks.of_counters.clear();
+            self.restocks.beside_stock.clear();
             self.restocks.planned.clear();
         } else if stock < self.stock {
             self.restocks.lowered_at = Some(now);
@@ -190,8 +223,10 @@ impl Campaign {
     /// stock.
     pub(super) fn move_restocks(&mut self) {
         self.restocks.of_counters.clear();
-        for ((round, per), units) in self.restocks.planned.clone() {
-            self.raise(self.spec().allotment.counters_of(&per, round).unwrap_or_default(), units);
+        self.restocks.beside_stock.clear();
+        for (((round, per), reach), units) in self.restocks.planned.clone() {
+            let counters = self.spec().allotment.counters_within(reach, &per, round).unwrap_or_default();
+            self.move_counters(counters, reach, units);
         }
     }
 
@@ -232,41 +267,81 @@ impl Campaign {
         })
     }
 
-    /// Returns the counters that a reduction lowers. It can remove only free units, or the campaign would be
+    /// Checks a reduction. Before the opening, the definition changes instead.
+    pub(super) fn check_reduction(&self, units: u64, per: &Keys, now: Timestamp) -> Result<(), Futility> {
+        if !self.spec().has_begun(now) {
+            return Err(Futility::NotBegun);
+        }
+        self.check_adjustment(-(units as i64), per, Reach::Stock, now).map(drop)
+    }
+
+    /// Returns the counters that change by a difference. Only free units can go, or the campaign would be
     /// oversold.
     ///
     /// Example: 70 of 100 units are sold.
     /// A reduction by 30 is accepted, and one by 31 fails with `OnlyLeft(30)`.
-    pub(super) fn check_reduction(
+    pub(super) fn check_adjustment(
         &self,
-        units: u64,
+        difference: i64,
         per: &Keys,
+        reach: Reach,
         now: Timestamp,
     ) -> Result<Vec<CounterId>, Futility> {
-        if !self.spec().has_begun(now) {
-            return Err(Futility::NotBegun);
+        let round = self.spec().round_to_claim(now);
+        let counters = self.spec().allotment.counters_within(reach, per, round).map_err(Futility::Keys)?;
+
+        let left_in_stock = match reach {
+            Reach::Row => u64::MAX,
+            // The stock must stay at least 1.
+            Reach::Stock => self.free().min(self.stock - 1),
+        };
+        let left = counters.iter().map(|counter| self.left_in(*counter)).fold(left_in_stock, u64::min);
+        if difference < 0 && difference.unsigned_abs() > left {
+            return Err(Futility::OnlyLeft(left));
         }
-        let counters = self.counters_to_restock(per, now).map_err(Futility::Keys)?;
-        // The stock must stay at least 1.
-        let left = counters
-            .iter()
-            .map(|counter| self.left_in(*counter))
-            .fold(self.free().min(self.stock - 1), u64::min);
-        if units <= left { Ok(counters) } else { Err(Futility::OnlyLeft(left)) }
+        Ok(counters)
     }
 
-    pub(super) fn reduce(&mut self, units: u64, per: &Keys, now: Timestamp) {
-        self.raise(self.check_reduction(units, per, now).expect("it was checked"), -(units as i64));
-        self.record_planned_restock(per, -(units as i64), now);
-        self.stock -= units;
+    /// Applies what [`Campaign::check_adjustment`] has accepted, and returns how the history calls it.
+    pub(super) fn adjust_quantity(
+        &mut self,
+        difference: i64,
+        per: &Keys,
+        reach: Reach,
+        now: Timestamp,
+    ) -> ChangeKind {
+        let counters = self.check_adjustment(difference, per, reach, now).expect("it was checked");
+        self.move_counters(counters, reach, difference);
+        self.record_planned_restock(per, reach, difference, now);
+
+        match reach {
+            Reach::Row => ChangeKind::Change,
+            Reach::Stock => {
+                self.stock -= difference.unsigned_abs();
+                ChangeKind::Reduce { units: difference.unsigned_abs() }
+            }
+        }
+    }
+
+    pub(super) fn mark_resized(&mut self) {
+        self.restocks.was_resized = true;
     }
 
     /// Records a restock or a reduction before the first win, so that a new allotment can apply it again.
-    fn record_planned_restock(&mut self, per: &Keys, units: i64, now: Timestamp) {
+    fn record_planned_restock(&mut self, per: &Keys, reach: Reach, units: i64, now: Timestamp) {
         if !per.is_empty() && !self.is_committed(now) {
             let round = self.spec().round_to_claim(now);
-            *self.restocks.planned.entry((round, per.clone())).or_default() += units;
+            *self.restocks.planned.entry(((round, per.clone()), reach)).or_default() += units;
         }
+    }
+
+    fn move_counters(&mut self, counters: Vec<CounterId>, reach: Reach, units: i64) {
+        if reach == Reach::Row {
+            for (limit, ..) in &counters {
+                *self.restocks.beside_stock.entry(*limit).or_default() += units;
+            }
+        }
+        self.raise(counters, units);
     }
 
     /// Raises the stock and each limit without a person by exactly what one win takes.
@@ -338,7 +413,7 @@ impl Campaign {
         };
 
         let per = if counters.is_empty() { Keys::new() } else { per.clone() };
-        self.record_planned_restock(&per, units as i64, context.now);
+        self.record_planned_restock(&per, Reach::Stock, units as i64, context.now);
         self.raise(counters, units as i64);
         self.stock += units;
         self.remember_restock_key(key);

@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Keys, ids::check_text, limits};
+use crate::{Keys, allotment::Reach, ids::check_text, limits};
 
 /// What a `brake` does. Its JSON is a format of the log.
 ///
@@ -43,6 +43,16 @@ pub enum Brake {
         /// As in `restock`.
         per: Keys,
     },
+    /// Changes a quantity as `restock` and `reduce` cannot (docs/decisions/0063). From the first one on, a
+    /// counter that has no units counts like a `max` of 0.
+    Resize {
+        /// Units to add, or to take out if negative. Only [`Reach::Row`] can add units.
+        difference: i64,
+        /// As in `restock`.
+        per: Keys,
+        /// What changes by the difference.
+        reach: Reach,
+    },
 }
 
 impl Brake {
@@ -51,7 +61,19 @@ impl Brake {
         match self {
             Brake::Recall { reason } => check_text("reason", reason, limits::REASON_BYTES).is_ok(),
             Brake::Reduce { units, .. } => (1..=limits::STOCK).contains(units),
+            Brake::Resize { difference, per, reach } => {
+                let fits_reach = match reach {
+                    Reach::Row => !per.is_empty(),
+                    Reach::Stock => *difference < 0,
+                };
+                fits_reach && (1..=limits::STOCK).contains(&difference.unsigned_abs())
+            }
             _ => true,
         }
+    }
+
+    /// The rules version that its record states. `None` if every release since the brakes knows it.
+    pub fn stated_rules(&self) -> Option<u32> {
+        matches!(self, Brake::Resize { .. }).then_some(11)
     }
 }

@@ -64,7 +64,9 @@ impl Command<'_> {
             Command::Pause { key } | Command::Resume { key, at: None } | Command::Close { key } => {
                 object.key(key)
             }
-            Command::Brake { brake, key } => object.fields_of(brake).key(key),
+            Command::Brake { brake, key } => {
+                object.optional_number("rules", brake.stated_rules()).fields_of(brake).key(key)
+            }
             Command::Open
             | Command::End
             | Command::Remind

@@ -17,9 +17,9 @@ use axum::{
 };
 use data_encoding::HEXLOWER;
 use dibs_console::{Event, Language, PICTURE_FILE, Shop, UNAVAILABLE_PAGE, cookie};
-use dibs_decide::{Campaign, Phase};
+use dibs_decide::{Campaign, Phase, Stop};
 use dibs_flow::now;
-use dibs_model::{CampaignSpec, Setting, Timestamp, limits::ROUNDS};
+use dibs_model::{CampaignSpec, Setting, Timestamp, allotment::Part, limits::ROUNDS};
 use hyper::{
     Method, Request, StatusCode,
     header::{self, HeaderValue},
@@ -74,7 +74,7 @@ fn status_of(campaign: &Campaign, now: Timestamp, users: Users) -> CampaignStatu
         }
     };
 
-    let mut round = view::round(spec, number);
+    let mut round = view::round(campaign, number);
     if let Some(round) = &mut round {
         // No page must count down to a round that has nothing to give.
         if campaign.is_exhausted() {
@@ -98,7 +98,9 @@ fn status_of(campaign: &Campaign, now: Timestamp, users: Users) -> CampaignStatu
             .then(|| spec.max_redemptions.saturating_sub(campaign.redeemed())),
         pace_per_minute: spec.pace_per_minute,
         admitted: campaign.is_paced().then(|| campaign.admitted()),
-        waitlist: campaign.has_waitlist_capacity() && campaign.after_pause(now) == now,
+        waitlist: campaign.has_waitlist_capacity()
+            && campaign.after_pause(now) == now
+            && !campaign.is_round_empty(campaign.spec().round_to_claim(now)),
         users,
         needs_choice: spec.allotment.choices().next().map(|_| true),
         round,
@@ -322,8 +324,8 @@ fn rules(campaign: &Campaign) -> Value {
         |setting: Setting| values.get(&setting).map_or(Value::Null, |value| json_of(setting, value.clone()));
     let time = |at: Timestamp| (at != Timestamp::NEVER && at.0 > 0).then_some(Time(at));
 
-    let limits = spec.allotment.limits().iter().filter_map(|limit| {
-        let max = limit.common_max()?;
+    let limits = (0..).zip(spec.allotment.limits()).filter_map(|(index, limit)| {
+        let max = limit.common_max().filter(|_| !has_other_max_ahead(campaign, index))?;
         // A win of two units adds 1 to a limit that counts wins, and 2 to one that counts units.
         let counts_wins = limit.amount(2) == 1;
         Some(json!({ "per": limit.per(), "max": max, "counts_wins": counts_wins }))
@@ -345,7 +347,7 @@ fn rules(campaign: &Campaign) -> Value {
     json!({
         "opens_at": time(spec.opens_at.max(span.opens_at)),
         "closes_at": closes_at,
-        "stock": campaign.stock(),
+        "stock": offered_units(campaign),
         "daily": daily,
         "has_rounds": spec.allotment.rounds().is_some(),
         "limits": Value::from_iter(limits),
@@ -370,6 +372,31 @@ fn rules(campaign: &Campaign) -> Value {
         "rounds": { "weekdays": weekdays },
         "choice_times": json_for(Setting::ChoiceTimes),
     })
+}
+
+/// Whether staff have given a counter of this limit its own maximum, now or later. One without units makes no
+/// promise, because it does not open.
+fn has_other_max_ahead(campaign: &Campaign, index: u8) -> bool {
+    let spec = campaign.spec();
+    let current = spec.allotment.limits()[usize::from(index)].period(spec.round_to_claim(now()));
+    campaign.adjusted_counters().any(|(counter @ (limit, period, _), _)| {
+        limit == index && period >= current && campaign.max_of(counter) > 0
+    })
+}
+
+/// The units that the page promises. Each view of a page asks, so this uses only cached sums.
+fn offered_units(campaign: &Campaign) -> u64 {
+    let allotment = &campaign.spec().allotment;
+    if allotment.is_plain() {
+        return campaign.stock();
+    }
+
+    // The quantity includes what a store had left when staff ended it.
+    let has_ended_value = campaign.stopped_parts().any(|(_, stop)| stop == Stop::Closed);
+    if has_ended_value && allotment.rounds().is_none() && !allotment.has_times() {
+        return campaign.live() + campaign.left(now(), 0).all;
+    }
+    campaign.forecast(now()).quantity(Part::default()).unwrap_or(campaign.stock())
 }
 
 /// The openings of one day, if the rounds from `first` to `last` repeat them every day, or on each of their

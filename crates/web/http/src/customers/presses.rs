@@ -154,7 +154,7 @@ pub async fn opening(State(app): State<Arc<App>>, Path(id): Path<String>) -> Res
         opens_at = campaign.spec().opens_at;
         created = campaign.created();
         stock = campaign.spec().stock;
-        sold_out_at_us = campaign.sold_out_at(dibs_flow::now()).map(|at| at.0 * 1_000);
+        sold_out_at_us = campaign.first_sell_out(dibs_flow::now()).map(|(at, _)| at.0 * 1_000);
     }
 
     // Without an opening time, a campaign opens when it is created.

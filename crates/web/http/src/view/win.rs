@@ -60,6 +60,8 @@ pub struct WinView {
     grant: Option<Granted>,
     /// Rank and owner of the replacement. Shown to staff only.
     replaced_by: Option<(Rank, Box<str>)>,
+    /// Whether the log would let a grant replace it. `None` in the views of others than staff.
+    is_replaceable: Option<bool>,
     /// See [`claims::WinDetails::checkout_in_shop`].
     pub is_checkout_in_shop: bool,
     /// What the row in the shop's table says. `None` if this view does not read it.
@@ -168,6 +170,7 @@ impl WinView {
             cancellation: None,
             grant: None,
             replaced_by: None,
+            is_replaceable: None,
             is_checkout_in_shop: false,
             usage: None,
             used_in_shop_at: None,
@@ -197,6 +200,7 @@ impl WinView {
             replaced_by: campaign
                 .replaced_by(win.rank)
                 .and_then(|new| Some((new, campaign.win_by_rank(new)?.user.into()))),
+            is_replaceable: Some(campaign.is_replaceable(&win, now())),
             ..WinView::with_orders(campaign, win)
         }
     }
@@ -349,6 +353,10 @@ impl WinView {
             out.extend_from_slice(br#","exceeds_redemptions":true"#);
         }
 
+        if let Some(is_replaceable) = self.is_replaceable {
+            self.write_actions(is_replaceable, is_overdue, out);
+        }
+
         // What the shop's table says.
         if self.is_checkout_in_shop {
             out.extend_from_slice(br#","checkout_in_shop":true"#);
@@ -367,6 +375,20 @@ impl WinView {
         if let Some(reason) = &self.recall_reason {
             out.extend_from_slice(br#","recall_reason":"#);
             write_json_string(reason, out);
+        }
+    }
+
+    /// Writes what staff can do with the coupon. An expired one needs no cancellation, but can be replaced.
+    fn write_actions(&self, is_replaceable: bool, is_overdue: bool, out: &mut Vec<u8>) {
+        let is_unused = self.status == Status::Won
+            && self.usage.is_none_or(|usage| usage == Usage::Unused)
+            && self.recall_reason.is_none();
+
+        if is_unused && !is_overdue {
+            out.extend_from_slice(br#","can_cancel":true"#);
+        }
+        if is_unused && is_replaceable {
+            out.extend_from_slice(br#","can_replace":true"#);
         }
     }
 

@@ -40,6 +40,5 @@ fn added_units(campaign: &Campaign, resets: bool) -> Option<i64> {
 
     // A restock of one counter also raises the wider ones, so the widest limit has seen each restock once.
     let (widest, _) = of_kind.min_by_key(|(_, limit)| limit.axes().count())?;
-    let counters = campaign.adjusted_counters().filter(|((limit, ..), _)| *limit == widest);
-    Some(counters.map(|(_, units)| units).sum())
+    Some(campaign.stock_moved_with(widest))
 }

@@ -9,8 +9,9 @@ use dibs_api::{
 };
 use dibs_decide::{Campaign, Forecast, Status, Stop, Win};
 use dibs_flow::rows::{Reading, Usage};
-use dibs_model::{Timestamp, allotment::Part};
+use dibs_model::{CodeSource, Timestamp, allotment::Part};
 
+use super::setting::can_set;
 use crate::view::status_of;
 
 /// The wins of a row, in units.
@@ -19,10 +20,13 @@ pub(super) struct WinSums {
     won: u64,
     pending: u64,
     released: u64,
+    lapsed: u64,
     used: u64,
     has_unknown_uses: bool,
     /// When a win last took a free unit.
     last_taken_at: Option<Timestamp>,
+    /// The same without [refills](Campaign::is_refill).
+    last_taken_first_at: Option<Timestamp>,
 }
 
 impl WinSums {
@@ -34,6 +38,7 @@ impl WinSums {
             self.pending += units;
         } else if campaign.replaced_by(win.rank).is_none() {
             self.released += units;
+            self.lapsed += if win.issued { 0 } else { units };
         }
 
         if status_of(win.status, reading) == Status::Redeemed {
@@ -42,14 +47,51 @@ impl WinSums {
         self.has_unknown_uses |= reading.usage == Usage::Unknown;
 
         if !campaign.brings_own_unit(win.rank) {
-            self.last_taken_at = self.last_taken_at.max(Some(campaign.won_at(win)));
+            let won_at = Some(campaign.won_at(win));
+            self.last_taken_at = self.last_taken_at.max(won_at);
+            if !campaign.is_refill(win) {
+                self.last_taken_first_at = self.last_taken_first_at.max(won_at);
+            }
         }
+    }
+
+    pub(super) fn has_uses(&self) -> bool {
+        self.used > 0
     }
 
     /// Beside unknown uses, "0 used" would look like a fact.
     fn known_uses(&self) -> Option<u64> {
         (self.used > 0 || !self.has_unknown_uses).then_some(self.used)
     }
+}
+
+/// Whether its coupons may be used where Dibs never sees it. That holds for a partner's codes, until
+/// one is redeemed here.
+pub(super) fn is_used_at_partner(campaign: &Campaign) -> bool {
+    campaign.spec().codes == CodeSource::Imported && campaign.redeemed() == 0
+}
+
+/// Whether the claims of a part have ended, by their time or by staff.
+pub(crate) fn is_settled(campaign: &Campaign, part: Part, now: Timestamp) -> bool {
+    let end = claim_times(campaign, part).end;
+    end <= now || campaign.is_closed() || campaign.part_ended_at(part).is_some()
+}
+
+/// From the first to the last time at which a part takes claims.
+fn claim_times(campaign: &Campaign, part: Part) -> Range<Timestamp> {
+    let spec = campaign.spec();
+    let start = match part.round {
+        0 if spec.draft => spec.opens_at,
+        0 => campaign.started_at().unwrap_or(spec.opens_at),
+        round => spec.round_start(round),
+    };
+    let end = spec.round_end(part.round).min(campaign.claims_end());
+
+    // A value that is shut for a whole round keeps the times of that round, because they name the row.
+    let (combination, fixed) = part.fixed_combination();
+    let own = spec.allotment.times_with(combination, fixed);
+    let of_value = start.max(own.opens_at)..end.min(own.claims_end());
+    if of_value.is_empty() { start.min(end)..end } else { of_value }
 }
 
 /// The quantity of a part and what it has left, without its wins.
@@ -80,7 +122,7 @@ impl<'a> RowMaker<'a> {
     /// all rounds.
     pub(super) fn make(&self, part: Part, wins: WinSums) -> QuantityRow {
         let allotment = &self.campaign.spec().allotment;
-        let times = self.claim_times(part);
+        let times = claim_times(self.campaign, part);
         let counts = Counts {
             won: wins.won,
             pending: wins.pending,
@@ -99,41 +141,33 @@ impl<'a> RowMaker<'a> {
             is_past: times.end <= self.now,
             counts,
             released: wins.released,
+            lapsed: wins.lapsed,
             sold_out_at: None,
+            first_sold_out_at: None,
             unclaimed: None,
             per: None,
+            can_change: false,
         };
 
         let claimed = wins.won + wins.pending + wins.released;
         match row.state {
-            RowState::SoldOut => row.sold_out_at = wins.last_taken_at.map(Time),
+            RowState::SoldOut => {
+                row.sold_out_at = wins.last_taken_at.map(Time);
+                row.first_sold_out_at = wins.last_taken_first_at.or(wins.last_taken_at).map(Time);
+            }
             RowState::Over => row.unclaimed = row.counts.quantity.map(|all| all.saturating_sub(claimed)),
             _ => {}
         }
 
         // `per` has the keys with which staff can restock or reduce exactly this row.
-        let can_change = !row.is_past && row.state != RowState::Ended && row.counts.quantity.is_some();
-        if can_change && self.forecast.is_restockable(part) {
+        let is_ahead = !row.is_past && row.state != RowState::Ended && row.counts.quantity.is_some();
+        if is_ahead && self.forecast.is_restockable(part) {
             row.per = Some(values_of(&allotment.keys_of_part(part)).unwrap_or_default());
         }
+
+        row.can_change = !is_settled(self.campaign, part, self.now)
+            && can_set(self.campaign, &self.forecast, part, self.now);
         row
-    }
-
-    /// From the first to the last time at which a part takes claims.
-    fn claim_times(&self, part: Part) -> Range<Timestamp> {
-        let spec = self.campaign.spec();
-        let start = match part.round {
-            0 if spec.draft => spec.opens_at,
-            0 => self.campaign.started_at().unwrap_or(spec.opens_at),
-            round => spec.round_start(round),
-        };
-        let end = spec.round_end(part.round).min(self.campaign.claims_end());
-
-        // A value that is shut for a whole round keeps the times of that round, because they name the row.
-        let (combination, fixed) = part.fixed_combination();
-        let own = spec.allotment.times_with(combination, fixed);
-        let of_value = start.max(own.opens_at)..end.min(own.claims_end());
-        if of_value.is_empty() { start.min(end)..end } else { of_value }
     }
 
     fn state(&self, part: Part, counts: &Counts, times: &Range<Timestamp>) -> RowState {

@@ -65,6 +65,17 @@ impl QuantitySheet {
         Ok(QuantitySheet { table, columns, offer })
     }
 
+    pub(crate) fn total(&self) -> &QuantityRow {
+        &self.table.total
+    }
+
+    /// What its rows are, such as "Round" or "Store". `None` if it has only the row of the whole campaign.
+    pub(crate) fn row_title(&self, format: &Format) -> Option<String> {
+        let first =
+            self.columns.first().filter(|column| matches!(column, Column::Round | Column::Value(_)))?;
+        Some(self.title(first, format).0)
+    }
+
     /// The title of each column, and its width.
     pub(crate) fn titles(&self, format: &Format) -> Vec<(String, u8)> {
         self.columns.iter().map(|column| self.title(column, format)).collect()
@@ -118,8 +129,11 @@ impl QuantitySheet {
                 row.counts.used.map_or(Cell::Text(format.word("확인 불가", "Unknown")), Cell::Number)
             }
             Column::Left => Cell::Number(row.counts.left),
+            Column::State if row.counts.quantity == Some(0) => {
+                Cell::Text(format.word("오픈 안 함", "No opening"))
+            }
             Column::State => Cell::Text(state_word(row.state, format)),
-            Column::SoldOutAt => format.time(row.sold_out_at),
+            Column::SoldOutAt => format.time(row.first_sold_out_at),
             Column::Unclaimed => number_or_empty(row.unclaimed),
         }
     }

@@ -9,7 +9,7 @@ use dibs_api::{
 use dibs_decide::{Campaign, Win};
 use dibs_model::{Allotment, Rank, Timestamp, allotment::Part};
 
-use super::row::{RowMaker, WinSums};
+use super::row::{RowMaker, WinSums, is_used_at_partner};
 use crate::{RouteState, usage::Uses, wire::problem::Problem};
 
 /// Most rounds of a table that have begun.
@@ -126,7 +126,13 @@ impl TableBuilder {
             return None;
         }
 
-        let total = RowMaker::new(campaign, self.now, 1).make(self.selection, self.total_wins);
+        let mut total = RowMaker::new(campaign, self.now, 1).make(self.selection, self.total_wins);
+        if is_used_at_partner(campaign) && !self.total_wins.has_uses() {
+            for row in self.rows.iter_mut().chain([&mut total]) {
+                row.counts.used = None;
+            }
+        }
+
         let left_in_rows: u64 = self.rows.iter().map(|row| row.counts.left).sum();
         Some(QuantityTable {
             rows: std::mem::take(&mut self.rows),

@@ -5,3 +5,4 @@ pub(crate) mod edits;
 mod extension;
 pub(crate) mod pages;
 pub(super) mod plan;
+pub(crate) mod quantity;

@@ -14,6 +14,7 @@ use dibs_api::{
     links::{LinkSheet, Links, ListOptions, MakeLinks, WithdrawLinks, WithdrawnLinks},
     live::{CampaignChecks, Live, Proof, Rehearsal, Rehearse},
     people::{OfUser, Person, PersonSearch, PressesOfUser},
+    quantities::NewQuantity,
     results::{LeanResults, Results, ResultsBy, WinnerFilter, WinnerPage},
     settings::ChangeCampaign,
     table_rows::{DecideMissingRows, DecidedRows},
@@ -34,8 +35,8 @@ use crate::{
     shop::coupons,
     staff::{
         monitoring::{checks, rehearsal},
-        planning::{edits, pages},
-        reports::{journal, live, overview, people, presses, results, winners},
+        planning::{edits, pages, quantity},
+        reports::{export, journal, live, overview, people, presses, results, winners},
         running::{campaigns, codes, draw, grants, links, missing_rows, pauses},
     },
     wire::problem::ProblemType::{
@@ -142,6 +143,14 @@ fn running() -> Vec<Route> {
             .with_revision()
             .appends_command()
             .problems(&[DrawPending, Closed, CodesMissing, StockLimit, NoEffect]),
+        write(Key(OPERATE), POST, "/v1/campaigns/{id}/quantity", quantity::set)
+            .named("campaigns", "setQuantity", "Set the quantity of one round, one value, or the whole campaign")
+            .note("It works before and after the opening. The total follows a row, unless the rows share it.")
+            .body::<NewQuantity>()
+            .answers::<Campaign>()
+            .with_revision()
+            .appends_command()
+            .problems(&[DrawPending, Closed, CodesMissing, StockLimit, NoEffect, Hazardous, TooLate]),
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/grants", grants::grant)
             .named("campaigns", "grantCoupon", "Issue a coupon to one user, optionally in place of an existing one")
             .note("It works before the opening and after the end, and needs no confirmation. Send an `Idempotency-Key`.")
@@ -321,11 +330,11 @@ fn reports() -> Vec<Route> {
             .query::<WinnerFilter>()
             .query::<winners::PageOfWinners>()
             .answers::<WinnerPage>(),
-        read(Key(READ_USER), "/v1/campaigns/{id}/winners.xlsx", winners::export)
+        read(Key(READ_USER), "/v1/campaigns/{id}/winners.xlsx", export::export)
             .named("console", "exportWinners", "Download the winners for Excel")
             .query::<WinnerFilter>()
             .query::<FormatOptions>()
-            .query::<winners::ExportOptions>()
+            .query::<export::ExportOptions>()
             .sends(WORKBOOK, "A workbook with a sheet for each million winners. Ids and codes are texts."),
         read(Key(READ), "/v1/people", people::find)
             .named("claims", "findPerson", "Find a customer by user id, coupon code or order number")

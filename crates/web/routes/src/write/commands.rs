@@ -153,7 +153,16 @@ impl Write {
 
     /// Appends a command and returns its verdict. Unlike [`Write::send`], it appends again on a retry.
     pub(crate) async fn append(&self, id: &str, command: &Command<'_>) -> Result<Verdict, Problem> {
-        let revision = self.expect_revision(self.revision(id))?;
+        self.append_at(id, command, self.expect_revision(self.revision(id))?).await
+    }
+
+    /// Appends a command that the log applies only at this revision, if one is given.
+    pub(crate) async fn append_at(
+        &self,
+        id: &str,
+        command: &Command<'_>,
+        revision: Option<u64>,
+    ) -> Result<Verdict, Problem> {
         let (verdict, offset) = self.app.send(id, command, &self.caller.key, revision).await?;
         self.offsets.lock().expect("no panic while locked").extend(offset);
         Ok(verdict)

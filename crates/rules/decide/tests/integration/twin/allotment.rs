@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use dibs_decide::{Admission, Claim, State};
 use dibs_model::{
     Brake, CampaignSpec, ClaimParams, Command, Grant, GrantReason, Keys, RULES, Terms, Timestamp, Verdict,
+    allotment::Reach,
 };
 use proptest::{option, prelude::*, sample::select, strategy::ValueTree, test_runner::TestRunner};
 use serde_json::{Value, json};
@@ -122,6 +123,13 @@ fn stop() -> impl Strategy<Value = Brake> {
     })
 }
 
+fn resize(per: impl Strategy<Value = Keys>) -> impl Strategy<Value = Brake> {
+    let per = prop_oneof![per, Just(keys([("round", "2"), ("store", "a")]))];
+    (-4i64..3, per, select(&[Reach::Row, Reach::Stock][..]))
+        .prop_map(|(difference, per, reach)| Brake::Resize { difference, per, reach })
+        .prop_filter("an invalid resize", Brake::is_valid)
+}
+
 /// A change of the choices, their times or the limits. Most of them would alter the past.
 fn correction() -> impl Strategy<Value = Command<'static>> {
     let choices = select(vec![
@@ -157,6 +165,7 @@ fn command() -> impl Strategy<Value = Command<'static>> {
         4 => rank().prop_map(|rank| Command::redeem(rank, "till", "")),
         2 => rank().prop_map(|rank| Command::Unredeem { rank, key: "".into() }),
         1 => (1u64..3, per.clone()).prop_map(|(units, per)| Command::Brake { brake: Brake::Reduce { units, per }, key: "".into() }),
+        2 => resize(per.clone()).prop_map(|brake| Command::Brake { brake, key: "".into() }),
         2 => stop().prop_map(|brake| Command::Brake { brake, key: "".into() }),
         2 => correction(),
         5 => (user(), option::of(rank()), params(), any::<[bool; 2]>()).prop_map(|(user, replaces, params, [adds_unit, skips_waitlist])| {
@@ -227,7 +236,7 @@ fn gate_refusal(state: &State, command: &Command<'_>, now: Timestamp) -> Option<
 fn schedules_reach_every_answer_and_every_way_back() {
     let (mut runner, schedules) = (TestRunner::deterministic(), schedule());
     let mut reached = BTreeSet::new();
-    for _ in 0..500 {
+    for _ in 0..1_000 {
         let (create, steps) = schedules.new_tree(&mut runner).unwrap().current();
         reached.extend(compare(&create, steps, 0));
     }
@@ -253,6 +262,7 @@ fn schedules_reach_every_answer_and_every_way_back() {
         "paused",
         "not_yet_valid",
         "a reduction",
+        "a resized row",
         "an ended part",
         "a correction",
         "new times",

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use dibs_model::{
     Brake, CampaignSpec, Canceller, Command, CommandKind, Grant, GrantReason, Keys, LostRanks, LostWin,
     RULES, Rule, Setting, SpecChange, Timestamp,
+    allotment::Reach,
     campaign::{SettingValues, Value},
 };
 use proptest::{option, prelude::*, sample::select, strategy::Union};
@@ -315,6 +316,7 @@ fn brake() -> impl Strategy<Value = Brake> {
         2 => select(&["a wrong price", "a leak"][..]).prop_map(|reason| Brake::Recall { reason: reason.into() }),
         2 => select(vec![Brake::PausePart { per: store() }, Brake::ResumePart { per: store() }, Brake::ClosePart { per: store() }]),
         3 => (1u64..3).prop_map(|units| Brake::Reduce { units, per: Keys::new() }),
+        1 => (-2i64..0).prop_map(|difference| Brake::Resize { difference, per: Keys::new(), reach: Reach::Stock }),
     ]
 }
 

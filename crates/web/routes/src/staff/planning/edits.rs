@@ -140,6 +140,11 @@ async fn send_create(write: &Write, id: &CampaignId, spec: CampaignSpec) -> Resu
 /// `POST /v1/campaigns/{id}/change`
 pub(crate) async fn change(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
     let change = write.body::<Change>()?.spec()?;
+    prepare_change(write, change).await
+}
+
+/// Prepares a change of the campaign in the path.
+pub(super) async fn prepare_change(write: Arc<Write>, change: SpecChange) -> Result<PreparedWrite, Problem> {
     let stored = write.campaign(&write.variable, |campaign| Stored::new(campaign, now()))?;
     let change = with_defaults(change, &stored, now())?;
     let change = write.campaign(&write.variable, |campaign| without_repeated(&change, campaign))?;

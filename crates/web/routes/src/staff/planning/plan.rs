@@ -20,7 +20,7 @@ use dibs_api::{
 use dibs_flow::now;
 use dibs_model::{
     CampaignSpec, Keys, Rule, Timestamp,
-    allotment::{CounterId, Limit, Times},
+    allotment::{CounterId, Limit, Reach, Times},
     limits,
 };
 
@@ -39,8 +39,8 @@ struct Current {
     stock: u64,
     /// What restocks and reductions have added to the counters of limits.
     adjusted: Vec<(CounterId, i64)>,
-    /// The round, the keys and the units of the restocks so far. `None` once customers rely on the campaign.
-    planned: Option<Vec<(u32, Keys, i64)>>,
+    /// The restocks so far, as the campaign lists them. `None` once customers rely on the campaign.
+    planned: Option<Vec<(u32, Keys, Reach, i64)>>,
 }
 
 impl Current {
@@ -77,8 +77,8 @@ impl Current {
             && let Some(planned) = &self.planned
         {
             let mut added = BTreeMap::<_, i64>::new();
-            for (round, per, units) in planned {
-                for counter in new.counters_of(per, *round).unwrap_or_default() {
+            for (round, per, reach, units) in planned {
+                for counter in new.counters_within(*reach, per, *round).unwrap_or_default() {
                     *added.entry(counter).or_default() += *units;
                 }
             }

@@ -30,7 +30,7 @@ const MAX_ACTIONS: usize = 100;
 /// Actions are shown for a day, in ms.
 const DAY: i64 = 86_400_000;
 /// The actions that the log of a campaign has too.
-const IN_LOG: [&str; 17] = [
+const IN_LOG: [&str; 18] = [
     "create",
     "change",
     "restock",
@@ -48,6 +48,7 @@ const IN_LOG: [&str; 17] = [
     "resume_part",
     "close_part",
     "reduce",
+    "set_quantity",
 ];
 
 async fn read(
@@ -123,7 +124,14 @@ pub(crate) async fn changes(
     changes.extend(of_journal.map(|entry| shown_entry(&app, campaign, entry)));
 
     changes.sort_by_key(|change| change.signature.at);
-    Ok(Json(CampaignChanges { changes }))
+    let first_sold_out_at = campaign.first_sell_out(now()).map(|(at, _)| Time(at));
+
+    let has_acted =
+        |name: &str| changes.iter().any(|change| change.signature.api_key.as_deref() == Some(name));
+    let keys = app.flow.settings().keys().into_iter();
+    let named = keys.filter_map(|key| Some((key.name.to_string(), key.display_name?)));
+    let display_names = named.filter(|(name, _)| has_acted(name)).collect();
+    Ok(Json(CampaignChanges { changes, first_sold_out_at, display_names }))
 }
 
 /// A change in the log, with the fields and the accepted hazards of the write that has sent it.

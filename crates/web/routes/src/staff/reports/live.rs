@@ -48,6 +48,7 @@ struct Progress {
     last_win_at: Option<Time>,
     /// The time of the sell-out, and the units that were won by then.
     sold_out: Option<(Time, u64)>,
+    first_sell_out: Option<(Timestamp, u64)>,
     /// Coupons that the ledger does not have yet.
     waiting: u64,
     /// Offset of the record that has decided the last win.
@@ -68,6 +69,7 @@ impl Progress {
             started_at: campaign.started_at().filter(|at| *at <= now),
             last_win_at: last_win_at(campaign),
             sold_out: campaign.sold_out_at(now).map(|at| (Time(at), units_won_by(campaign, at))),
+            first_sell_out: campaign.first_sell_out(now),
             waiting: if is_behind { campaign.summary().coupons.saturating_sub(issued) } else { 0 },
             last_record: campaign.win_by_rank(campaign.ranks()).map_or(0, |win| win.decided),
             latest_issued_at,
@@ -88,7 +90,7 @@ pub(crate) async fn show(
 
     let now = now();
     let progress = Progress::read(&app, &id, now)?;
-    let Progress { started_at, last_win_at, sold_out, .. } = progress;
+    let Progress { started_at, last_win_at, sold_out, first_sell_out, .. } = progress;
     let attempts = started_at.zip(app.presses.as_ref()).and_then(|(at, presses)| presses.counts(&id, at));
     let ledger = describe_backlog(&app, &id, &progress).await;
 
@@ -100,6 +102,8 @@ pub(crate) async fn show(
         last_win_at,
         sold_out_at: sold_out.map(|(at, _)| at),
         sold_out_units: sold_out.map(|(_, units)| units),
+        first_sold_out_at: first_sell_out.map(|(at, _)| Time(at)),
+        first_sold_out_units: first_sell_out.map(|(_, units)| units),
         watching: app.streams.watchers(&id),
         presses: attempts.map(|counts| LivePresses {
             people: counts.people,

@@ -159,12 +159,13 @@ pub(crate) async fn show(
 
 fn summary(app: &RouteState, shown: &Campaign) -> Option<CampaignSummary> {
     let id = &shown.id;
-    let benefit = app.offer(id).benefit();
+    let offer = app.offer(id);
     let state = app.flow.partition(id).state();
     let campaign = state.campaign(id)?;
     let won = campaign.issued_units();
     Some(CampaignSummary {
-        benefit,
+        benefit: offer.benefit(),
+        picture: offer.picture().map(str::to_owned),
         started_at: campaign.started_at().map(Time),
         won,
         cancelled: won.checked_sub(campaign.won_units()).filter(|units| *units > 0),

@@ -308,6 +308,14 @@ pub(crate) async fn export(
     Ok(response.await)
 }
 
+/// The number of people who have tried a campaign. `None` unless every attempt is recorded.
+pub(super) async fn count_people(app: &RouteState, id: &str) -> Result<Option<u64>, Problem> {
+    let (spec, created) =
+        app.read_campaign(id, |campaign, _| (campaign.spec().clone(), campaign.created()))?;
+    let crowd = crowd(app, id, &spec, app.flow.partition(id).time_of(created)).await;
+    Ok(crowd.and_then(|crowd| crowd.people.get(&0).copied()))
+}
+
 /// The people who have pressed. `None` unless every attempt since the opening is recorded.
 async fn crowd(app: &RouteState, id: &str, spec: &CampaignSpec, created: Option<Timestamp>) -> Option<Crowd> {
     // The claims of an intake topic are no attempts.

@@ -1,6 +1,4 @@
-//! The winners of a campaign: a page of them, or all of them for Excel.
-
-mod export;
+//! The winners of a campaign, page by page.
 
 use std::sync::Arc;
 
@@ -17,7 +15,6 @@ use dibs_flow::{
 };
 use dibs_model::{Rank, Timestamp, alias};
 
-pub(crate) use self::export::{ExportOptions, export};
 use super::live::read_wins;
 use crate::{
     RouteState,
@@ -46,13 +43,13 @@ pub(super) fn state_of(campaign: &Campaign, win: &Win<'_>, reading: Reading, now
 }
 
 /// Replaces a search for a person by their id in the campaign. A part of an id, or a code, stays.
-fn with_user_id(app: &RouteState, id: &str, filter: WinnerFilter) -> WinnerFilter {
+pub(super) fn with_user_id(app: &RouteState, id: &str, filter: WinnerFilter) -> WinnerFilter {
     let user = app.link_kind(id).and_then(|kind| app.known_user(id, kind, &filter.find));
     WinnerFilter { find: user.unwrap_or(filter.find), ..filter }
 }
 
 /// Returns the test for the wins of a campaign. It leaves out the state, which can need the shop's table.
-fn matcher<'c>(
+pub(super) fn matcher<'c>(
     filter: &'c WinnerFilter,
     app: &RouteState,
     campaign: &'c Campaign,
@@ -66,7 +63,13 @@ fn matcher<'c>(
     }
 }
 
-fn winner(app: &RouteState, campaign: &Campaign, win: &Win<'_>, reading: Reading, now: Timestamp) -> Winner {
+pub(super) fn winner(
+    app: &RouteState,
+    campaign: &Campaign,
+    win: &Win<'_>,
+    reading: Reading,
+    now: Timestamp,
+) -> Winner {
     let redemption = campaign.redemption(win.rank);
     let cancellation = view::cancellation(&app.flow, campaign, win);
     let valid_until = if win.issued { view::valid_until(campaign.valid_until(win), reading) } else { None };
@@ -184,7 +187,7 @@ fn search(
 }
 
 /// Converts the wins with these ranks. The decider waits meanwhile.
-fn map_wins<T>(
+pub(super) fn map_wins<T>(
     app: &RouteState,
     id: &str,
     ranks: &[Rank],

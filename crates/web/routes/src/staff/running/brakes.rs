@@ -195,7 +195,7 @@ fn prepare(write: &Arc<Write>, work: Work, brake: Brake) -> PreparedWrite {
 }
 
 /// Explains why an emergency control would have no effect.
-fn explain(futility: Futility) -> Problem {
+pub(crate) fn explain(futility: Futility) -> Problem {
     match futility {
         Futility::Ended => {
             Problem::verdict(Verdict::Closed).detail("the campaign or this part of it has ended for good")

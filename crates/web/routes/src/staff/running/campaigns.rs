@@ -122,7 +122,8 @@ pub(crate) async fn restock(write: Arc<Write>) -> Result<PreparedWrite, Problem>
     let command = write.keyed(id, |key| Command::Restock { units, key, per: per.clone() });
     // A retry adds nothing, so it needs no codes.
     if write.campaign(id, |campaign| campaign.is_retry(&command).is_none())? {
-        check_restock(&write, units, &per)?;
+        write.campaign(id, |campaign| check_units_can_be_won(campaign, &per))??;
+        check_codes_for(&write, units)?;
     }
 
     let stock = write.campaign(id, Campaign::stock)?;
@@ -139,7 +140,7 @@ pub(super) fn check_units(units: u64) -> Result<(), Problem> {
     Ok(())
 }
 
-pub(super) fn keys_of(per: &BTreeMap<String, Value>) -> Result<Keys, Problem> {
+pub(crate) fn keys_of(per: &BTreeMap<String, Value>) -> Result<Keys, Problem> {
     let per: Option<Keys> = per.iter().map(|(name, value)| Some((name, text_of(value)?))).collect();
     per.ok_or_else(|| wrong_keys("each value must be a string or a whole number"))
 }
@@ -148,14 +149,13 @@ pub(crate) fn no_effect(why: impl ToString) -> Problem {
     Problem::new(ProblemType::NoEffect).detail(why)
 }
 
-pub(super) fn wrong_keys(detail: &str) -> Problem {
+pub(crate) fn wrong_keys(detail: &str) -> Problem {
     Problem::invalid(format!("per: {detail}")).field("per")
 }
 
-/// Rejects keys that no limit has, and units that nobody could win or that have no codes.
-fn check_restock(write: &Write, units: u64, per: &Keys) -> Result<(), Problem> {
+/// Rejects more units than the campaign has codes for.
+pub(crate) fn check_codes_for(write: &Write, units: u64) -> Result<(), Problem> {
     let codes_needed = write.campaign(&write.variable, |campaign| {
-        check_units_can_be_won(campaign, per)?;
         if !campaign.has_codes_for(units) {
             return Err(Problem::verdict(Verdict::StockLimit).detail(
                 "the codes of so many coupons could be guessed: create a campaign with a longer code pattern",
@@ -173,6 +173,7 @@ fn check_restock(write: &Write, units: u64, per: &Keys) -> Result<(), Problem> {
     }
 }
 
+/// Rejects keys that no limit has, and units that nobody could win.
 fn check_units_can_be_won(campaign: &Campaign, per: &Keys) -> Result<(), Problem> {
     let now = dibs_flow::now();
     let raised = campaign.counters_to_restock(per, now).map_err(|why| wrong_keys(&why))?;

@@ -8,7 +8,7 @@ mod times;
 use std::collections::{BTreeMap, BTreeSet};
 
 use dibs_decide::{Campaign, Status};
-use dibs_model::{ClaimParams, Command, Counter, Keys, Shortage, Verdict};
+use dibs_model::{ClaimParams, Command, Counter, Keys, Shortage, Verdict, allotment::Reach};
 use serde_json::{Value, json};
 
 use crate::twin::meter::Meter;
@@ -35,6 +35,20 @@ struct TwinWin {
     is_reissued: bool,
 }
 
+/// What a restock changes: the stock and every limit that has only these keys.
+struct Target {
+    keys: BTreeMap<String, String>,
+    /// Keys by which a limit must count. The stock counts by none.
+    required: Vec<String>,
+}
+
+impl Target {
+    fn includes(&self, per: &[&str]) -> bool {
+        per.iter().all(|key| self.keys.contains_key(*key))
+            && self.required.iter().all(|key| per.contains(&&**key))
+    }
+}
+
 pub(super) struct Twin {
     create: Value,
     now: i64,
@@ -47,8 +61,8 @@ pub(super) struct Twin {
     waitlist: Vec<Asked>,
     /// Claims that have left the waitlist. A key is kept only if the claim left before its round ended.
     left: Vec<Asked>,
-    /// Units with their keys, for the stock and every limit that has only these keys.
-    restocks: Vec<(BTreeMap<String, String>, i64)>,
+    restocks: Vec<(Target, i64)>,
+    was_resized: bool,
     /// The stopped parts, and whether each has ended.
     stops: BTreeMap<Keys, bool>,
     pub(super) reached: BTreeSet<&'static str>,
@@ -96,6 +110,7 @@ impl Twin {
             waitlist,
             left,
             restocks,
+            was_resized: false,
             stops,
             reached,
         }
@@ -158,10 +173,11 @@ impl Twin {
             .filter(|win| win.asked.has_same(asked, &per))
             .map(|win| amount(&win.asked));
         let max = max_of(limit, &asked.keys);
-        let raises =
-            |keys: &BTreeMap<String, String>| per.iter().all(|key| keys.get(*key) == Some(&asked.keys[*key]));
+        let raises = |target: &Target| {
+            target.includes(&per) && per.iter().all(|key| target.keys[*key] == asked.keys[*key])
+        };
         let restocked: i64 =
-            self.restocks.iter().filter(|(keys, _)| raises(keys)).map(|(_, units)| units).sum();
+            self.restocks.iter().filter(|(target, _)| raises(target)).map(|(_, units)| units).sum();
         (max.saturating_add_signed(restocked), used.sum(), amount(asked))
     }
 
@@ -246,7 +262,7 @@ impl Twin {
             Command::Expire { rank } => self.expire(*rank as usize - 1),
             Command::Redeem { rank, .. } => self.redeem(*rank as usize - 1),
             Command::Unredeem { rank, .. } => self.unredeem(*rank as usize - 1),
-            Command::Restock { units, per, .. } => self.restock(*units as i64, per),
+            Command::Restock { units, per, .. } => self.restock(*units as i64, per, None),
             Command::Brake { brake, .. } => self.brake(brake),
             Command::Change { change, .. } => self.correct(change),
             Command::Grant { user, grant, .. } => self.grant(user, grant),
@@ -310,6 +326,7 @@ impl Twin {
                 assert_eq!(verdict, Verdict::Won { rank: self.win(asked) });
                 "won"
             }
+            _ if self.was_resized && self.has_zero_limit(&asked) => "sold_out",
             Some(own) if is_same(own) => "waitlisted",
             None if rivals < self.number("/waitlist") as usize => {
                 self.waitlist.push(asked);
@@ -439,7 +456,8 @@ impl Twin {
         }
     }
 
-    fn restock(&mut self, units: i64, per: &Keys) -> &'static str {
+    /// Only a resize has a `reach`.
+    fn restock(&mut self, units: i64, per: &Keys, reach: Option<Reach>) -> &'static str {
         let next = self.round_to_claim();
         let round = per.get("round").map_or(next, |round| round.parse().unwrap());
         let given = per.iter().map(|(name, value)| (name.to_string(), value.to_string()));
@@ -457,7 +475,7 @@ impl Twin {
         if self.is_over() {
             return "closed";
         }
-        if units < 0 && self.now < 1_000 {
+        if units < 0 && self.now < 1_000 && reach.is_none() {
             return "conflict";
         }
         if round < next
@@ -466,10 +484,16 @@ impl Twin {
         {
             return "invalid_wish";
         }
-        if units < 0 && !self.can_lose(units.unsigned_abs(), &keys) {
+        let required = per.names().filter(|_| reach == Some(Reach::Row)).map(String::from).collect();
+        let target = Target { keys: keys.clone(), required };
+        if !raised().any(|per| target.includes(&per)) {
+            return "invalid_wish";
+        }
+        if units < 0 && !self.can_lose(units.unsigned_abs(), &target) {
             return "conflict";
         }
-        self.restocks.push((keys, units));
+        self.restocks.push((target, units));
+        self.was_resized |= reach.is_some();
         self.serve();
         "restocked"
     }

@@ -36,6 +36,12 @@ impl Twin {
                 return Verdict::Conflict;
             }
             Brake::Reduce { units, .. } => self.stock -= units,
+            Brake::Resize { difference, .. }
+                if difference.unsigned_abs() > self.free().min(self.stock - 1) =>
+            {
+                return Verdict::Conflict;
+            }
+            Brake::Resize { difference, .. } => self.stock -= difference.unsigned_abs(),
             Brake::PausePart { .. } | Brake::ResumePart { .. } | Brake::ClosePart { .. } => {
                 return Verdict::InvalidWish;
             }

@@ -16,6 +16,7 @@ pub(super) fn person(user: &str, found: PersonInCampaign) -> Person {
         started_at: found.started_at,
         last_win_at: found.last_win_at,
         sold_out_at: found.sold_out_at,
+        first_sold_out_at: found.first_sold_out_at,
         waitlist_position: found.waitlist_position,
         draw_entry: None,
         link: None,
@@ -74,6 +75,8 @@ fn claim(user: &str, PersonClaim { details: win, decided_at, .. }: PersonClaim) 
         api_key: win.api_key,
         cancel_reason: None,
         cancelled_at: None,
+        can_cancel: win.can_cancel,
+        can_replace: None,
         waitlist_position: None,
     };
     // The receipt names the user.

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dibs_decide::Status;
-use dibs_model::{Brake, Command, Keys, Setting, SpecChange, campaign::Value as SettingValue};
+use dibs_model::{
+    Brake, Command, Keys, Setting, SpecChange, allotment::Reach, campaign::Value as SettingValue,
+};
 use serde_json::{Value, json};
 
-use super::{Asked, Twin, keys_of};
+use super::{Asked, Target, Twin, keys_of};
 
 type Values = BTreeMap<String, String>;
 
@@ -28,8 +30,14 @@ impl Twin {
     pub(super) fn brake(&mut self, brake: &Brake) -> &'static str {
         let (per, has_ended) = match brake {
             Brake::Reduce { units, per } => {
-                let verdict = self.restock(-(*units as i64), per);
+                let verdict = self.restock(-(*units as i64), per, None);
                 self.reached.extend((verdict == "restocked").then_some("a reduction"));
+                return if verdict == "restocked" { "done" } else { verdict };
+            }
+            Brake::Resize { difference, per, reach } => {
+                let verdict = self.restock(*difference, per, Some(*reach));
+                self.reached
+                    .extend((verdict == "restocked" && *reach == Reach::Row).then_some("a resized row"));
                 return if verdict == "restocked" { "done" } else { verdict };
             }
             Brake::PausePart { per } => (per, Some(false)),
@@ -61,12 +69,11 @@ impl Twin {
         "done"
     }
 
-    /// Whether the stock and each limit that has only these keys have so many free units.
-    pub(super) fn can_lose(&self, units: u64, keys: &Values) -> bool {
-        let asked = Asked { keys: keys.clone(), key: String::new(), quantity: units, number: 0 };
+    /// Whether the stock and each limit of the target have so many free units.
+    pub(super) fn can_lose(&self, units: u64, target: &Target) -> bool {
+        let asked = Asked { keys: target.keys.clone(), key: String::new(), quantity: units, number: 0 };
         let limits = self.limits();
-        let mut lowered =
-            limits.iter().filter(|(_, limit)| keys_of(limit).iter().all(|key| keys.contains_key(*key)));
+        let mut lowered = limits.iter().filter(|(_, limit)| target.includes(&keys_of(limit)));
         lowered.all(|(_, limit)| {
             let (max, used, _) = self.counter(limit, &asked);
             used + units <= max && (units < max || !keys_of(limit).is_empty())
@@ -90,8 +97,8 @@ impl Twin {
         self.reached.extend((changed["choice_times"] != self.create["choice_times"]).then_some("new times"));
         self.create = changed;
         for index in 0..self.restocks.len() {
-            if self.restocks[index].0.get("store").is_some_and(|store| !self.has_store(store)) {
-                self.restocks[index].0.remove("store");
+            if self.restocks[index].0.keys.get("store").is_some_and(|store| !self.has_store(store)) {
+                self.restocks[index].0.keys.remove("store");
             }
         }
         for index in 0..self.wins.len() {

@@ -42,9 +42,9 @@ impl Twin {
     }
 
     pub(super) fn has_zero_limit(&self, asked: &Asked) -> bool {
-        self.limits()
-            .iter()
-            .any(|(_, limit)| max_of(limit, &asked.keys) == 0 && self.counter(limit, asked).0 == 0)
+        self.limits().iter().any(|(_, limit)| {
+            (self.was_resized || max_of(limit, &asked.keys) == 0) && self.counter(limit, asked).0 == 0
+        })
     }
 
     /// The first later round in which the claim would win, as things are.

@@ -20,7 +20,10 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::runtime::Handle;
 
-use super::{map_wins, matcher, winner};
+use super::{
+    summary::Summary,
+    winners::{map_wins, matcher, winner, with_user_id},
+};
 use crate::{
     RouteState,
     caller::access::Caller,
@@ -42,6 +45,9 @@ pub(crate) struct ExportOptions {
     /// Adds a last sheet with the quantities of the whole campaign.
     #[serde(default)]
     with_quantities: bool,
+    /// Begins with a summary and the tables of quantities, and names the sheets.
+    #[serde(default)]
+    as_report: bool,
 }
 
 /// `GET /v1/campaigns/{id}/winners.xlsx`: the winners up to the rank that is the highest now, as a download.
@@ -60,10 +66,11 @@ pub(crate) async fn export(
     } else {
         None
     };
+    let summary = if options.as_report { Some(Summary::count(&app, &id).await?) } else { None };
 
     downloads::record_file(&app, &caller, downloads::WINNERS, &id).await;
-    let filter = super::with_user_id(&app, &id, filter);
-    let name = format!("{id}-winners");
+    let filter = with_user_id(&app, &id, filter);
+    let name = format!("{id}-{}", if options.as_report { "report" } else { "winners" });
     let export = Export {
         offer: app.offer(&id),
         app: app.clone(),
@@ -74,6 +81,7 @@ pub(crate) async fn export(
         columns,
         format,
         quantities,
+        summary,
     };
     let runtime = Handle::current();
     Ok(workbook::send(&app, &name, move |out| export.write(out, &runtime)).await)
@@ -143,13 +151,14 @@ struct Export {
     columns: Vec<Column>,
     format: Format,
     quantities: Option<QuantitySheet>,
+    summary: Option<Summary>,
 }
 
 impl Export {
     /// Writes the workbook to `out`, one batch of ranks at a time. Blocks, and uses `runtime` to read in the
     /// shop's table which coupons are used.
     fn write(&self, out: impl Write, runtime: &Handle) -> io::Result<()> {
-        let mut book = Workbook::new(out, self.columns.iter().map(|column| self.title(column)).collect())?;
+        let mut book = self.begin(out)?;
         let now = now();
 
         let mut after = 0;
@@ -183,6 +192,22 @@ impl Export {
             sheet.write_rows(&mut book, &self.format)?;
         }
         book.finish()?.flush()
+    }
+
+    /// Writes what comes before the first winner.
+    fn begin<W: Write>(&self, out: W) -> io::Result<Workbook<W>> {
+        let titles = self.columns.iter().map(|column| self.title(column)).collect();
+        let Some(summary) = &self.summary else { return Workbook::new(out, titles) };
+
+        let mut book = summary.write(out, &self.format)?;
+        book.add_sheet(titles)?;
+        book.name_sheet(self.format.word("당첨자", "Winners"));
+        Ok(book)
+    }
+
+    /// Whether a report calls the uses unknown, such as those of a partner's codes.
+    fn lacks_uses(&self) -> bool {
+        self.summary.as_ref().is_some_and(|summary| !summary.has_known_uses())
     }
 
     /// The ranks of the next wins that match, each with its coupon if its row must be read. Moves `after` on.
@@ -233,6 +258,9 @@ impl Export {
                 text(value.map(|value| self.offer.name_of(value, format.language)))
             }
             Column::Quantity => Cell::Number(terms.quantity.unwrap_or(1).into()),
+            Column::State if winner.state == WinnerState::Unused && self.lacks_uses() => {
+                Cell::Text(format.word("발급됨", "Issued"))
+            }
             Column::State => Cell::Text(format.outcome(winner.state)),
             Column::WonAt => format.time(Some(winner.won_at)),
             Column::ValidUntil => format.time(winner.valid_until),
