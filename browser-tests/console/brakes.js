@@ -1,7 +1,7 @@
 // An event that runs is corrected: its brakes, what tills and support then see, and changes from the next round on.
 import { field, finish, openEditor, saveDraft, showMore } from './editor-kit.js';
 import { browser, equal, inspect, open, serve, sizes, test } from './kit.js';
-import { amend, claim, create, heading, inspectBoth, lacks, press, see } from './staff-kit.js';
+import { amend, claim, create, enterQuantity, heading, inspectBoth, lacks, press, see } from './staff-kit.js';
 
 const DAY = 86_400_000;
 const NAMES = { names: { store: '매장', seongsu: '성수점', yeonnam: '연남점' } };
@@ -91,15 +91,10 @@ for (const size of ['desk', 'phone']) {
     equal((await stored(id)).stopped_parts, undefined);
 
     await press(page, '개요');
-    dialog = await openForStore(page, '수량 줄이기');
-    await see(dialog, '줄일 수 있는 수량이 없습니다');
-    await dialog.getByRole('combobox').selectOption({ label: '연남점' });
-    await field(dialog, '줄일 수량').fill('6');
-    await see(dialog, '최대 5장까지 줄일 수 있습니다');
-    await field(dialog, '줄일 수량').fill('2');
+    dialog = await enterQuantity(page, '연남점', 3);
     await see(dialog.getByRole('row', { name: '연남점' }), '5 → 3');
     await inspect(page, `brakes-reduce-${size}`);
-    await confirm(dialog, '수량 줄이기');
+    await confirm(dialog, '수량 변경');
     equal((await server.api(`campaigns/${id}/choices`)).remaining.store, [0, 3]);
 
     await press(page, '긴급 조치');
@@ -107,14 +102,14 @@ for (const size of ['desk', 'phone']) {
     await see(dialog, '대기 중인 고객 1명은 쿠폰을 받지 못합니다');
     await confirm(dialog, '종료');
     await press(page, '변경 내역');
-    for (const text of ['성수점 종료됨', '일부 종료 · 성수점', '수량 줄이기 · 연남점 · 2']) await see(page, text);
+    for (const text of ['성수점 종료됨', '일부 종료 · 성수점', '수량 변경 · 연남점 · 5 → 3']) await see(page, text);
     await press(page, '긴급 조치');
     await see(await openForStore(page, '매장 일시정지'), '이미 종료되었습니다');
     await page.finish();
   });
 }
 
-await test('a round ends for one store or for all, and a restock without room is refused', async () => {
+await test('a round ends for one store or for all', async () => {
   const rounds = { every_seconds: 3600, count: 4 };
   const limits = [{ per: ['round', 'store'], max: 1 }];
   await create(
@@ -141,15 +136,6 @@ await test('a round ends for one store or for all, and a restock without room is
   await see(await openDialog(page, '일시정지'), '남은 수량 5장은');
   await page.keyboard.press('Escape');
   equal((await inStore('hours', 'a', 'yeonnam')).verdict, 'won');
-
-  await create(server, { id: 'full', stock: 2, choices: STORES, limits: [{ per: ['store'], max: 1 }] });
-  await page.goto(`${server.url}/console/campaigns#campaign=full`);
-  await heading(page, 'full');
-  const dialog = await openDialog(page, '수량 추가');
-  await dialog.getByRole('combobox', { name: '매장' }).waitFor();
-  await dialog.getByRole('checkbox').uncheck();
-  await press(dialog, '수량 추가');
-  await see(dialog, '수량을 추가해도 받을 수 있는 고객이 없습니다');
   await page.finish();
 });
 
@@ -167,13 +153,13 @@ await test('the dialogs of a daily event ask for a day, and show what the dry ru
   await claim(own, 'days', 'kim', { choice: { store: 'yeonnam' } });
 
   await press(page, '개요');
-  await openDialog(page, '수량 추가');
-  await dialog.getByRole('combobox', { name: '매장' }).selectOption('seongsu');
-  await dialog.getByRole('combobox', { name: '날짜' }).selectOption({ label: '2060년 3월 3일' });
+  await page.getByRole('combobox', { name: '매장' }).selectOption('seongsu');
+  await page.waitForURL(/value=seongsu/);
+  await enterQuantity(page, '3월 3일', 8);
   await see(dialog.getByRole('row', { name: '3월 3일' }), '5 → 8');
   await see(dialog.locator('tfoot'), '19 → 22');
   await inspect(page, 'days-restock');
-  await confirm(dialog, '수량 추가');
+  await confirm(dialog, '수량 변경');
 
   await press(page, '긴급 조치');
   await see(page.getByRole('listitem').filter({ hasText: '일부 신청만 끝내기' }), '매장·날짜 종료');

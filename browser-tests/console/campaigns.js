@@ -1,11 +1,11 @@
-// The list of events, and what people do with one: publish, share, rehearse, add codes, restock, draw.
+// The list of events, and what people do with one: publish, share, rehearse, add codes, change, draw.
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { equal, inspect, open, serve, test } from './kit.js';
-import { amend, create, inspectBoth, lacks, see } from './staff-kit.js';
+import { amend, create, enterQuantity, inspectBoth, lacks, see } from './staff-kit.js';
 
 const KEY = '0123456789abcdef';
 const LATER = '2099-08-03T01:00:00Z';
@@ -162,13 +162,13 @@ await test('a draft is published, paused, resumed, restocked and ended, each aft
   const description = { ko: '즉시 열어 선착순 20장, 한 사람은 1장', en: 'The first 20 coupons' };
   await server.api('campaigns/dawn/page', { description }, 'PUT');
   await press(page, 'Overview');
-  await act(page, 'Restock', (dialog) => dialog.getByLabel('Coupons to add').fill('5'));
+  await press(await enterQuantity(page, 'Total', 25), 'Change quantity');
+  await seen(page, 'of 25');
   equal((await now()).stock, 25);
   equal((await server.api('campaigns/dawn/page')).description.ko, '선착순 25명 · 1인 1장');
-  await press(page, 'Restock');
-  await page.getByRole('dialog').waitFor();
+  await enterQuantity(page, 'Total', 30);
   await server.api('campaigns/dawn/restock', { units: 10 });
-  await press(page.getByRole('dialog'), 'Restock');
+  await press(page.getByRole('dialog'), 'Change quantity');
   await seen(page.getByRole('dialog'), 'the event was changed elsewhere');
   await page.keyboard.press('Escape');
   equal((await now()).stock, 35);
@@ -200,7 +200,7 @@ await test('a draft whose end has passed is not published, and the dialog says w
   await page.finish();
 });
 
-await test('a restock raises the limit of one store in one round, or none', async () => {
+await test('Change raises one store in one round, or only the total that they share', async () => {
   await server.api('campaigns', {
     id: 'stores',
     title: '매장별 쿠폰',
@@ -220,22 +220,18 @@ await test('a restock raises the limit of one store in one round, or none', asyn
   );
   const limits = async () => (await server.api('campaigns/stores/results')).cells.map(({ capacity }) => capacity);
   const page = await open(at('campaigns#campaign=stores&rows=values&round=1'), { size: 'phone' });
-  await act(page, '수량 추가', async (dialog) => {
-    await dialog.getByLabel('추가할 수량').fill('5');
-    await dialog.getByRole('combobox', { name: '매장' }).selectOption('판교점');
-    await seen(dialog, '2 → 7');
-    await inspect(page, 'campaign-restock');
-  });
-  equal(await limits(), [2, 7]);
+  const dialog = await enterQuantity(page, '판교점', 7);
+  await seen(dialog, '2 → 7');
+  await inspect(page, 'campaign-restock');
+  await press(dialog, '수량 변경');
   await seen(page.getByRole('row', { name: '판교점' }).locator('.left'), '7');
+  equal([await limits(), (await server.api('campaigns/stores')).stock], [[2, 7], 20]);
   await inspect(page, 'campaign-stock');
   await press(page, '변경 내역');
-  await seen(page, /수량 추가 · .*일 · 판교점 · 5/);
+  await seen(page, /수량 변경 · .*일 · 판교점 · 2 → 7/);
   await press(page, '개요');
-  await act(page, '수량 추가', async (dialog) => {
-    await dialog.getByRole('checkbox').uncheck();
-    await seen(dialog, '한도가 찬 곳에서는 추가한 수량을 받을 수 없습니다');
-  });
+  await press(await enterQuantity(page, '전체', 28), '수량 변경');
+  await seen(page, '/ 28장');
   equal([await limits(), (await server.api('campaigns/stores')).stock], [[2, 7], 28]);
   equal((await server.api('campaigns/stores/page')).description, '직접 쓴 설명');
   await page.finish();
@@ -390,7 +386,7 @@ await test('a viewer sees only failed checks, in plain words, and changes nothin
   const changes = () =>
     page
       .getByRole('main')
-      .getByText(/^(새 이벤트|내용 수정|변경$|수량 추가|긴급 조치|리허설 시작)/)
+      .getByText(/^(새 이벤트|내용 수정|변경$|직접 발급|긴급 조치|리허설 시작)/)
       .count();
   await page.getByLabel('API 키', { exact: true }).fill(key);
   await press(page, '로그인');

@@ -62,7 +62,7 @@ await test('a running event is edited again and again: each question and each nu
     '망원점: 하루 5장',
   ]);
   equal(await left('daily'), [2, 4, 5]);
-  await see(page, '오늘 11장, 이후 하루 12장');
+  await see(page, '오늘 11장 남음');
 
   await visit('editor', 'campaign=daily');
   equal([await field(page, '매장 1 수량').inputValue(), await page.locator('#share').inputValue()], ['3', '']);
@@ -108,15 +108,14 @@ await test('a store without a number gets the one that the editor shows, also in
 await test('the sentence, the editor and a copy have the numbers after a restock, and no range from 0', async () => {
   await createWithWins({ id: 'more', stock: 10, choices, limits: [{ per: ['store'], max: 5 }] });
   await server.api('campaigns/more/restock', { units: 3, per: { store: 'seongsu' } });
-  await visit('campaigns', 'campaign=more');
-  await see(page, '매장마다 5~8장, 모두 13장');
   await visit('editor', 'campaign=more');
+  await see(page, '매장마다 5~8장, 모두 13장');
   equal(await field(page, '매장 1 수량').inputValue(), '8');
   await addStore(3, '망원점', 2);
   await save();
   equal(await left('more'), [8, 5, 2]);
   await server.api('campaigns/more/reduce', { units: 5, per: { store: 'yeonnam' } });
-  await visit('results', 'campaign=more');
+  await visit('editor', 'campaign=more');
   await see(page, '매장마다 최대 8장');
   await lacks(page, '0~');
   await visit('editor', 'copy=more');

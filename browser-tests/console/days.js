@@ -1,7 +1,7 @@
 // The day-by-day table, and the same numbers on every screen.
 import { readInLibreOffice } from './excel-kit.js';
 import { equal, inspect, open, serve, test } from './kit.js';
-import { claim, create, inspectBoth, KEY, lacks, press, see, signIn } from './staff-kit.js';
+import { claim, create, enterQuantity, figuresOf, inspectBoth, KEY, lacks, press, see, signIn } from './staff-kit.js';
 
 const NAMES = { store: '매장', a: '성수점', b: '<i>연남점' };
 
@@ -48,19 +48,14 @@ async function printedRows(page) {
   );
 }
 
-async function enterQuantity(page, row, quantity) {
-  await page.getByRole('button', { name: new RegExp(`^변경: .*${row}`) }).click();
-  await page.getByLabel('새 수량').fill(String(quantity));
-}
-
 async function confirm(page, preview) {
   await see(page.getByRole('dialog'), preview);
-  const table = await page.locator('.quantities').elementHandle();
+  const table = await page.locator('.totals').elementHandle();
   await press(page, '수량 변경');
   await table.waitForElementState('hidden');
 }
 
-await test('the list, the overview, Live, the results and Excel print the numbers of the server', async () => {
+await test('the list, the page of the event, Live and Excel print the numbers of the server', async () => {
   await createDaily('coffee', { from: '03-01', days: 4, valid_days: 1, unused_coupons: 'return' });
   await advance('03-01T11:00:00');
   const [used] = await claimAt('coffee', 'aaab');
@@ -96,12 +91,10 @@ await test('the list, the overview, Live, the results and Excel print the number
   await inspectBoth(page, 'days-live');
 
   await goTo(page, 'results#campaign=coffee');
-  equal(await printedRows(page), table, 'the results');
-  equal((await page.locator('#funnel b').allInnerTexts()).slice(-3), ['10장', '2장', '20%']);
-  await see(page.locator('#funnel'), '28장 중 10장 남음');
-  await inspectBoth(page, 'days-results');
+  equal(await printedRows(page), table, 'the address of the results');
+  equal((await figuresOf(page)).slice(1, 3), ['당첨: 10 / 28장', '사용: 2 장 · 20%']);
 
-  const [titles, ...lines] = await readInLibreOffice(page, '이 표 내려받기');
+  const [titles, ...lines] = (await readInLibreOffice(page, '엑셀'))['회차'];
   for (const [field, title] of Object.entries({ quantity: '수량', won: '당첨', used: '사용', left: '남음' })) {
     const cells = lines.map((line) => Number(line[titles.indexOf(title)]));
     equal(
@@ -112,7 +105,7 @@ await test('the list, the overview, Live, the results and Excel print the number
   }
 
   await page.getByRole('combobox', { name: '매장' }).selectOption('성수점');
-  await page.locator('a[href*="quantities.xlsx"][href*="value=a"]').waitFor();
+  await page.waitForURL(/value=a/);
   equal((await printedRows(page)).at(-1), '14 6 2 5', 'one store');
   await page.finish();
 });
@@ -177,9 +170,9 @@ for (const draft of [true, false]) {
     await write(`campaigns/${id}/restock`, { units: 2, per: { store: 'b', round: '3' } });
     const page = await visit(`campaigns#campaign=${id}&value=a`);
     await enterQuantity(page, '6월 2일', 1);
-    await confirm(page, '6 → 4');
+    await confirm(page, '3 → 1');
     await enterQuantity(page, '6월 1일', 9);
-    await confirm(page, '6 → 12');
+    await confirm(page, '3 → 9');
 
     equal(await quantitiesOf(id, '&value=a'), [9, 1, 3]);
     equal(await quantitiesOf(id, '&value=b'), [3, 3, 5], 'the earlier restock counts once');
@@ -188,12 +181,13 @@ for (const draft of [true, false]) {
   });
 }
 
-await test('an event without days has one row, and its generated description follows a change', async () => {
+await test('an event without days has no table, and its generated description follows a change', async () => {
   await create(server, { id: 'plain', stock: 20 }, { description: { ko: '선착순 20명 · 1인 1장', en: '20' } });
   const page = await visit('campaigns#campaign=plain');
   await enterQuantity(page, '전체', 12);
   await confirm(page, '20 → 12');
-  equal(await printedRows(page), ['12 0 0 12']);
+  equal(await figuresOf(page), ['참여 고객: 0 명', '당첨: 0 / 12장', '남음: 12 장']);
+  equal(await page.locator('.quantities').count(), 0);
   equal((await server.api('campaigns/plain/page')).description.ko, '선착순 12명 · 1인 1장');
   await inspect(page, 'days-plain');
   await page.finish();
@@ -210,7 +204,7 @@ await test('overlapping limits give an upper bound, and two rounds a day have th
   await page.finish();
 });
 
-await test('the sentence leaves out an ended store, and the table explains wins above the quantity', async () => {
+await test('the table explains wins above the quantity', async () => {
   const limits = [{ per: ['round', 'store'], max: { a: 3, b: 2, c: 1 } }];
   const returns = { valid_for_round: true, unused_coupons: 'return' };
   await createDaily('again', { from: '09-01', days: 3, stores: ['a', 'b', 'c'], limits, stock: 6, ...returns });
@@ -220,8 +214,43 @@ await test('the sentence leaves out an ended store, and the table explains wins 
   await advance('09-02T11:00:00');
 
   const page = await visit('campaigns#campaign=again');
-  await see(page.locator('main'), '하루 5장');
   await see(page.locator('main'), '당첨은 수량보다 많을 수 있습니다');
+  await page.finish();
+});
+
+await test('a day at 0 has no opening, and a shared stock stays for the other days', async () => {
+  const limits = [{ per: ['round'], max: 2 }];
+  await createDaily('holiday', { from: '09-10', days: 5, limits, stock: 6, choices: undefined });
+  await advance('09-10T11:00:00');
+  await claim(server, 'holiday', 'kim');
+  const page = await visit('campaigns#campaign=holiday');
+  await enterQuantity(page, '9월 11일', 0);
+  await confirm(page, '0장이면 오픈하지 않습니다');
+  await page.getByRole('row', { name: /9월 11일.*오픈 안 함/ }).waitFor();
+  equal((await printedRows(page)).at(-1), '6 1 0 5');
+  await see(page.locator('.title'), '다음 오픈: 9월 12일');
+  await page.finish();
+});
+
+await test('a late cancellation leaves the time of the sell-out, and the end names what nobody claimed', async () => {
+  await create(server, { id: 'quick', stock: 2, opens_at: '2060-09-15T11:00:00+09:00' });
+  await advance('09-15T11:00:22');
+  const { code } = await claim(server, 'quick', 'kim');
+  await claim(server, 'quick', 'lee');
+  await advance('09-21T11:00:00');
+  await write(`coupons/${code}/cancel`, { cancel_reason: 'abuse' });
+  await claim(server, 'quick', 'park');
+  const page = await visit('campaigns#campaign=quick');
+  await see(page.locator('.totals .outcome'), /^2\d\.\d 초$/);
+  await goTo(page, 'live#campaign=quick');
+  await see(page.locator('#hero'), /^2\d\.\d$/);
+
+  await create(server, { id: 'slow', stock: 60 });
+  await claim(server, 'slow', 'kim');
+  await write('campaigns/slow/close', {});
+  await goTo(page, 'results#campaign=slow');
+  await see(page, '미수령');
+  equal((await figuresOf(page)).at(-1), '미수령: 59 장');
   await page.finish();
 });
 

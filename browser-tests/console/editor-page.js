@@ -28,6 +28,20 @@ const enter = (label, value) =>
     control.dispatchEvent(new Event('input', { bubbles: true }));
   }, [value].flat().join('\n'));
 
+await test('the name, logo and sign-in page of the shop are in the first view until they are set', async () => {
+  const own = await serve(['--user-header', 'X-User-Id']);
+  const first = await openEditor(own, '#kind=once');
+  const areVisible = (...labels) => Promise.all(labels.map((label) => field(first, label).isVisible()));
+  equal(await areVisible('쇼핑몰 이름', '로그인 페이지 주소', '이벤트 ID'), [true, true, true]);
+
+  await create(own, { id: 'set', stock: 1 }, { shop: '모퉁이커피', sign_in_page: 'https://shop.example/login' });
+  await goTo(first, 'copy=set');
+  equal(await areVisible('쇼핑몰 이름', '로그인 페이지 주소'), [false, false]);
+  await shown(first, '로고');
+  await first.finish();
+  await own.stop();
+});
+
 await test('each rejected field of a new page is corrected, and nothing else is lost', async () => {
   const text = ['가'.repeat(201), '200자', '가'.repeat(200)];
   const address = ['shop.example', 'https://로', 'https://shop.example'];

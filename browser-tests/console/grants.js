@@ -87,6 +87,23 @@ await test('support transfers a coupon to another customer', async () => {
   await page.finish();
 });
 
+await test('support replaces an expired coupon', async () => {
+  const own = await serve(['--test-clock']);
+  await create(own, { id: 'late', title: '기한', stock: 2, valid_days: 1 });
+  await claim(own, 'late', 'kim');
+  await own.api('clock/advance', { seconds: 3 * 86_400 });
+  const page = await open(`${own.url}/console/person#find=kim&campaign=late`);
+  await press(page, '재발급');
+  const dialog = page.getByRole('dialog');
+  await dialog.getByRole('combobox').selectOption('complaint');
+  await press(dialog, '다음');
+  await press(dialog, '재발급');
+  await see(page, '담당자가 발급한 쿠폰입니다');
+  equal((await own.api('campaigns/late/claims/kim')).rank, 2);
+  await page.finish();
+  await own.stop();
+});
+
 await test('a sponsor gets a coupon for one store before the opening', async () => {
   const [choices, limits] = [{ store: ['yeonnam', 'seongsu'] }, [{ per: ['store'], max: 5 }]];
   const times = { opens_at: '2099-01-01T00:00:00Z', valid_days: 7 };

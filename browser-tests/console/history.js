@@ -5,7 +5,7 @@ import { claim, create, inspectBoth, KEY, see, signIn } from './staff-kit.js';
 
 await test('each line of the history says who did what, to which coupon, and why', async () => {
   const server = await serve([], KEY);
-  const { key } = await server.api('api-keys', { name: 'jiwoo', role: 'operator' });
+  const { key } = await server.api('api-keys', { name: 'jiwoo', role: 'operator', display_name: '김지우' });
   const asJiwoo = async (path, body) => {
     const request = body && { method: 'POST', body: JSON.stringify(body) };
     const response = await fetch(`${server.url}/v1/${path}`, {
@@ -31,13 +31,10 @@ await test('each line of the history says who did what, to which coupon, and why
   await page.setViewportSize({ ...sizes.phone, height: 1400 });
   await inspectBoth(page, 'history');
   const linesOf = async (name) => {
-    const texts = await page
-      .locator('.log li', { hasText: `API 키 ${name}` })
-      .locator('time + *')
-      .allInnerTexts();
+    const texts = await page.locator('.log li', { hasText: name }).locator('time + *').allInnerTexts();
     return texts.map((text) => text.replace(/\n+/, ' · '));
   };
-  equal((await linesOf('jiwoo')).toReversed(), [
+  equal((await linesOf('김지우')).toReversed(), [
     '직접 발급 · GALA-1002 (lee) · 사유: 불만 보상',
     '재발급 · GALA-1002 (lee) → GALA-1003 (park) · 사유: 양도',
     '쿠폰 취소 · GALA-1001 (kim) · 사유: 부정 참여',
@@ -45,7 +42,7 @@ await test('each line of the history says who did what, to which coupon, and why
     '남은 쿠폰 번호 내려받기',
     '개인 링크 생성·내려받기 · 2',
   ]);
-  equal((await linesOf('admin'))[0], '쿠폰 회수 · 사유: 금액 오류');
+  equal((await linesOf('API 키 admin'))[0], '쿠폰 회수 · 사유: 금액 오류');
   await page.getByRole('link', { name: 'GALA-1003 (park)' }).click();
   await see(page, 'park · 갈라');
   await page.finish();

@@ -120,7 +120,7 @@ await test('the history names both benefits, and an ended event has no opening i
   await server.api('campaigns/typo/recall', { recall_reason: '오류' });
   const page = await at('campaigns#campaign=typo&tab=history');
   await see(page, '혜택: 5만원권 → 5천원권');
-  equal(await page.locator('.title.event p').textContent(), '종료');
+  equal(await page.locator('.title.event p').textContent(), '5천원권');
   await page.finish();
 });
 

@@ -45,7 +45,7 @@ for (const size of ['phone', 'desk']) {
     const page = await live(id, { size });
     await shows(page, 'repeated', '2');
     equal([await figure(page, 'issued'), await figure(page, 'hero')], ['2', '3']);
-    equal(await page.getByRole('link', { name: '결과 보기' }).getAttribute('href'), `results#campaign=${id}`);
+    equal(await page.getByRole('link', { name: '결과 보기' }).getAttribute('href'), `campaigns#campaign=${id}`);
     for (const [action, text, state] of [
       ['일시정지', '일시정지했습니다', 'paused'],
       ['다시 열기', '지금 열렸습니다', 'open'],
@@ -77,6 +77,23 @@ await test('with rounds, the screen shows what is left in this one, and names th
   await see(page, '다음 오픈까지');
   equal(/^2[12]:\d\d:\d\d$/.test(await figure(page, 'hero')), true, 'about 22 hours are left');
   await lacks(page, '소진');
+  await page.finish();
+});
+
+await test('the large number is that of the entrants in a draw, and that of the payments in a sale', async () => {
+  await create(server, { id: 'raffle', stock: 1, draw_seconds: 3600, opens_at: inMs(0) });
+  for (const user of ['ann', 'bob', 'cho']) await claim(server, 'raffle', user);
+  const page = await live('raffle');
+  for (const text of ['응모한 고객', '에 마감합니다']) await see(page, text);
+  equal(await figure(page, 'hero'), '3');
+
+  await create(server, { id: 'sale', stock: 2, hold_seconds: 600, waitlist: 9 });
+  for (const user of ['ann', 'bob', 'cho']) await claim(server, 'sale', user);
+  await page.goto(`${server.url}/console/live#campaign=sale`);
+  await see(page, '결제 대기 2장 · 대기 고객 1명');
+  await server.api('campaigns/sale/claims/ann/confirm', {});
+  await shows(page, 'hero', '1');
+  await see(page, '결제 대기 1장');
   await page.finish();
 });
 
@@ -114,6 +131,8 @@ await test('a rush ends on the Live screen with the numbers of the audit', async
   const report = JSON.parse(await rushing);
   const audit = await server.api('audit', {});
   equal([report.exact, audit.exact, audit.not_yet_issued], [true, true, 0]);
+  equal(await page.locator('#saved').isVisible(), false, 'figures of the database');
+  await page.getByText('검증', { exact: true }).click();
   const found = {};
   for (const id of ['issued', 'twice', 'over', 'saved']) found[id] = await number(page, id);
   equal(found, { issued: report.won, twice: report.issued_twice, over: report.oversold, saved: 300 });

@@ -1,5 +1,5 @@
 // Paced winners on the screens of the staff.
-import { confirm, field, fill, finish, openEditor, pick, showMore } from './editor-kit.js';
+import { confirm, field, fill, finish, openEditor, showMore } from './editor-kit.js';
 import { equal, inspect, open, serve, test } from './kit.js';
 import { amend, claim, create, heading, inspectBoth, lacks, press, see, until } from './staff-kit.js';
 
@@ -17,8 +17,8 @@ await test('queued winners are on every screen, and a phone holds, changes and r
   await see(page, '새 신청을 받지 않습니다');
   await lacks(page, '이미 받은 쿠폰 30장');
   await page.goto(url('results#campaign=sale'));
-  await see(page, '입장 대기 30장 별도');
-  await pick(page, '입장 대기');
+  await see(page, '입장 대기 30명');
+  await page.getByRole('combobox', { name: '상태' }).selectOption('입장 대기');
   await see(page.locator('#winners'), '입장 대기');
   await page.goto(url('person#find=user30'));
   await heading(page, '당첨되었고, 입장을 기다립니다');
@@ -103,7 +103,6 @@ await test('a held queue warns of running deadlines, a sold-out event pauses, an
   await page.getByRole('link', { name: '입장 속도' }).click();
   await press(page, '입장 멈추기');
   for (const text of ['결제 대기', '결제 기한은 계속 흐릅니다']) await see(page, text);
-  for (const name of ['재생', '재생 멈춤']) await press(page, name);
   await inspect(page, 'pace-held');
   await confirm(page, '일시정지');
   await see(page, '다시 열기');

@@ -137,18 +137,12 @@ function spanOf(ms) {
   return `${(ms / size).toFixed(ms < 10_000 ? 3 : 1)}${unit}`;
 }
 const rateOf = ({ won, used }) => (won ? `${Math.round((100 * used) / won)}%` : '–');
+const isUseUnknown = ({ counts }) => counts.used === undefined;
 
 const PAGE_ROWS = 14;
 
 // For each screen: its address, and the texts that each selector must find.
 const SCREENS = {
-  overview: ({ campaign }) => [
-    `campaigns#campaign=${campaign.id}`,
-    {
-      '.total :is(.quantity, .won)': [`${campaign.counts.quantity}`, `${campaign.counts.won}`],
-      '.period': endOf(campaign) ? [`기간: ${periodOf(campaign)}`] : [],
-    },
-  ],
   history: ({ campaign, changes }) => [
     `campaigns#campaign=${campaign.id}&tab=history`,
     {
@@ -167,16 +161,18 @@ const SCREENS = {
     const hero = !isGone ? `남은 쿠폰 ${left}` : round || draw ? `모두 나갔습니다 ${won}장` : race();
     return [`live#campaign=${campaign.id}`, { '.hero': [hero], 'dd:has(#issued)': [`${won} / ${quantity}`] }];
   },
-  results({ campaign, results: { total, values, by, quantities } }) {
+  overview({ campaign, results: { total, values, by, quantities } }) {
     const order = campaign.choices?.[by];
-    const rows = order?.map((name) => values.find(({ value }) => value === name)) ?? quantities.rows;
+    const allRows = order?.map((name) => values.find(({ value }) => value === name)) ?? quantities.rows;
+    const rows = allRows.length > 1 ? allRows : [];
     const roundName = campaign.rounds?.daily?.length === 1 ? dayOf : timeOf;
-    const names = order ?? rows.map((row) => (row.round ? roundName(row.opens_at) : '전체'));
+    const names = order ?? rows.map((row) => roundName(row.opens_at));
     return [
-      `results#campaign=${campaign.id}&rows=values`,
+      `campaigns#campaign=${campaign.id}&rows=values`,
       {
-        '#funnel > :nth-last-child(-n + 3) b': [`${total.won}장`, `${total.used}장`, rateOf(total)],
-        '.period': endOf(campaign) ? [periodOf(campaign)] : [],
+        '.totals .won .value': [`${total.won} / ${campaign.counts.quantity}장`],
+        '.totals .used .value': [isUseUnknown(campaign) ? '확인 불가' : `${total.used} 장 · ${rateOf(total)}`],
+        ...(endOf(campaign) && { '.settings > :first-child dd:last-child': [periodOf(campaign)] }),
         '.quantities tbody th': names.slice(0, PAGE_ROWS),
         '.quantities tbody .used small': rows
           .slice(0, PAGE_ROWS)
@@ -193,7 +189,7 @@ function listRow({ campaign, live, results }) {
     [`${row} th small`]: [`${campaign.id} 10%`],
     [`${row} .period`]: [periodOf({ ...campaign, opens_at: live.started_at })],
     [`${row} .stock span`]: [`${campaign.counts.won} / ${campaign.counts.quantity}`],
-    [`${row} .rate`]: [rateOf(results.total)],
+    [`${row} .rate`]: [isUseUnknown(campaign) ? '확인 불가' : rateOf(results.total)],
   };
 }
 
@@ -259,6 +255,7 @@ await test('every screen has the counts and times of the API, for every recipe',
       const [address, texts] = screen(facts);
       await page.goto(`${server.url}/console/${address}`);
       await page.waitForFunction((title) => document.querySelector('h1')?.textContent === title, facts.campaign.title);
+      await page.getByText('집계 중').first().waitFor({ state: 'detached' });
       await compare(`${name} of ${facts.campaign.id}`, texts);
     }
     await inspectBoth(page, `recipes-${name}`);

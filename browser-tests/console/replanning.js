@@ -93,7 +93,7 @@ await test('added, removed and restocked stores give out the numbers of the form
   await save('전체 25 → 18', '성수: 7장 → 6장', '삭제: 판교');
   equal(await sellOut('stores', ['망원', '판교', '성수', '연남']), [10, 0, 2, 2]);
   equal((await stored('stores')).remaining, 0);
-  await see(page, '수량 줄이기');
+  await page.locator('.totals').waitFor();
   await lacks(page, '매장 추가');
 });
 
@@ -203,7 +203,7 @@ await test('the overview names the daily time after it has moved', async () => {
   await server.api('campaigns/moved/change', { rounds: { ...daily('12-20', 3), daily: ['15:00'] } });
   await page.goto('about:blank');
   await page.goto(`${server.url}/console/campaigns#campaign=moved`);
-  await page.locator('p.under', { hasText: /매일 (오후 3시|15:00)/ }).waitFor();
+  await page.locator('.settings dd', { hasText: /매일 (오후 3시|15:00)/ }).waitFor();
 });
 
 await page.finish();

@@ -1,7 +1,7 @@
 // After an event: its figures, its winners, and their download.
 import { readInLibreOffice } from './excel-kit.js';
 import { equal, inspect, open, serve, test } from './kit.js';
-import { amend } from './staff-kit.js';
+import { amend, figuresOf } from './staff-kit.js';
 
 const KEY = '0123456789abcdef';
 const DAY = 86_400_000;
@@ -12,14 +12,13 @@ const server = await serve([], KEY);
 const keyOf = async (role) => (await server.api('api-keys', { name: role, role })).key;
 const [operator, viewer] = [await keyOf('operator'), await keyOf('viewer')];
 const seen = (page, text) => page.getByText(text).first().waitFor();
-const plain = (text) => text.replace(/\s+/g, ' ').trim();
 const winners = (page) => page.getByRole('group', { name: '당첨자 목록' }).getByRole('rowheader');
 
 async function signIn(address, { key = operator, ...options } = {}) {
   const page = await open(`${server.url}/console/${address}`, options);
   await page.getByLabel(/API (키|key)/).fill(key);
   await page.keyboard.press('Enter');
-  await page.getByRole('navigation').waitFor();
+  await page.getByRole('navigation').first().waitFor();
   return page;
 }
 
@@ -54,10 +53,8 @@ for (const size of ['desk', 'phone']) {
   await test(`a marketer sees pressed, won and used, by round, choice and time (${size})`, async () => {
     const page = await signIn('campaigns', { size });
     await page.getByRole('link', { name: `봄맞이 딸기 위크 ${size}`, exact: true }).click();
-    await page.getByRole('link', { name: '결과 보기' }).click();
     await page.getByRole('row', { name: /30 24 8 33% 6 .*25명 참여/ }).waitFor();
-    const figures = (await page.getByRole('definition').allInnerTexts()).map((text) => plain(text).split(' ')[0]);
-    equal(figures, ['25명', '24장', '8장', '33%']);
+    equal(await figuresOf(page), ['참여 고객: 25 명', '당첨: 24 / 210장', '사용: 8 장 · 33%', '남음: 126 장']);
     equal(await page.locator('.quantities tbody tr').count(), 7, 'past and future days');
     await page.getByRole('radio', { name: '매장별' }).check();
     await page.getByRole('row', { name: '성수점 70 10 8 80% 40' }).waitFor();
@@ -66,8 +63,7 @@ for (const size of ['desk', 'phone']) {
     await page.getByRole('radio', { name: '온도' }).check();
     await page.getByRole('row', { name: '차갑게 – 24 8 33%' }).waitFor();
     await page.locator('#trend').getByRole('radio', { name: '날짜별' }).check();
-    await page.getByRole('radio', { name: '당첨', exact: true }).check();
-    await seen(page, /\d+월 \d+일.*장으로 가장 많이 당첨되었습니다/);
+    await seen(page, /\d+월 \d+일.*장으로 가장 많이 사용했습니다/);
     const copy = await page.getByRole('link', { name: '이 이벤트 복사' }).getAttribute('href');
     equal(copy, `editor#copy=${size}`);
     await page.finish();
@@ -104,7 +100,7 @@ for (const size of ['desk', 'phone']) {
     await search.fill(LONG_CODE);
     await winners(page).getByText('=1+1').waitFor();
     await search.fill('');
-    await page.getByRole('radio', { name: '사용 완료' }).check();
+    await page.getByRole('combobox', { name: '상태' }).selectOption('사용 완료');
     await seen(page, '9건 중 1–9');
     await page.getByRole('combobox', { name: '날짜' }).selectOption('1');
     await seen(page, '조건에 맞는 당첨자가 없습니다');
@@ -121,7 +117,13 @@ for (const size of ['desk', 'phone']) {
       await page.getByRole('searchbox', { name: '당첨자 검색' }).fill(LONG_CODE);
       await seen(page, '1건 중 1–1');
     }
-    const [titles, ...rows] = await readInLibreOffice(page, isFiltered ? '이 목록 내려받기' : '엑셀로 내려받기');
+    const sheets = await readInLibreOffice(page, '엑셀');
+    equal(Object.keys(sheets), ['요약', '회차', '온도', '매장', '당첨자']);
+    const summary = Object.fromEntries(sheets['요약']);
+    equal(Object.keys(summary)[0], `봄맞이 딸기 위크 ${size}`, 'the first line names the event');
+    equal([summary['당첨'], summary['취소'], summary['사용']], ['23', '1', '9']);
+
+    const [titles, ...rows] = sheets['당첨자'];
     const first = Object.fromEntries(titles.map((title, column) => [title, rows[0][column]]));
     equal([first['회원 ID'], first['쿠폰 번호'], first['매장']], ['=1+1', LONG_CODE, '성수점']);
     equal('당첨 시각 (Asia/Seoul)' in first, true, 'times are those of the browser');
@@ -133,8 +135,8 @@ for (const size of ['desk', 'phone']) {
 await test('an event without winners, rounds or choices shows only what is known', async () => {
   await server.api('campaigns', { id: 'plain', title: 'Plain', stock: 5000 });
   const page = await signIn('results#campaign=plain', { lang: 'en', theme: 'dark' });
-  await seen(page, 'No winners yet');
-  equal(await page.getByText(/Use rate|Export/).count(), 0);
+  equal(await figuresOf(page), ['Tried: 0 people', 'Won: 0 of 5,000', 'Left: 5,000']);
+  equal(await page.locator('#report > *').count(), 0, 'blocks without content');
   await inspect(page, 'results-empty');
   await server.api('campaigns/plain/claims', { user: 'kim' });
   await page.route('**/v1/campaigns/plain/results', async (route) => {
@@ -143,11 +145,10 @@ await test('an event without winners, rounds or choices shows only what is known
     await route.fulfill({ json });
   });
   await page.reload();
-  await page.getByRole('row', { name: 'All 5,000 1 0 0% 4,999' }).waitFor();
-  equal(await page.getByRole('term').allInnerTexts(), ['Won', 'Used', 'Use rate'], 'presses were not recorded');
+  await page.getByRole('row', { name: /kim.*Unused/ }).waitFor();
+  equal(await figuresOf(page), ['Won: 1 of 5,000', 'Used: 0 · 0%', 'Left: 4,999'], 'presses were not recorded');
+  equal(await page.locator('#quantities, #trend').count(), 0, 'a table of one row, and a trend without uses');
   await inspect(page, 'results-plain');
-  await page.getByRole('radiogroup', { name: 'Metric' }).getByRole('radio', { name: 'Used' }).check();
-  await seen(page, 'No coupons have been used yet.');
   await page.finish();
 });
 
@@ -175,12 +176,11 @@ await test('cancelled and replaced coupons count in no figure', async () => {
   }
   await page.reload();
   await seen(page, 'excludes 2 cancelled');
-  equal((await page.locator('#funnel b').allInnerTexts()).slice(-3), ['4', '4', '100%']);
+  equal((await figuresOf(page)).slice(-3, -1), ['Won: 4 of 8', 'Used: 4 · 100%']);
   await page.getByRole('row', { name: /4 4 4 100% 0 .*2 cancelled/ }).waitFor();
-  await page.getByRole('radio', { name: 'Won', exact: true }).check();
   const piles = await page.locator('.piles b').allInnerTexts();
   const inTrend = piles.reduce((sum, text) => sum + Number(text), 0);
-  equal(inTrend, 4, 'wins over time');
+  equal(inTrend, 4, 'uses over time');
   await inspect(page, 'results-rebooked');
   await page.goto(`${server.url}/console/campaigns`);
   await page.getByRole('row', { name: /Seats.*100%/ }).waitFor();
@@ -211,7 +211,36 @@ await test('English results have names in lower case within a sentence', async (
   await server.api('campaigns/english/claims', { user: 'kim', choice: { store: 'a' } });
   await page.goto(`${server.url}/console/results#campaign=english`);
   await seen(page, /By VIP store/);
-  await seen(page, /per VIP store/);
+  await page.getByRole('option', { name: 'Every VIP store' }).waitFor({ state: 'attached' });
+  await page.finish();
+});
+
+await test('the uses of partner codes are unknown, and not 0%', async () => {
+  await server.api('campaigns/gift/codes', 'GIFT-1001\nGIFT-1002');
+  await server.api('campaigns', { id: 'gift', title: 'Gift', stock: 2, imported_codes: true });
+  await server.api('campaigns/gift/claims', { user: 'kim' });
+  const page = await signIn('campaigns', { lang: 'en' });
+  await page.getByRole('row', { name: /Gift.*Unknown/ }).waitFor();
+  await page.getByRole('link', { name: 'Gift', exact: true }).click();
+  await page.getByRole('row', { name: /kim.*Issued/ }).waitFor();
+  equal((await figuresOf(page)).at(-2), 'Used: Unknown');
+  await page.finish();
+});
+
+await test('the page appears before a slow read of the uses', async () => {
+  const page = await signIn('campaigns');
+  let release;
+  const slowRead = new Promise((resolve) => {
+    release = resolve;
+  });
+  await page.route(/\/v1\/campaigns\/desk\/(results|winners|checks)/, (route) => slowRead.then(() => route.fallback()));
+  await page.goto(`${server.url}/console/campaigns#campaign=desk`);
+  await seen(page, '집계 중');
+  equal((await figuresOf(page))[0], '당첨: 23 / 210장');
+
+  release();
+  await seen(page, '24건 중 1–10');
+  await seen(page, '취소 1장 제외');
   await page.finish();
 });
 

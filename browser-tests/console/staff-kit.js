@@ -15,6 +15,22 @@ export async function signIn(page, key) {
   await press(page, '로그인');
 }
 
+// The large figures of an event's page, each as "label: value".
+export async function figuresOf(page) {
+  await page.locator('.totals').waitFor();
+  const [labels, values] = await Promise.all(
+    ['dt', '.value'].map((part) => page.locator(`.totals ${part}`).allInnerTexts()),
+  );
+  return labels.map((label, index) => `${label}: ${values[index]}`);
+}
+
+// Opens "Change" of the row whose name matches, and enters a quantity. Returns the dialog.
+export async function enterQuantity(page, row, quantity) {
+  await page.getByRole('button', { name: new RegExp(`^(변경|Change): .*${row}`) }).click();
+  await page.getByLabel(/새 수량|New quantity/).fill(String(quantity));
+  return page.getByRole('dialog');
+}
+
 // Replaces fields in the answers that a page gets from the server.
 export const amend = (page, url, fields) =>
   page.route(url, async (route) => route.fulfill({ json: { ...(await (await route.fetch()).json()), ...fields } }));

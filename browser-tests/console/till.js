@@ -339,7 +339,7 @@ await test('the till, support and results follow a checkout in the table of the 
   await inspect(page, 'till-in-shop');
   await shop.api('clock/advance', { seconds: 0 });
   for (const [statement, atTill, inSupport, inResults] of [
-    ["UPDATE wallet SET state = 'USED'", '이미 사용', '쇼핑몰에서 사용했습니다', '사용 전 0장'],
+    ["UPDATE wallet SET state = 'USED'", '이미 사용', '쇼핑몰에서 사용했습니다', '100%'],
     [
       'ALTER TABLE wallet RENAME TO away',
       '쇼핑몰 확인 필요',

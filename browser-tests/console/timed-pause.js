@@ -8,8 +8,8 @@ await claim(server, 'break', 'first');
 await server.api('campaigns/break/pause', { until: '2099-08-03T10:00:00+09:00' });
 const visit = (address) => open(`${server.url}/console/${address}`);
 
-await test('the overview, the results and the live screen call a timed pause a pause', async () => {
-  for (const [screen, part] of Object.entries({ campaigns: '.state', results: 'h1 + .tag', live: 'main' })) {
+await test('the page of the event and the live screen call a timed pause a pause', async () => {
+  for (const [screen, part] of Object.entries({ campaigns: '.state', live: 'main' })) {
     const page = await visit(`${screen}#campaign=break`);
     await see(page.locator(part), '일시정지');
     await inspectBoth(page, `timed-pause-${screen}`);

@@ -100,6 +100,26 @@ await test('the countdown and the opening follow the server, whatever the clock 
   await page.finish();
 });
 
+await test('a new win has a moment, unless the customer prefers reduced motion or comes back to it', async () => {
+  await create({ id: 'moment', stock: 2 });
+  const animation = (page) => page.locator('#view').evaluate((view) => getComputedStyle(view).animationName);
+  for (const [reducedMotion, expected] of Object.entries({ 'no-preference': 'appear', reduce: 'none' })) {
+    const page = await open(at('moment'), {
+      context: await customer(reducedMotion, { reducedMotion }),
+      ignore: refusals,
+    });
+    await state(page, 'open');
+    await press(page);
+    await state(page, 'won');
+    equal(await animation(page), expected, reducedMotion);
+
+    await page.reload();
+    await state(page, 'won');
+    equal(await animation(page), 'none', 'after a reload');
+    await page.finish();
+  }
+});
+
 await test('a winner whose answers are lost gets the coupon, and only one', async () => {
   await create({ id: 'summer', title: 'Summer', stock: 5, per_user_limit: 3 });
   const page = await visit('lost', 'summer');

@@ -99,7 +99,7 @@ async function results(server, t, visit) {
     await Promise.all(visits);
   }
   await until(async () => (await server.api('campaigns/strawberry/results')).total.pressed === pressed);
-  const page = await visit('console/results#campaign=strawberry', DESK);
+  const page = await visit('console/campaigns#campaign=strawberry', DESK);
   await see(page, 'member');
   return page;
 }

@@ -13,13 +13,23 @@ fn main() -> io::Result<()> {
 
 fn files_in(folder: &str) -> io::Result<Vec<String>> {
     println!("cargo::rerun-if-changed={folder}");
-    fs::read_dir(folder)?.map(|file| Ok(format!("{folder}/{}", file?.file_name().display()))).collect()
+    let mut paths = Vec::new();
+    for file in fs::read_dir(folder)? {
+        let file = file?;
+        let path = format!("{folder}/{}", file.file_name().display());
+        if file.file_type()?.is_dir() {
+            paths.extend(files_in(&path)?);
+        } else {
+            paths.push(path);
+        }
+    }
+    Ok(paths)
 }
 
 fn list(paths: &[String], output: &str) -> io::Result<()> {
     let mut rows = Vec::new();
     for path in paths {
-        let name = path.rsplit('/').next().unwrap_or(path);
+        let name = path.split_once('/').map_or(&**path, |(_, within_folder)| within_folder);
         let media = match name.rsplit_once('.') {
             Some((_, "js")) => "SCRIPT",
             Some((_, "css")) => "STYLE",

@@ -16,6 +16,8 @@ const CHOICES_MS = 10_000;
 const COUPONS_MS = 60_000;
 // A coupon that the server has not confirmed for this time is a copy. Two of the longest pauses are shorter.
 const CONFIRMED_MS = 200_000;
+// A win is new for this time after its response.
+const FRESH_MS = 3000;
 // After these, the page can be at another entry of the history without having loaded again.
 const MOVES = ['hashchange', 'popstate', 'pageshow'];
 
@@ -383,6 +385,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     if (markup !== this.#shown && !(isSameState && root.activeElement?.type === 'search')) {
       this.#replace(markup);
       if (root.getElementById('say').textContent !== speech) root.getElementById('say').textContent = speech;
+      if (!isSameState) this.#celebrate(view);
       this.dataset.state = view.state;
       this.dispatchEvent(
         new CustomEvent('dibs', { bubbles: true, detail: { state: view.state, answer: view.answer } }),
@@ -392,6 +395,13 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     this.#planList(view);
     this.#loadFor(view);
     this.#showTime();
+  }
+
+  // Only a win that happens before the user's eyes gets its moment. The class is on an element that a redraw keeps.
+  #celebrate({ state, isAside = false }) {
+    const hasWaited = ['entered', 'waitlisted', 'queued', 'held'].includes(this.dataset.state ?? '');
+    const isNewWin = state === 'won' && !isAside && (hasWaited || this.client.now() - this.#answeredAt < FRESH_MS);
+    this.#root.getElementById('view').classList.toggle('winning', isNewWin);
   }
 
   // Keeps the focus, the searches and the positions of the lists. A new answer is read from the top of the page.

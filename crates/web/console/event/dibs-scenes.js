@@ -443,9 +443,15 @@ function dots(number, stock) {
   );
 }
 
+// A round that began yesterday is not today's.
+function roundSoldOut({ t, offer, campaign, now }) {
+  const isToday = new Date(campaign.opens_at).toDateString() === new Date(now).toDateString();
+  return offer?.rules?.daily?.length === 1 && isToday ? t.day_sold_out : t.round_sold_out;
+}
+
 function soldOut(view) {
   const { t, campaign, answer: own } = view;
-  const words = view.nextRoundAt ? t.round_sold_out : t.sold_out;
+  const words = view.nextRoundAt ? roundSoldOut(view) : t.sold_out;
   if (campaign.draw) return after(view, words, '', toShop(view));
   // The log notes the last coupon a moment after it arrived. So only a press that is clearly later has a distance.
   const late = (Date.parse(own?.pressed_at) - Date.parse(campaign.last_win_at ?? own?.last_win_at)) / 1_000;
@@ -503,7 +509,7 @@ function signedOut(view) {
   // "Sold out" would frighten a person who has a win or a place.
   if (view.has.hasStake && next.isGone) return scene([asks, join(toSee, ' ')], signIn(view, t.signIn, ''));
   if (next.isGone) {
-    const [title] = next.phase === 'closed' ? t.closed : opening ? t.round_sold_out : t.sold_out;
+    const [title] = next.phase === 'closed' ? t.closed : opening ? roundSoldOut(view) : t.sold_out;
     return scene([title, join([opening, toSee], ' ')], [link(links.signIn, t.seeMine, 'text'), toShop(view)]);
   }
   const canOnlyWait = next.phase === 'sold_out' && next.canPress && !view.has.hasStake;

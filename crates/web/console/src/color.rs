@@ -8,6 +8,11 @@ const BLACK: Rgb = [0.0; 3];
 const WHITE: Rgb = [255.0; 3];
 /// The darkest light background and the lightest dark one of `dibs-page.css`.
 const BACKGROUNDS: [Rgb; 2] = [[244.0, 246.0, 245.0], [20.0, 25.0, 24.0]];
+/// What WCAG 2 asks of text, and of marks such as dots.
+const TEXT_CONTRAST: f64 = 4.5;
+const MARK_CONTRAST: f64 = 3.0;
+/// A colour with less contrast to white is light, such as a yellow.
+const LIGHT_CONTRAST: f64 = 1.7;
 
 /// A brand colour.
 #[derive(Clone, Copy)]
@@ -27,19 +32,25 @@ impl Color {
 
     /// The variables of the stylesheets.
     pub(crate) fn style(self) -> String {
-        let on_color = if contrast(self.0, WHITE) >= 4.5 { "#fff" } else { "#000" };
-        let [color, light, dark] =
-            [self.0, self.visible_on(BACKGROUNDS[0], BLACK), self.visible_on(BACKGROUNDS[1], WHITE)].map(hex);
+        // Black on a strong colour looks like a warning label. So the fill gets darker instead, unless that
+        // would turn a yellow or a pastel into another colour.
+        let is_light = contrast(self.0, WHITE) < LIGHT_CONTRAST;
+        let (fill, on_color) =
+            if is_light { (self.0, "#000") } else { (self.move_until(TEXT_CONTRAST, WHITE, BLACK), "#fff") };
+
+        let on_light = self.move_until(MARK_CONTRAST, BACKGROUNDS[0], BLACK);
+        let on_dark = self.move_until(MARK_CONTRAST, BACKGROUNDS[1], WHITE);
+        let [color, light, dark] = [fill, on_light, on_dark].map(hex);
         format!(
             ":root, :host {{ --dibs-color: {color}; --dibs-on-color: {on_color}; --dibs-on-light: {light}; --dibs-on-dark: {dark}; }}\n"
         )
     }
 
-    /// Moves the colour towards another one, until a dot in it stands out from the background.
-    fn visible_on(self, background: Rgb, towards: Rgb) -> Rgb {
+    /// Moves the colour towards black or white, until it has this contrast with another one.
+    fn move_until(self, least: f64, other: Rgb, towards: Rgb) -> Rgb {
         let mut color = self.0;
-        while contrast(color, background) < 3.0 {
-            color = std::array::from_fn(|part| color[part] + (towards[part] - color[part]) * 0.05);
+        while contrast(color.map(f64::round), other) < least {
+            color = std::array::from_fn(|part| color[part] + (towards[part] - color[part]) * 0.01);
         }
         color
     }
@@ -65,6 +76,15 @@ fn contrast(one: Rgb, other: Rgb) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn strong_colours_get_white_text_on_a_fill_with_enough_contrast() {
+        for brand in ["#ff6f0f", "#03c75a", "#2ac1bc", "#3182f6", "#ff385c", "#f59e0b", "#5f0080"] {
+            let style = Color::parse(brand).unwrap().style();
+            let fill = Color::parse(&style.split("--dibs-color: ").nth(1).unwrap()[..7]).unwrap();
+            assert!(style.contains("--dibs-on-color: #fff") && contrast(fill.0, WHITE) >= 4.5, "{style}");
+        }
+    }
 
     #[test]
     fn text_on_the_brand_colour_and_marks_beside_it_can_be_read() {

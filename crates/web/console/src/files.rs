@@ -91,7 +91,7 @@ static TAG: LazyLock<String> = LazyLock::new(|| tag(FILES.iter().map(|(_, _, con
 /// is first, because a browser opens only six connections.
 static LINKS: LazyLock<[HeaderValue; PAGES.len()]> = LazyLock::new(|| {
     PAGES.map(|page| {
-        let page = if page.is_empty() { "live" } else { page };
+        let page = module_of(page);
         let modules = modules(page);
         let links: String = modules.iter().map(|name| format!(", <{name}>; rel=modulepreload")).collect();
         format!("<dibs.css>; rel=preload; as=style, <{page}.css>; rel=preload; as=style{links}")
@@ -118,19 +118,36 @@ pub fn respond(path: &str, request: &HeaderMap) -> Option<Response<Full<Bytes>>>
     Some(response)
 }
 
+/// The name of a page's module and stylesheet. `console.js` has the same rule.
+fn module_of(page: &str) -> &str {
+    match page {
+        "" => "live",
+        "results" => "campaigns",
+        other => other,
+    }
+}
+
+/// The file that a module imports in this line of its source. Modules are at most one folder deep.
+fn imported_by(module: &str, line: &str) -> Option<String> {
+    let path = line.split_once(" from '")?.1.strip_suffix("';")?;
+    match (path.strip_prefix("./"), module.rsplit_once('/')) {
+        (Some(name), Some((folder, _))) => Some(format!("{folder}/{name}")),
+        (Some(name), None) => Some(name.into()),
+        (None, _) => path.strip_prefix("../").map(Into::into),
+    }
+}
+
 /// The module of a page, and all that it imports directly or indirectly.
 fn modules(page: &str) -> Vec<String> {
     // The list is also the queue of a breadth-first search.
     let mut found = vec![format!("{page}.js")];
     let mut next = 0;
-    while let Some((_, _, source)) = found.get(next).and_then(|name| FILES.iter().find(|file| file.0 == name))
+    while let Some((module, _, source)) =
+        found.get(next).and_then(|name| FILES.iter().find(|file| file.0 == name))
     {
-        for line in String::from_utf8_lossy(source).lines() {
-            if let Some((_, rest)) = line.split_once(" from './")
-                && let Some(imported) = rest.strip_suffix("';")
-                && !found.iter().any(|name| name == imported)
-            {
-                found.push(imported.to_owned());
+        for imported in String::from_utf8_lossy(source).lines().filter_map(|line| imported_by(module, line)) {
+            if !found.contains(&imported) {
+                found.push(imported);
             }
         }
         next += 1;
@@ -205,7 +222,7 @@ mod tests {
 
     #[test]
     fn every_page_has_its_files() {
-        for page in &PAGES[1..] {
+        for page in PAGES.map(module_of) {
             for name in modules(page).into_iter().chain([format!("{page}.css")]) {
                 assert!(respond(&name, &HeaderMap::new()).is_some(), "{page} needs {name}");
             }

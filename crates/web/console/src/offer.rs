@@ -151,6 +151,11 @@ impl Offer {
         serde_json::to_value(self.benefit.as_ref()?).ok()
     }
 
+    /// The id of its picture.
+    pub fn picture(&self) -> Option<&str> {
+        self.picture.as_deref()
+    }
+
     /// What people read for the name of a choice, or for one of its values.
     pub fn name_of<'a>(&'a self, key: &'a str, language: Language) -> &'a str {
         self.names.get(key).map_or(key, |text| text.get(language))

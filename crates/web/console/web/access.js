@@ -160,6 +160,7 @@ async function revoke({ value: name }, t, page) {
     title: t.revokeTitle(name),
     body: [warning && html`<p class="quote"><b>${warning}</b></p>`, Effects(t.revokeEffects)],
     yes: t.revoke,
+    isFinal: true,
     // A key that is gone already needs no complaint.
     send: () =>
       api(`api-keys/${name}`, { method: 'DELETE' }).catch((problem) => {

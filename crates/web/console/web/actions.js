@@ -1,5 +1,5 @@
 // What buttons do on all pages: ask, copy, download, announce.
-import { html } from './html.js';
+import { html, Icon } from './html.js';
 import { common, problemText } from './common-words.js';
 
 /** @type {(selector: string) => any} */
@@ -52,11 +52,12 @@ export function download(name, blob) {
 
 /**
  * Lists the effects of an action, and asks once. Returns whether the answer is yes.
+ * `isFinal` marks an action that cannot be undone.
  * `send` does the action before the dialog closes. `explain` words its refusal, which stays in the dialog.
- * @param {{ title: string, body: unknown, yes: string, no?: string, send?: (fields: FormData) => unknown,
+ * @param {{ title: string, body: unknown, yes: string, no?: string, isFinal?: boolean, send?: (fields: FormData) => unknown,
  *   explain?: (problem: any) => string | undefined, onInput?: (form: HTMLFormElement) => void }} question
  */
-export async function ask({ title, body, yes, no = common().close, send, explain, onInput }) {
+export async function ask({ title, body, yes, no = common().close, isFinal = false, send, explain, onInput }) {
   // One question can lead to another.
   const heading = `question-${document.querySelectorAll('dialog').length}`;
   // Outside the page, which can be drawn again meanwhile.
@@ -70,7 +71,7 @@ export async function ask({ title, body, yes, no = common().close, send, explain
         <p class="hint problem" id="why" role="alert"></p>
         <div class="row">
           <button type="button" class="button quiet" id="no">${no}</button>
-          <button class="button" id="yes">${yes}</button>
+          <button class="button ${isFinal && 'final'}" id="yes">${isFinal && Icon('alert')}${yes}</button>
         </div>
       </form>
     </dialog>`,

@@ -40,8 +40,6 @@ export function followEffects({ campaign, page, predict, explain, isFixed }) {
     };
 
     why.textContent = '';
-    // A disabled field has no value, so this comes before the fields are read.
-    form.querySelector('fieldset')?.toggleAttribute('disabled', !form.raises.checked);
     if (!isFixed && !form.checkValidity()) return show({ texts: [own().incomplete] });
 
     try {

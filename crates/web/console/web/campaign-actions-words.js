@@ -103,19 +103,6 @@ const ko = {
       ...(c.hold_seconds ? ['유실된 결제를 먼저 다시 확정해 주세요. 확정하지 않으면 다른 고객에게 넘어갑니다.'] : []),
     ],
   },
-  restock: {
-    title: '수량을 추가하시겠습니까?',
-    yes: '수량 추가',
-    done: '수량을 추가했습니다',
-    units: '추가할 수량',
-    raises: (keys) => `아래에서 고른 ${keys.join('·')}에 추가합니다`,
-    counter: '추가할 곳',
-    effects: (c, { keepsLimits }) => [
-      keepsLimits && '한도는 그대로입니다. 한도가 찬 곳에서는 추가한 수량을 받을 수 없습니다.',
-      '1인 한도는 바뀌지 않습니다.',
-      c.waitlisted && `대기 중인 고객 ${count(c.waitlisted)}명 가운데 조건이 맞는 고객이 순서대로 먼저 받습니다.`,
-    ],
-  },
   close: {
     title: '이벤트를 종료하시겠습니까?',
     yes: '이벤트 종료',
@@ -139,8 +126,6 @@ const ko = {
     opens_at: '오픈 시각이 이미 지났습니다. 내용 수정에서 일정을 바꾼 뒤 게시해 주세요.',
     until:
       '다시 열 시각은 지금보다 뒤, 종료나 응모 마감보다 앞이어야 합니다. 급하면 시각을 비우고 일시정지하세요. 더 늦게 열려면 내용 수정에서 종료를 먼저 늦춰 주세요.',
-    per: '이 한도는 늘릴 수 없습니다. 이미 끝난 회차가 아닌지 확인해 주세요.',
-    no_effect: '한도가 차 있어 수량을 추가해도 받을 수 있는 고객이 없습니다. 추가할 곳을 골라 주세요.',
     closed: '이미 종료된 이벤트입니다.',
     stock_limit: '이 이벤트에는 그만큼 추가할 수 없습니다. 수량을 줄이거나 새 이벤트를 만들어 주세요.',
     wins_may_be_missing: '복원한 당첨 내역을 아직 데이터베이스와 비교하지 못했습니다. 잠시 뒤에 다시 시도해 주세요.',
@@ -226,19 +211,6 @@ const en = {
       ...(c.hold_seconds ? ['Confirm lost payments again first. Otherwise their coupons go to other customers.'] : []),
     ],
   },
-  restock: {
-    title: 'Add coupons?',
-    yes: 'Restock',
-    done: 'Restocked',
-    units: 'Coupons to add',
-    raises: (keys) => `Add them to this ${keys.join(' and ')}`,
-    counter: 'Where to add them',
-    effects: (c, { keepsLimits }) => [
-      keepsLimits && 'Only the total grows. Where a limit is full, nobody can get the new coupons.',
-      'Limits per person stay the same.',
-      c.waitlisted && `People on the waitlist (${count(c.waitlisted)}) come first, if their claims fit.`,
-    ],
-  },
   close: {
     title: 'End this event?',
     yes: 'End event',
@@ -261,8 +233,6 @@ const en = {
     opens_at: 'The opening time has passed. Edit the dates, then publish.',
     until:
       'Choose a future time before the event or its entries end. For a later one, pause without a time, and edit the end.',
-    per: 'This limit cannot grow. Check that the round has not ended.',
-    no_effect: 'A limit is full, so nobody could get the new coupons. Choose where to add them.',
     closed: 'This event has ended already.',
     stock_limit: 'This event cannot have so many coupons. Add fewer, or create a new event.',
     wins_may_be_missing: 'The restored wins have not been compared with the database yet. Try again in a moment.',

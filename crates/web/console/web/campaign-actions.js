@@ -1,10 +1,10 @@
-// The dialogs that publish, pause, resume, restock, close and delete a campaign.
+// The dialogs that publish, pause, resume, close and delete a campaign.
 import { ask, say } from './actions.js';
 import { api, campaignPath, optional, Problem, randomKey, revisionOf, serverNow } from './api.js';
 import { Effects, followEffects } from './campaign-actions-effects.js';
 import { words } from './campaign-actions-words.js';
 import { lacksFacts, noFacts } from './campaign-facts.js';
-import { inSentence, lacksPayPage, nameOf, noPayPage } from './campaign-texts.js';
+import { lacksPayPage, noPayPage } from './campaign-texts.js';
 import { acceptingSender, dryRun, HazardChecks } from './hazards.js';
 import { html, Icon, Select } from './html.js';
 import { readPlan, rejectErrors } from './plan.js';
@@ -40,20 +40,6 @@ export function valuesOf(campaign, key) {
   return key === 'user' ? [] : [...new Set(listed ?? inLimits())].map(String);
 }
 
-// The keys of the limits that a restock can raise. A round stands for its periods too.
-function keysToRestock(campaign) {
-  const keyOf = (key) => (Object.hasOwn(campaign.rounds?.periods ?? {}, key) ? 'round' : key);
-  const isShared = (key) => key === 'round' || valuesOf(campaign, key).length > 0;
-  const limits = (campaign.limits ?? []).map(({ per }) => per.map(keyOf));
-  return [...new Set(limits.filter((keys) => keys.every(isShared)).flat())];
-}
-
-// Selects one value of a choice or fact.
-function ValueMenu(name, campaign, page, key) {
-  const options = valuesOf(campaign, key).map((value) => [value, nameOf(page, value)]);
-  return Menu(name, keyName(key, page), options);
-}
-
 // The word for a key of a limit, such as "day" or "store".
 export function keyWord(campaign, page, key) {
   if (key !== 'round') return keyName(key, page);
@@ -83,9 +69,6 @@ export function RoundField(name, campaign, isOptional = false) {
     </div>`;
 }
 
-const Counter = (campaign, page, key) =>
-  key === 'round' ? RoundField('per-round', campaign) : ValueMenu(`per-${key}`, campaign, page, key);
-
 // A description that was made from the rules names the stock and the limits. `before` is the event before the write.
 export async function updateDescription(before) {
   const path = campaignPath(before.id);
@@ -95,23 +78,6 @@ export async function updateDescription(before) {
   await api(`${path}/page`, { method: 'PUT', body, unchangedSince: page }).catch((problem) => {
     if (problem.name !== 'changed_meanwhile') throw problem;
   });
-}
-
-// The fields that add units or take them out, with the limits that follow.
-export function unitsForm(t, campaign, page, units = Math.max(1, Math.round(campaign.stock / 10))) {
-  const keys = keysToRestock(campaign);
-  const perOf = (fields) => (fields.has('raises') ? keys.map((key) => [key, fields.get(`per-${key}`)]) : []);
-  const label = t.raises(keys.map((key) => inSentence(keyWord(campaign, page, key))));
-  const Counters = () => html`
-    <label class="check"><input type="checkbox" name="raises" checked>${label}</label>
-    <fieldset class="form" aria-label="${t.counter}">${keys.map((key) => Counter(campaign, page, key))}</fieldset>`;
-  return {
-    fields: html`
-      ${NumberField('units', t.units, units, 1)}
-      ${keys.length > 0 && Counters()}`,
-    body: (fields) => ({ units: Number(fields.get('units')), per: Object.fromEntries(perOf(fields)) }),
-    facts: (fields) => ({ keepsLimits: keys.length > 0 && !fields.has('raises') }),
-  };
 }
 
 const settle = (t, campaign) => ({
@@ -135,7 +101,6 @@ function reopening(t, planned) {
 
 // The questions that need more than a yes.
 const forms = {
-  restock: unitsForm,
   settle,
   pause: (t, campaign) => reopening(t, campaign.reopens_at),
   // The field begins empty, so that a plain confirmation resumes at once.
@@ -150,13 +115,13 @@ export function explainRefusal(campaign, { status, name, more }) {
 
 /**
  * Says what an action will do, asks once, and returns whether it was done.
- * @param {'publish' | 'pause' | 'resume' | 'restock' | 'close' | 'delete'} action @param {string} id
+ * @param {'publish' | 'pause' | 'resume' | 'close' | 'delete'} action @param {string} id
  */
 export async function askTo(action, id) {
   const all = own();
   const path = campaignPath(id);
   // The numbers in the question must be those of now.
-  const confirmsNumbers = ['restock', 'publish'].includes(action);
+  const confirmsNumbers = action === 'publish';
   const [campaign, page] = await Promise.all([api(path), confirmsNumbers ? optional(`${path}/page`) : undefined]);
   const question = action === 'resume' && 'may_be_missing' in campaign ? 'settle' : action;
   const t = all[question];
@@ -170,8 +135,7 @@ export async function askTo(action, id) {
   const hazards = (await publication?.catch(() => undefined))?.hazards;
 
   async function predict(fields) {
-    const tried = action === 'restock' ? dryRun(`${path}/restock`, form.body(fields)) : publication;
-    const preview = (await tried)?.preview;
+    const preview = (await publication)?.preview;
     const facts = {
       hasOpened,
       total: preview?.total.after,
@@ -190,7 +154,8 @@ export async function askTo(action, id) {
   let body = {};
   const isDone = await ask({
     title: t.title,
-    yes: html`${['close', 'delete'].includes(action) && Icon('alert')}${t.yes}`,
+    yes: t.yes,
+    isFinal: ['close', 'delete'].includes(action),
     no: all.no,
     body: html`
       <p class="quote"><b>${campaign.title}</b></p>
@@ -208,7 +173,6 @@ export async function askTo(action, id) {
       body = form?.body(fields) ?? {};
       if (action === 'delete') await api(path, { method: 'DELETE', key });
       else await post(`${path}/${body.until ? 'pause' : action}`, { key, body, unchangedSince });
-      if (action === 'restock') await updateDescription(campaign);
     },
     explain,
   });

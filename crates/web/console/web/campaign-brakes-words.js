@@ -10,7 +10,7 @@ import { count } from './html.js';
  *   | 'recalled' | 'stopped', string>
  *   & Record<'pauseOne' | 'closeOne' | 'because' | 'noEffect', Phrase>
  *   & Record<'pending' | 'notFound', (n: number) => string>
- *   & { refusals: Record<string, string>, lower: { units: string, counter: string, raises: (keys: string[]) => string } }
+ *   & { refusals: Record<string, string> }
  *   & { controls: Record<string, string[]>, parts: Record<string, Phrase>, brakes: Record<string, Question> }} Words
  */
 
@@ -23,9 +23,6 @@ const enNotFound = (n) =>
 
 /** The Korean for each `detail` of `no_effect`. @type {[RegExp, string][]} */
 const KO_DETAILS = [
-  [/^at most (\d+) free units.*/, '지금은 최대 $1장까지 줄일 수 있습니다.'],
-  [/^no free unit.*/, '줄일 수 있는 수량이 없습니다. 신청을 막으려면 이벤트나 해당 매장·회차를 종료해 주세요.'],
-  [/^the campaign has not opened.*/, '아직 오픈 전입니다. 내용 수정에서 수량과 한도를 바꿔 주세요.'],
   [/^the whole round.*/, '회차나 매장 전체가 일시정지 중입니다. 그쪽을 먼저 다시 열어 주세요.'],
   [/^people have entered the draw.*/, '이미 응모가 시작된 회차입니다. 이벤트 전체를 일시정지해 주세요.'],
   [
@@ -67,7 +64,6 @@ const ko = {
   reason: '회수 사유',
   reasonHint: '고객 화면과 계산대에 그대로 표시됩니다. 나중에 바꿀 수 없습니다.',
   all: '전체',
-  lower: { units: '줄일 수량', raises: (keys) => `아래에서 고른 ${keys.join('·')}에서 뺍니다`, counter: '줄일 곳' },
   recalled: '사용하지 않은 쿠폰을 회수했습니다',
   because: (reason) => `사유: ${reason}`,
   pending: (n) =>
@@ -136,12 +132,6 @@ const ko = {
         '이미 받은 쿠폰에는 영향이 없습니다.',
       ],
     },
-    reduce: {
-      title: '남은 수량을 줄이시겠습니까?',
-      yes: '수량 줄이기',
-      done: '수량을 줄였습니다',
-      effects: () => ['아직 나가지 않은 쿠폰만 줄입니다. 쿠폰이나 대기 순서를 잃는 고객은 없습니다.'],
-    },
   },
   noEffect(detail) {
     const known = KO_DETAILS.find(([pattern]) => pattern.test(detail));
@@ -153,7 +143,6 @@ const ko = {
     per: '이 대상에는 적용할 수 없습니다. 이미 끝난 회차가 아닌지 확인해 주세요.',
     closed: '이벤트나 고른 대상이 이미 종료되었습니다.',
     draw_pending: '추첨을 앞두고 있어 지금은 바꿀 수 없습니다. 추첨이 끝난 뒤에 다시 시도해 주세요.',
-    changed_meanwhile: '그사이 다른 곳에서 이벤트를 바꿔서 처리하지 않았습니다. 창을 닫고 다시 시도해 주세요.',
     idempotency_key_reused: '앞서 누른 요청이 이미 처리되었습니다. 창을 닫고 새로고침해 확인해 주세요.',
     lost: '서버의 응답을 받지 못해 처리되었는지 알 수 없습니다. 한 번 더 눌러 주세요. 두 번 처리되지 않습니다.',
   },
@@ -182,11 +171,6 @@ const en = {
   reason: 'Reason',
   reasonHint: 'Customers and POS terminals see this text. You cannot change it later.',
   all: 'All',
-  lower: {
-    units: 'Coupons to remove',
-    raises: (keys) => `Take them from this ${keys.join(' and ')}`,
-    counter: 'Where to remove them',
-  },
   recalled: 'The unused coupons are recalled',
   because: (reason) => `Reason: ${reason}`,
   pending: (n) =>
@@ -257,12 +241,6 @@ const en = {
         'Coupons that customers have are not affected.',
       ],
     },
-    reduce: {
-      title: 'Reduce stock?',
-      yes: 'Reduce stock',
-      done: 'The stock is reduced',
-      effects: () => ['Only unclaimed coupons are removed. Nobody loses a coupon or a place.'],
-    },
   },
   noEffect: (detail) => `This would have no effect: ${detail}.`,
   refusals: {
@@ -271,7 +249,6 @@ const en = {
     per: 'This part cannot change. Check that the round has not ended.',
     closed: 'The event, or this part of it, has ended already.',
     draw_pending: 'The draw is about to take place. Try again after it.',
-    changed_meanwhile: 'Nothing was done, because the event was changed elsewhere. Go back, and try again.',
     idempotency_key_reused: 'Your earlier request has worked. Go back, and reload.',
     lost: 'The server has not responded, so this may not be done. Press again: it counts only once.',
   },

@@ -4,7 +4,7 @@
 import { ask, find, say } from './actions.js';
 import { api, campaignPath, optional, Problem, randomKey, repeat, serverNow } from './api.js';
 import { Effects, followEffects } from './campaign-actions-effects.js';
-import { keyWord, Menu, RoundField, unitsForm, updateDescription } from './campaign-actions.js';
+import { keyWord, Menu, RoundField, updateDescription } from './campaign-actions.js';
 import { words } from './campaign-brakes-words.js';
 import { inSentence, linkTo, nameOf } from './campaign-texts.js';
 import { problemText } from './common-words.js';
@@ -33,8 +33,9 @@ const ROUTES = {
   pause_part: 'parts/pause',
   resume_part: 'parts/resume',
   close_part: 'parts/close',
-  reduce: 'reduce',
 };
+// What cannot be undone.
+const FINAL = ['recall', 'close_part', 'close'];
 // The server takes 500 bytes, and a Hangul syllable has 3.
 const REASON_CHARS = 160;
 
@@ -91,19 +92,12 @@ const givenPart = (_, campaign, page, per) => ({
   facts: () => ({ name: partName(campaign, page, per) }),
 });
 
-/** @type {FormOf} */
-function reduce(t, campaign, page) {
-  const { fields, body } = unitsForm(t.lower, campaign, page, 1);
-  return { fields, body };
-}
-
 /** The questions that need more than a yes. @type {Partial<Record<Brake, FormOf>>} */
 const forms = {
   recall,
   pause_part: choosePart,
   close_part: choosePart,
   resume_part: givenPart,
-  reduce,
 };
 
 /** The server tells the kinds of `no_effect` apart only in its English text. @param {Words} t @param {Problem} problem */
@@ -140,12 +134,12 @@ export async function askToBrake(brake, id, part = {}) {
   const [campaign, page] = await Promise.all([api(path), optional(`${path}/page`)]);
   /** @type {Form} */
   const form = forms[brake]?.(t, campaign, page, part) ?? { body: () => ({}) };
-  const changesRules = brake === 'reduce';
   // A repeated command has the same key, so it happens once.
   const key = randomKey();
   const isDone = await ask({
     title: t.brakes[brake].title,
-    yes: html`${['recall', 'close_part'].includes(brake) && Icon('alert')}${t.brakes[brake].yes}`,
+    yes: t.brakes[brake].yes,
+    isFinal: FINAL.includes(brake),
     no: t.no,
     body: html`<p class="quote"><b>${campaign.title}</b></p>${form.fields}${Effects()}`,
     onInput: followEffects({
@@ -156,9 +150,8 @@ export async function askToBrake(brake, id, part = {}) {
       explain: (problem) => explain(t, problem),
     }),
     async send(fields) {
-      const unchangedSince = changesRules ? campaign : undefined;
-      await api(`${path}/${ROUTES[brake]}`, { method: 'POST', key, body: form.body(fields), unchangedSince });
-      if (changesRules) await updateDescription(campaign);
+      await api(`${path}/${ROUTES[brake]}`, { method: 'POST', key, body: form.body(fields) });
+      if (brake === 'close_part') await updateDescription(campaign);
     },
     explain: (problem) => explain(t, problem),
   });
@@ -169,7 +162,7 @@ export async function askToBrake(brake, id, part = {}) {
 /** @type {(brake: Brake, label?: unknown, part?: Part) => unknown} */
 const Button = (brake, label = own().brakes[brake].yes, part = {}) =>
   canOperate() &&
-  html`<button class="button quiet" data-do="brake" value="${brake}" data-part="${JSON.stringify(part)}">${label}</button>`;
+  html`<button class="button quiet ${FINAL.includes(brake) && 'final'}" data-do="brake" value="${brake}" data-part="${JSON.stringify(part)}">${label}</button>`;
 
 /** The state alone does not show that customers cannot use their coupons. @param {Campaign} campaign */
 export const Stopped = ({ redemptions_stopped: isStopped, recall: recalled }) =>
@@ -185,7 +178,7 @@ export function Braked({ campaign, page }) {
   const { recall: recalled, redemptions_stopped: isStopped, stopped_parts: parts = [] } = campaign;
   if (recalled) {
     return html`
-      <div class="warning">
+      <div class="warning final">
         <b>${Icon('alert')}${t.recalled}</b>
         <p>${t.because(recalled.reason)}</p>
         <p id="recall-pending">${describeRecall(recalled)}</p>
@@ -208,11 +201,8 @@ export function Braked({ campaign, page }) {
 }
 
 /** @param {Campaign} campaign */
-export const hasBegun = ({ draft, opens_at: opening, can_change: canChange }) =>
+const hasBegun = ({ draft, opens_at: opening, can_change: canChange }) =>
   canChange?.stock !== 'freely' || (!draft && Date.parse(opening) <= serverNow());
-
-/** @param {{ campaign: Campaign }} data */
-export const ReduceButton = ({ campaign }) => hasBegun(campaign) && Button('reduce');
 
 /** A row with title and effect for each control that has a button. @param {Record<string, unknown>} buttons */
 function Controls(buttons) {
@@ -232,7 +222,7 @@ export function Emergency({ campaign, page }, state) {
   const names = parts.length > 2 ? t.some : parts.map((key) => inSentence(keyWord(campaign, page, key))).join(t.or);
   /** @param {'pause' | 'close'} action */
   const Whole = (action) =>
-    html`<button class="button quiet" data-do="act" value="${action}" data-id="${campaign.id}">${t[action]}</button>`;
+    html`<button class="button quiet ${FINAL.includes(action) && 'final'}" data-do="act" value="${action}" data-id="${campaign.id}">${t[action]}</button>`;
   const Pace = html`<a class="button quiet" href="${linkTo('live', campaign.id)}">${paceWords().title}</a>`;
 
   const temporary = Controls({
@@ -249,7 +239,7 @@ export function Emergency({ campaign, page }, state) {
   return html`
     <div class="emergency">
       ${temporary && html`<div class="form"><h2>${t.temporary}</h2>${temporary}</div>`}
-      <div class="form warning"><h2>${Icon('alert')}${t.final}</h2>${final}</div>
+      <div class="form warning final"><h2>${Icon('alert')}${t.final}</h2>${final}</div>
     </div>`;
 }
 

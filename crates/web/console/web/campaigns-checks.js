@@ -33,7 +33,7 @@ export function Checks(t, data) {
     </details>`;
   return html`
     <section class="outline" aria-label="${t.checks}">
-      <h2>${problemsOf(data).length > 0 ? t.checks : t.ready}</h2>
+      <h2>${problemsOf(data).length > 0 ? t.checks : html`<span class="good">${Icon('check')}</span>${t.ready}`}</h2>
       ${Plan({ ...plan, mistakes: [] }, data.page, data.campaign)}
       ${canOperate() && Details}
     </section>`;

@@ -92,6 +92,7 @@ export async function drawUnverified(_, t, page) {
     title: question,
     body,
     yes,
+    isFinal: true,
     async send(fields) {
       const text = String(fields.get('seed')).trim();
       // As a seed, the right signature would pick the wrong winners.

@@ -10,21 +10,22 @@ import { partName } from './round-names.js';
 import { clockTime, day } from './times.js';
 
 /** @typedef {Schemas['CampaignChange']} Change */
-/** @typedef {{ campaign: Campaign, page: Schemas['EventPage'], changes: Change[] }} Data */
+/** @typedef {{ campaign: Campaign, page: Schemas['EventPage'] } & Schemas['CampaignChanges']} Data */
 
 // The server records the steps of a restore under this name, which is no API key.
 const RESTORE_ACTOR = 'take-over';
 const AUTOMATIC = ['open', 'end', 'sold_out', 'draw'];
 
 // After these writes, the console saves the page in a second request.
-const WRITES_WITH_PAGE = ['create', 'change', 'restock', 'reduce'];
+const WRITES_WITH_PAGE = ['create', 'change', 'restock', 'reduce', 'close_part'];
 // The longest time between the two requests of one save.
 const SAVE_MS = 5000;
 
 /** A write, and the fields of the page that were saved with it. @typedef {{ entry: Change, ofPage: Schemas['Difference'][] }} Save */
 
 /** @param {Change} change */
-const movesLimit = ({ change, per = {} }) => ['restock', 'reduce'].includes(change) && Object.keys(per).length > 0;
+const movesLimit = ({ change, per = {} }) =>
+  ['restock', 'reduce', 'change'].includes(change) && Object.keys(per).length > 0;
 
 /** Whether a write of the page is the second request of a save. @param {Change} write @param {Save} save */
 const completes = (write, { entry, ofPage }) =>
@@ -53,16 +54,29 @@ function typedPreview({ entry, ofPage }) {
   return ofPage.filter(({ field, to }) => field === 'description' && (isAlone || !(to instanceof Object)));
 }
 
+/** A coupon that is cancelled and won again does not move the sell-out. @param {Schemas['CampaignChanges']} history */
+function withFirstSellOut({ changes, first_sold_out_at: first }) {
+  const moved = changes.map((entry) => (entry.change === 'sold_out' && first ? { ...entry, at: first } : entry));
+  return moved.sort((a, b) => Date.parse(a.at) - Date.parse(b.at));
+}
+
+/** The quantity before and after a write that has set it, or the stock if it names no row. @param {Change} entry */
+function quantityOf({ change, per = {}, changes = [] }) {
+  const movesStock = ['restock', 'reduce'].includes(change) && Object.keys(per).length === 0;
+  return changes.find(({ field }) => field === 'quantity' || (movesStock && field === 'stock'));
+}
+
 /** The old and new values of each save, newest first. Undoing the changes one by one gives the event as it was. @param {Data} data */
-function withDetails({ campaign, changes, page }) {
+function withDetails({ campaign, page, ...history }) {
   const t = historyWords();
+  const changes = withFirstSellOut(history);
   const saves = savesOf(changes).toReversed();
   let before = campaign;
   return saves.map((save) => {
     const { entry, ofPage } = save;
     const { change, at, changes: all = [], accepted_hazards: hazards = [] } = entry;
     const fields = all.filter(({ field, to }) =>
-      change === 'change' ? field !== 'draft' || to : field === 'reopens_at',
+      change === 'change' ? field !== 'quantity' && (field !== 'draft' || to) : field === 'reopens_at',
     );
     const after = withValues(before, all, 'to');
     if (change === 'change') before = withValues(after, all, 'from');
@@ -87,6 +101,13 @@ function whatWords(entry, { campaign, page }) {
   const t = historyWords();
   if (fields.some(({ field, to }) => field === 'draft' && !to)) return t.changes.publish;
   if (fields.some(({ field }) => field === 'for_test')) return t.changes.test_link;
+
+  const quantity = quantityOf(entry);
+  if (quantity) {
+    const numbers = `${count(quantity.from)} → ${count(quantity.to)}`;
+    return [t.changes.quantity, partName(campaign, page, per), numbers].filter(Boolean).join(' · ');
+  }
+
   const amount = units ?? imported ?? removed;
   const parts = [
     t.changes[coupons.length > 1 ? 'replace' : change] ?? change,
@@ -106,10 +127,11 @@ function whyWords({ cancel_reason: ofCancel, changes: fields = [] }) {
   return reason && historyWords().reason(reason);
 }
 
-/** @param {Change} entry */
-function whoWords({ change, api_key: key }) {
+/** @param {Change} entry @param {Data} data */
+function whoWords({ change, api_key: key }, { display_names: names = {} }) {
   const t = historyWords();
-  if (key) return key === RESTORE_ACTOR ? t.byRestore : t.key(key);
+  if (key === RESTORE_ACTOR) return t.byRestore;
+  if (key) return Object.hasOwn(names, key) ? names[key] : t.key(key);
   return AUTOMATIC.includes(change) ? t.byItself : t.withoutKey;
 }
 
@@ -136,7 +158,7 @@ export function History(data) {
     return html`
       <li>
         <time datetime="${entry.at}">${day(entry.at)} ${clockTime(entry.at, 0)}</time>
-        <b>${what}${preview}</b><span>${whoWords(entry)}</span>
+        <b>${what}${preview}</b><span>${whoWords(entry, data)}</span>
       </li>`;
   };
   return html`<ul class="log">${withDetails(data).map(Line)}</ul>`;

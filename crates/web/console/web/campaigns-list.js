@@ -1,14 +1,13 @@
 // The list of events. `#sort=won` sorts it by a column, and `#sort=-won` in reverse.
 /** @import { Campaign, Schemas } from './api-types.js' */
-/** @import { Words } from './campaigns-event.js' */
+/** @import { Words } from './campaign-state.js' */
 import { api, params } from './api.js';
 import { Stopped } from './campaign-brakes.js';
+import { ActionButton, State, Thumbnail } from './campaign-state.js';
 import { linkTo, stateOf, stateWords, textOf } from './campaign-texts.js';
-import { ActionButton, State } from './campaigns-event.js';
 import { count, flag, html, Icon } from './html.js';
-import { countsOf, leftText, nextRoundAt, nextText } from './quantities-texts.js';
+import { countsOf, leftText, nextRoundAt, nextText, rateOf } from './quantities-texts.js';
 import { quantityWords } from './quantities-words.js';
-import { rateOf } from './results-parts.js';
 import { opensAtOnce, periodText } from './rules-rounds.js';
 import { canOperate } from './ui.js';
 
@@ -76,7 +75,7 @@ function RowAction(t, campaign) {
   const suffix = html`<span class="hidden">: ${title}</span>`;
   /** @param {string} screen @param {string} text */
   const Link = (screen, text) => html`<a class="button quiet" href="${linkTo(screen, id)}">${text}${suffix}</a>`;
-  if (state === 'closed' || state === 'sold_out' || !canOperate()) return Link('results', t.results);
+  if (state === 'closed' || state === 'sold_out' || !canOperate()) return Link('campaigns', t.results);
   if (draw?.state === 'due') return Link('campaigns', t.draw);
   return state === 'scheduled' ? Link('editor', t.editor) : ActionButton(t, ROW_ACTIONS[state], id, { suffix });
 }
@@ -88,13 +87,14 @@ function Period(t, campaign, summary) {
   return html`${text || t.whenPublished}${next && html`<small>${nextText(next)}</small>`}`;
 }
 
-/** Only the results read the uses from the shop's table. @param {Words} t @param {Campaign} campaign */
+/** Only the event's page reads the uses from the shop's table. @param {Words} t @param {Campaign} campaign */
 function Rate(t, campaign) {
   const { won, used } = countsOf(campaign);
   if (!won) return '–';
-  return used === undefined
-    ? html`<a href="${linkTo('results', campaign.id)}">${t.rateInResults}</a>`
-    : `${rateOf({ won, used })}%`;
+  if (used !== undefined) return `${rateOf({ won, used })}%`;
+  return campaign.imported_codes
+    ? quantityWords().unknown
+    : html`<a href="${linkTo('campaigns', campaign.id)}">${t.rateInResults}</a>`;
 }
 
 /** @param {Words} t @param {Campaign} campaign */
@@ -111,7 +111,12 @@ function Stock(t, campaign) {
 /** @param {Words} t @param {Campaign} c @param {Summary} summary */
 const Row = (t, c, summary) => html`
   <tr>
-    <th scope="row"><a href="${linkTo('', c.id)}">${c.title}</a><small>${textOf(summary.benefit)}</small></th>
+    <th scope="row">
+      <div class="named">
+        ${Thumbnail(summary.picture)}
+        <div><a href="${linkTo('', c.id)}">${c.title}</a><small>${textOf(summary.benefit)}</small></div>
+      </div>
+    </th>
     <td>${State(t, c)}${Stopped(c)}</td>
     <td class="period">${Period(t, c, summary)}</td>
     <td class="stock">${Stock(t, c)}</td>

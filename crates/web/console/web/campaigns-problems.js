@@ -1,15 +1,16 @@
 // What keeps an event from working. Overview, Share and Live show the same list.
 /** @import { Campaign, Schemas } from './api-types.js' */
 import { lacksFacts, noFacts } from './campaign-facts.js';
-import { lacksPayPage, noPayPage } from './campaign-texts.js';
+import { lacksPayPage, linkTo, noPayPage } from './campaign-texts.js';
 import { words } from './campaigns-words.js';
 import { html, Icon } from './html.js';
 import { mistakeTexts } from './plan.js';
+import { canOperate } from './ui.js';
 
 /** @typedef {{ campaign: Campaign, page: Schemas['EventPage'], checks: Schemas['CampaignChecks'] }} Checked */
 /**
  * @typedef {{ todo: Record<string, ((value: any) => string) | undefined>, harm: Record<string, string>,
- *   checkNames: Record<string, string>, tell: (name: string) => string, fix: (problems: number) => string }} Words
+ *   checkNames: Record<string, string>, addSignIn: string, tell: (name: string) => string, fix: (problems: number) => string }} Words
  */
 
 /** @returns {Words} */
@@ -41,9 +42,13 @@ export function problemsOf({ campaign, page, checks: { checks, plan } }) {
 export function Problems(checked) {
   const problems = problemsOf(checked);
   if (problems.length === 0) return '';
+
+  const lacksSignIn = checked.checks.checks.some(({ name, ok, warning }) => name === 'sign_in' && (!ok || warning));
+  const SignIn = html`<p><a class="button quiet" href="${linkTo('editor', checked.campaign.id)}">${own().addSignIn}</a></p>`;
   return html`
     <div class="quote outline problems">
       <h2>${own().fix(problems.length)}</h2>
       ${problems.map((text) => html`<p class="hint problem">${Icon('alert')}${text}</p>`)}
+      ${lacksSignIn && canOperate() && SignIn}
     </div>`;
 }

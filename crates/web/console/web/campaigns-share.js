@@ -1,6 +1,8 @@
 // How customers get to an event on this server: by its link, by personal links, or through the shop's backend.
 /** @import { Schemas } from './api-types.js' */
-/** @import { Data, Part, Words } from './campaigns-event.js' */
+/** @import { Words } from './campaign-state.js' */
+/** @import { Data } from './campaign/data.js' */
+/** @import { Part } from './campaign/page.js' */
 import { copy, download, find } from './actions.js';
 import { api, campaignPath, params } from './api.js';
 import { needsFacts } from './campaign-facts.js';
@@ -79,7 +81,9 @@ function Messenger(t, { campaign, page, share: { link = '' } }) {
 /** @type {Part} */
 function Published(t, { campaign: { next_opening: next, state } }) {
   const text = state === 'scheduled' && next && t.opensBySelf(timeWords(next.at));
-  return params().has('published') && html`<div class="quote"><h2>${t.published}</h2>${text}</div>`;
+  return (
+    params().has('published') && html`<div class="quote success"><h2>${Icon('check')}${t.published}</h2>${text}</div>`
+  );
 }
 
 /** A login and a personal link with different ids are two users, and both can win. @type {Part} */

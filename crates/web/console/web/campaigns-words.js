@@ -1,6 +1,6 @@
 // Texts of the list of events, and of one event.
 import { intakeCheck } from './campaigns-intake.js';
-import { endWords, timeWords } from './dates.js';
+import { timeWords } from './dates.js';
 import { count } from './html.js';
 import { paceWords } from './pace-words.js';
 import { millis, spanText } from './times.js';
@@ -27,7 +27,6 @@ const ko = {
   noMatch: '조건에 맞는 이벤트가 없습니다',
   noRecent: '최근 이벤트가 없습니다',
   older: (n) => `끝난 지 30일이 지난 이벤트 ${n}개는 이름으로 찾을 수 있습니다.`,
-  atOnce: '즉시 오픈',
   reopens: (time) => `${time} 재오픈`,
   whenPublished: '게시하면 즉시 오픈',
   restIsPaused: '남은 수량만 일시정지',
@@ -42,19 +41,7 @@ const ko = {
     publish: '게시',
     pause: '일시정지',
     resume: '다시 열기',
-    restock: '수량 추가',
     delete: '삭제',
-  },
-  held: '결제 대기',
-  waitlisted: '대기 고객',
-  limit: '1인 한도',
-  couponUnit: '장',
-  peopleUnit: '명',
-  /** @param {import('./api-types.js').Campaign} campaign */
-  valid({ valid_from: from, valid_until: until, valid_days: days, valid_zone: zone }) {
-    const span = !zone ? `받은 뒤 ${days}일` : days === 1 ? '받은 당일' : `받은 날 포함 ${days}일`;
-    const parts = [from && `${timeWords(from)}부터`, until && `${endWords(until)}까지`, days && span];
-    return `쿠폰 사용 기한: ${parts.filter(Boolean).join(', ')}`;
   },
   /** @type {Record<string, string>} */
   tabs: { overview: '개요', share: '공유', history: '변경 내역', emergency: '긴급 조치' },
@@ -99,7 +86,7 @@ const ko = {
   todo: {
     codes: ({ missing_codes: n }) => `쿠폰 번호가 ${count(n)}개 부족합니다. 개요 탭에서 등록해 주세요.`,
     link: () => '링크가 이 이벤트로 연결되지 않습니다. 내용 수정에서 이벤트 페이지 주소를 확인해 주세요.',
-    sign_in: () => '고객이 로그인할 수 없습니다. 내용 수정에서 로그인 페이지 주소를 입력해 주세요.',
+    sign_in: () => '고객이 로그인할 수 없습니다. 로그인 페이지 주소가 없습니다.',
     pace: ({ wait_seconds: wait, valid_until: until }) =>
       `${wait === undefined ? '입장이 멈춰 있습니다' : `마지막 당첨자의 대기 시간은 ${paceWords().minutes(wait / 60)}입니다`}. ${timeWords(until)}까지 입장하지 못한 당첨은 만료됩니다. 입장 속도를 높이거나 기한을 늘려 주세요.`,
     token_lifetime: ({ needed_seconds: needed, token_seconds: seen }) =>
@@ -116,6 +103,7 @@ const ko = {
     other: '쿠폰 발급이 늦어지거나 멈출 수 있습니다.',
   },
   tell: (name) => `개발팀에 ‘${name}’ 점검을 요청해 주세요.`,
+  addSignIn: '로그인 페이지 입력',
   fix: (n) => `확인할 항목이 ${n}개 있습니다`,
   checkNames: {
     page: '고객 페이지',
@@ -282,7 +270,6 @@ const en = {
   noMatch: 'No matching events',
   noRecent: 'No recent events',
   older: (n) => `Events that ended 30 days ago or earlier: ${n}. Find them by name.`,
-  atOnce: 'Immediately',
   reopens: (time) => `Reopens ${time}`,
   whenPublished: 'When published',
   restIsPaused: 'Remaining options paused',
@@ -297,19 +284,7 @@ const en = {
     publish: 'Publish',
     pause: 'Pause',
     resume: 'Resume',
-    restock: 'Restock',
     delete: 'Delete',
-  },
-  held: 'Awaiting payment',
-  waitlisted: 'On the waitlist',
-  limit: 'Per person',
-  couponUnit: '',
-  peopleUnit: '',
-  valid({ valid_from: from, valid_until: until, valid_days: days, valid_zone: zone }) {
-    const calendar = days === 1 ? 'on the day they are won' : `for ${days} days, including the day they are won`;
-    const span = zone ? calendar : `for ${days} ${days === 1 ? 'day' : 'days'} after they are won`;
-    const ends = [from && `from ${timeWords(from)}`, until && `until ${endWords(until)}`, days && span];
-    return `Coupons can be used ${ends.filter(Boolean).join(', ')}.`;
   },
   tabs: { overview: 'Overview', share: 'Share', history: 'History', emergency: 'Emergency' },
 
@@ -353,7 +328,7 @@ const en = {
   todo: {
     codes: ({ missing_codes: n }) => `Not enough coupon codes. Add ${count(n)} more on the Overview tab.`,
     link: () => 'The link does not lead to this event. Check the page’s address under Edit.',
-    sign_in: () => 'Customers cannot sign in. Enter the sign-in page under Edit.',
+    sign_in: () => 'Customers cannot sign in, because the event has no sign-in page.',
     pace: ({ wait_seconds: wait, valid_until: until }) =>
       `${wait === undefined ? 'The queue is on hold' : `The last winner waits ${paceWords().minutes(wait / 60)}`}. Wins that are still queued on ${timeWords(until)} expire. Raise the pace, or extend the validity.`,
     token_lifetime: ({ needed_seconds: needed, token_seconds: seen }) =>
@@ -370,6 +345,7 @@ const en = {
     other: 'Coupons may be issued late, or not at all.',
   },
   tell: (name) => `Ask your developers to check “${name}”.`,
+  addSignIn: 'Add the sign-in page',
   fix: (n) => (n === 1 ? '1 issue needs attention' : `${n} issues need attention`),
   checkNames: {
     page: 'Customer’s page',

@@ -1,30 +1,30 @@
 // Loads the list of events or the page of one event, and handles their buttons.
 import { find } from './actions.js';
-import { api, campaignPath, params } from './api.js';
+import { params } from './api.js';
 import { askTo } from './campaign-actions.js';
-import { askToBrake, followRecall } from './campaign-brakes.js';
+import { askToBrake } from './campaign-brakes.js';
 import { linkTo } from './campaign-texts.js';
+import { readEvent } from './campaign/data.js';
+import { followEvent } from './campaign/follow.js';
+import { EventPage } from './campaign/page.js';
+import { changeReport, reportActions } from './campaign/report.js';
 import { askForAddress } from './campaigns-address.js';
 import { rehearse } from './campaigns-checks.js';
 import { forgetCodes, readCodes } from './campaigns-codes.js';
 import { drawUnverified, sendSignature } from './campaigns-draw.js';
-import { One } from './campaigns-event.js';
 import { changeLinks, linkActions, readLinks } from './campaigns-links.js';
 import { List, readList, readMore } from './campaigns-list.js';
-import { copyLink, readShare, saveQr, tryAsCustomer } from './campaigns-share.js';
+import { copyLink, saveQr, tryAsCustomer } from './campaigns-share.js';
 import { words } from './campaigns-words.js';
 import { askToGrant } from './coupon-grant.js';
 import { html } from './html.js';
-import { changeSelection, quantityActions, readQuantities } from './quantities.js';
 import { mount } from './ui.js';
 
 async function load(asked) {
   const id = asked.get('campaign');
   if (!id) return { screen: List, ...(await readList(asked)) };
-  const read = (part) => api(`${campaignPath(id)}${part}`);
-  const [campaign, page, checks, { changes }] = await Promise.all(['', '/page', '/checks', '/changes'].map(read));
-  const [share, quantities] = await Promise.all([readShare(page), readQuantities(campaign)]);
-  return { screen: One, campaign, page, checks, changes, share, quantities };
+  // The same object, because its late parts are added to it.
+  return Object.assign(await readEvent(id), { screen: EventPage });
 }
 
 // All tabs show the same data, so nothing is loaded again.
@@ -88,6 +88,8 @@ async function sort({ value }, t, page) {
 // By the name of the form.
 const forms = {
   search: (form) => narrow({ find: form.find.value.trim() }),
+  // The list follows the typing.
+  winners: () => {},
   signature: sendSignature,
   links: readLinks,
   codes: (form, t, page) => readCodes(form.querySelector('.button'), t, page),
@@ -97,7 +99,7 @@ mount({
   words,
   load,
   view: (t, data) => html`<main id="main" class="page">${data.screen(t, data)}</main>`,
-  run: (_, t, data) => followRecall(data.campaign),
+  run: (_, t, data) => data.campaign && followEvent(t, data),
   on: {
     submit(event, t, page) {
       event.preventDefault();
@@ -105,13 +107,13 @@ mount({
     },
     input({ target }, t, page) {
       if (target.closest('.personal')) changeLinks(target, page);
-      else if (target.closest('#quantities')) changeSelection(target, page);
+      else if (target.closest('#report')) changeReport(target, page);
       else if (target.form?.matches('.codes')) forgetCodes(target);
     },
   },
   actions: {
     ...linkActions,
-    ...quantityActions,
+    ...reportActions,
     act,
     address,
     brake,

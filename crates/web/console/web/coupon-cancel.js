@@ -70,6 +70,7 @@ export async function askToCancel({ id, user, code, benefit }, onRefusal) {
   const isCancelled = await ask({
     title: t.title,
     yes: t.yes,
+    isFinal: true,
     body: html`
       <p class="quote"><b>${[userWords(user), code].filter(Boolean).join(' · ')}</b>${benefit}</p>
       <ul class="effects">${t.effects.map((effect) => html`<li>${effect}</li>`)}</ul>

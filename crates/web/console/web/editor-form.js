@@ -72,8 +72,30 @@ function Picture(form, name) {
   return Compound(form, name, content);
 }
 
+// The shop's name, logo and sign-in page are in the first view until they are set. One that has appeared there stays.
+function shopFields(form) {
+  const { answers, work } = form;
+  const fields = {
+    shop: Text(form, 'shop'),
+    logo: Picture(form, 'logo'),
+    sign_in_page: Text(form, 'sign_in_page', { type: 'url' }),
+  };
+  const hasPages = !me.backend_only;
+  const hasLogin = me.users !== 'body' && !me.links_only;
+  work.unsetShopFields ??= Object.keys(fields).filter(
+    (name) => hasPages && !answers[name] && (name !== 'sign_in_page' || hasLogin),
+  );
+
+  const pick = (isOpen) =>
+    Object.entries(fields).flatMap(([name, field]) => (work.unsetShopFields.includes(name) === isOpen ? [field] : []));
+  return { open: pick(true), folded: pick(false) };
+}
+
+const EventId = (form) => Text(form, 'id', { placeholder: idOf(form.answers) });
+
 function Benefit(form) {
   const { answers } = form;
+  const shop = shopFields(form);
   return Group(
     form,
     'benefit',
@@ -83,11 +105,13 @@ function Benefit(form) {
     Lines(form, 'conditions'),
     Picture(form, 'picture'),
     Text({ ...form, answers: { color: answers.color || NO_COLOR } }, 'color', { type: 'color' }),
+    shop.open,
+    shop.open.length > 0 && EventId(form),
     More(form, 'benefit', [
       Lines(form, 'steps'),
-      Pair(Text(form, 'shop'), Text(form, 'link', { type: 'url' })),
-      Text(form, 'sign_in_page', { type: 'url' }),
-      Picture(form, 'logo'),
+      shop.folded,
+      shop.open.length === 0 && EventId(form),
+      Text(form, 'link', { type: 'url' }),
       Text(form, 'url', { type: 'url', placeholder: answers.urlPrefix && answers.urlPrefix + idOf(answers) }),
       Text(form, 'description'),
       Pair(Text(form, 'pageTitle', { placeholder: answers.title }), Menu(form, 'language')),
@@ -264,7 +288,6 @@ const Coupons = (form) =>
     TableData(form),
     More(form, 'codes', [
       form.answers.codes === 'auto' && Text(form, 'code_pattern', { placeholder: '####-####-####' }),
-      Text(form, 'id', { placeholder: idOf(form.answers) }),
       Pair(Text(form, 'labels'), Text(form, 'note')),
       Text(form, 'data', { placeholder: '{"channel":"app"}' }),
     ]),

@@ -55,7 +55,7 @@ const ko = {
     unused_coupons: '쓰지 않고 만료된 쿠폰',
     remind_days: ['만료 며칠 전에 알림', '외부 연동으로 알립니다. 비워 두면 3일 전, 0이면 알리지 않습니다.'],
     choose: '고객이 고르는 것',
-    choices: ['고를 수 있는 목록', '수량을 비워 둔 줄에는 아래의 수량을 적용합니다.'],
+    choices: ['고를 수 있는 목록', '비워 둔 줄에는 기본 수량을 적용합니다.'],
     weekdays: '여는 요일',
     choice_times: [
       '항목별 일정',
@@ -259,7 +259,7 @@ const en = {
     unused_coupons: 'Coupons that expire unused',
     remind_days: ['Reminder before expiry', 'Sent to your systems. If empty, 3 days. 0 sends none.'],
     choose: 'What customers choose',
-    choices: ['Options', 'A row without a quantity has the one below.'],
+    choices: ['Options', 'Empty rows use the default quantity.'],
     weekdays: 'Days of the week',
     choice_times: [
       'Times per option',

@@ -84,6 +84,8 @@ export class Work {
   isBusy = false;
   isJustSaved = false;
   openSections = new Set();
+  /** The fields about the shop that were empty when the form appeared. @type {string[] | undefined} */
+  unsetShopFields;
   // The rows that the latest paste has left out, by choice.
   skippedRows = new Map();
   /** @type {{ state: string, dark?: boolean }} */

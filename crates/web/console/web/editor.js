@@ -127,7 +127,9 @@ function change(t, work, apply) {
   if (isDivided(answers) && !before.isDivided) Object.assign(answers, { share: answers.stock, stock: '' });
   if (!isDivided(answers) && before.isDivided) answers.stock ||= answers.share || String(before.total);
   if (isDrawn(answers) && work.canChange.opens_at === 'freely') answers.atOnce = false;
-  if (work.defaultValidity) answers.validity = hasDatedSlots(answers) ? 'none' : work.defaultValidity;
+  // A partner decides when its codes expire.
+  const hasOwnExpiry = hasDatedSlots(answers) || answers.codes === 'file';
+  if (work.defaultValidity) answers.validity = hasOwnExpiry ? 'none' : work.defaultValidity;
   if (!hasRounds(answers) && answers.validity === 'round') answers.validity = '7';
   if (answers.start !== before.start && daysBetween(answers.start, answers.end) < 0 && answers.start.length === 10) {
     answers.end = addDays(answers.start, 6);

@@ -30,6 +30,7 @@ export async function askToWithdraw({ id, title, state }, { user, all = false })
   const isDone = await ask({
     title: all ? t.askAll : t.askOne,
     yes: all ? t.withdrawAll : t.withdraw,
+    isFinal: true,
     body: html`
       <p class="quote"><b>${[user, title].filter(Boolean).join(' · ')}</b></p>
       ${!all && !user && UserField()}

@@ -25,6 +25,27 @@ function stateText(t, live) {
   return (state === 'open' && t.draws[draw?.state]) || t.states[state];
 }
 
+// What changes while an event runs: the entrants of a draw, the payments, or the coupons that are left today.
+function movingNumber(t, live) {
+  const { campaign } = live;
+  const { draw, held, waitlisted } = campaign;
+  const round = currentRound(live);
+  const counts = round ?? campaign.counts;
+
+  if (draw && draw.state !== 'drawn' && campaign.state !== 'draft') {
+    return {
+      label: t.entrants,
+      value: waitlisted,
+      note: draw.state === 'open' && t.entriesClose(timeWords(draw.until)),
+    };
+  }
+  if (campaign.hold_seconds > 0)
+    return { label: t.paid, value: counts.won, note: t.paying(held, waitlisted, counts.left) };
+
+  const label = round ? t.leftOn(openingNames(campaign).short(round)) : t.left;
+  return { label: counts.left_is_bound ? t.atMost(label) : label, value: counts.left };
+}
+
 // The large number of each scene, what stands beside it, and a sentence for people who cannot see the chart.
 export const moments = {
   countdown(t, { live }) {
@@ -40,16 +61,12 @@ export const moments = {
   },
   opening(t, { live }) {
     const { campaign } = live;
-    const round = currentRound(live);
-    const { left, left_is_bound: isBound } = round ?? campaign.counts;
-    const label = round ? t.leftOn(openingNames(campaign).short(round)) : t.left;
-
-    const unit = perDot(dotsOf(campaign).all);
-    const dots = [round && t.allRounds, unit > 1 && t.perCoupon(unit)];
+    const unit = perDot(dotsOf(live, 'opening').all);
+    const { label, value, note } = movingNumber(t, live);
     return {
-      label: isBound ? t.atMost(label) : label,
-      value: count(left),
-      lead: [stateText(t, live), dots.filter(Boolean).join(' ')],
+      label,
+      value: count(value),
+      lead: [stateText(t, live), [note, unit > 1 && t.perCoupon(unit)].filter(Boolean).join(' ')],
       chart: stockChart(t, campaign),
     };
   },
@@ -61,15 +78,15 @@ export const moments = {
       label: ms ? t.soldOutIn(day) : quantityWords().soldOutOn(day),
       value,
       unit,
-      lead: [nextText(campaign.next_opening.at), t.allRounds],
+      lead: [nextText(campaign.next_opening.at), ''],
       chart: `${sellOutText(campaign, round)}. ${stockChart(t, campaign)}`,
     };
   },
-  film(t, { film, live: { sold_out_units: units } }) {
+  film(t, { film, live: { first_sold_out_units: units } }) {
     const [value, unit] = span(film.end);
     return { label: t.gone(units), value, unit, chart: t.goneChart(units, spanText(film.end)) };
   },
-  crowd: (t, { crowd, live: { sold_out_units: units } }) => ({
+  crowd: (t, { crowd, live: { first_sold_out_units: units } }) => ({
     label: (crowd.isCut ? t.pressedFirst : t.pressed)(crowd.total),
     value: count(units),
     unit: t.won,
@@ -81,7 +98,7 @@ export const moments = {
     if (!isRace(campaign) || Number.isNaN(after)) {
       return {
         label: t.goneAlone,
-        value: count(dotsOf(campaign).taken),
+        value: count(dotsOf(live, 'done').taken),
         unit: t.coupons,
         lead: [latestSellOut(live), ''],
         chart: stockChart(t, campaign),
@@ -89,11 +106,11 @@ export const moments = {
     }
     const [value, unit] = span(after);
     return {
-      label: t.gone(live.sold_out_units),
+      label: t.gone(live.first_sold_out_units),
       value,
       unit,
-      lead: ['', isComplete(opening, live.sold_out_at) && t.unrecorded],
-      chart: t.goneChart(live.sold_out_units, spanText(after)),
+      lead: ['', isComplete(opening, live.first_sold_out_at) && t.unrecorded],
+      chart: t.goneChart(live.first_sold_out_units, spanText(after)),
     };
   },
   behind: (t, { live: { campaign, ledger } }) => ({
@@ -135,13 +152,8 @@ function Presses(t, campaign, presses) {
   ];
 }
 
-function Proof(t, { live: { campaign, proof, ledger, last_win_at: lastWin }, crowd }) {
+function Proof(t, { live: { campaign, proof }, crowd }) {
   const over = proof?.over ?? Math.max(0, campaign.won - campaign.stock);
-  const isSaved = !ledger.waiting && ledger.latest_issued_at;
-  const savedAfter =
-    isSaved && !campaign.draw && campaign.admitted === undefined
-      ? t.savedAfter(spanText(between(lastWin, ledger.latest_issued_at)))
-      : t.coupons;
   const served = crowd && (crowd.isCut ? t.inFirstSeconds : t.served(seconds(crowd.until)));
   const audit = proof && (proof.exact ? t.same : t.different(proof.differences));
   return [
@@ -150,14 +162,38 @@ function Proof(t, { live: { campaign, proof, ledger, last_win_at: lastWin }, cro
     Figure({ id: 'over', label: t.over, value: over, icon: checkIf(!over) }),
     Figure({ id: 'presses', label: served, value: crowd && count(crowd.total), unit: t.people, icon: 'check' }),
     Held(t, campaign),
-    Figure({
-      id: 'saved',
-      label: campaign.issued > campaign.counts.won ? t.savedWithCancelled : t.saved,
-      value: count(campaign.issued),
-      unit: savedAfter,
-      icon: ledger.waiting || campaign.queued || campaign.held ? 'clock' : 'check',
-    }),
     Figure({ id: 'audit', label: t.audit, value: audit, icon: checkIf(proof?.exact) }),
+  ];
+}
+
+function Saved(t, { campaign, ledger, last_win_at: lastWin }) {
+  // After a draw, a queue or a payment, the time since the claim is no delay of the database.
+  const isAtOnce = !campaign.draw && campaign.admitted === undefined && !campaign.hold_seconds;
+  const isTimed = isAtOnce && !ledger.waiting && ledger.latest_issued_at;
+  return Figure({
+    id: 'saved',
+    label: campaign.issued > campaign.counts.won ? t.savedWithCancelled : t.saved,
+    value: count(campaign.issued),
+    unit: isTimed ? t.savedAfter(spanText(between(lastWin, ledger.latest_issued_at))) : t.coupons,
+    icon: ledger.waiting || campaign.queued || campaign.held ? 'clock' : 'check',
+  });
+}
+
+// The figures behind "Verify".
+export function Technical(t, { checked, live }) {
+  const { answers } = live;
+  const database = checked?.checks.checks.find(({ name }) => name === 'database')?.value.latency_us;
+  const offset = clockOffset();
+  return [
+    Saved(t, live),
+    Figure({ id: 'p50', label: t.median, value: answers && millis(answers.p50_us), unit: 'ms' }),
+    Figure({ id: 'p99', label: t.slowest, value: answers && millis(answers.p99_us), unit: 'ms' }),
+    Figure({ label: t.database, value: database && millis(database), unit: 'ms' }),
+    Figure({
+      label: t.clock,
+      value: offset === undefined ? undefined : count(Math.abs(Math.round(offset))),
+      unit: 'ms',
+    }),
   ];
 }
 
@@ -165,8 +201,6 @@ export const figures = {
   countdown(t, { checked, live: { campaign, watching } }) {
     const checks = checked?.checks.checks;
     const bad = checked && problemsOf(checked).length;
-    const database = checks?.find(({ name }) => name === 'database')?.value.latency_us;
-    const offset = clockOffset();
     const inNextRound = campaign.state === 'scheduled' ? campaign.round?.remaining : undefined;
     return [
       campaign.counts.won > 0 && Counts(t, campaign),
@@ -183,20 +217,12 @@ export const figures = {
         value: checks && (bad ? t.someBad(bad) : t.allGood(checks.length)),
         icon: checkIf(!bad),
       }),
-      Figure({
-        label: t.clock,
-        value: offset === undefined ? undefined : count(Math.abs(Math.round(offset))),
-        unit: 'ms',
-      }),
-      Figure({ label: t.database, value: database && millis(database), unit: 'ms' }),
     ];
   },
-  opening: (t, { live: { campaign, presses, answers } }) => [
+  opening: (t, { live: { campaign, presses } }) => [
     Counts(t, campaign),
     Presses(t, campaign, presses),
     Held(t, campaign),
-    Figure({ id: 'p50', label: t.median, value: answers && millis(answers.p50_us), unit: 'ms' }),
-    Figure({ id: 'p99', label: t.slowest, value: answers && millis(answers.p99_us), unit: 'ms' }),
   ],
   recap: (t, { live: { campaign, presses, latest_round: round } }) => [
     Figure({

@@ -65,7 +65,7 @@ export async function changePace(action, { id, pace_per_minute: pace, queued = 0
   if (action === 'hold') return Boolean(await send(0));
   if (action === 'admitAll') {
     const body = html`<p>${t.admitEffect(queued)}</p>`;
-    return ask({ title: t.askAdmitAll, body, yes: html`${Icon('alert')}${t.admitAll}`, send: () => send(null) });
+    return ask({ title: t.askAdmitAll, body, yes: t.admitAll, isFinal: true, send: () => send(null) });
   }
   const shown = pace || (await readFormerPace(id));
   return ask({

@@ -29,8 +29,8 @@ export function turnTo(page, view) {
 
 function stock(canvas, t, data) {
   const redraw = () => {
-    const { campaign, ledger } = data.live;
-    const { taken, all } = dotsOf(campaign);
+    const { ledger } = data.live;
+    const { taken, all } = dotsOf(data.live, data.scene);
     const saved = taken - (data.scene === 'behind' ? ledger.waiting : 0);
     drawStock(canvas, { stock: all, issued: taken, saved });
   };

@@ -11,8 +11,11 @@ const COUNTDOWN_MS = 600_000;
 export const isRace = ({ round, draw }) => !round && !draw;
 
 /** The time from the opening to the last coupon, in ms. @param {Schemas['Live']} live */
-export const timeToSellOut = ({ started_at: start = '', sold_out_at: end = '' }) =>
+export const timeToSellOut = ({ started_at: start = '', first_sold_out_at: end = '' }) =>
   Math.max(0, Date.parse(end) - Date.parse(start));
+
+/** Whether people are paying. That is the news, even when all units are reserved. @param {Campaign} campaign */
+const awaitsPayments = ({ held, state }) => held > 0 && state !== 'closed';
 
 /** Whether the latest round's sell-out is still the news. @param {Schemas['Live']} live */
 function showsRecap({ campaign, latest_round: latest, now }) {
@@ -26,7 +29,7 @@ export function sceneOf({ live, film, crowd, view }) {
   const { campaign, ledger } = live;
   if (showsRecap(live)) return 'recap';
   if (campaign.next_opening) return 'countdown';
-  if (!campaign.all_taken) return 'opening';
+  if (!campaign.all_taken || awaitsPayments(campaign)) return 'opening';
   if (ledger.waiting > 0 && (ledger.reason?.error || (ledger.eta_ms ?? 0) > SOON_MS)) return 'behind';
   if (view === 'crowd' && crowd) return 'crowd';
   return film ? 'film' : 'done';
@@ -38,9 +41,13 @@ export const isOver = (scene) => ['film', 'crowd', 'done'].includes(scene);
 /** The round whose coupons can be won now, or after a pause. @param {Schemas['Live']} live */
 export const currentRound = ({ latest_round: latest }) => (latest?.is_past ? undefined : latest);
 
-/** The dots of the chart. A unit that returns can be won twice, so they can exceed the quantity. @param {Campaign} campaign */
-export function dotsOf(campaign) {
-  const { quantity, won, pending, left } = countsOf(campaign);
+/** The round whose coupons are the dots. Otherwise they show the whole event. @param {Schemas['Live']} live @param {string} scene */
+const roundOfDots = (live, scene) =>
+  scene === 'recap' ? live.latest_round : scene === 'opening' ? currentRound(live) : undefined;
+
+/** The dots of the chart. A unit that returns can be won twice, so they can exceed the quantity. @param {Schemas['Live']} live @param {string} scene */
+export function dotsOf(live, scene) {
+  const { quantity = 0, won, pending, left } = roundOfDots(live, scene) ?? countsOf(live.campaign);
   const taken = won + pending;
-  return { taken, all: Math.max(quantity, taken + left) };
+  return { taken, all: Math.max(1, quantity, taken + left) };
 }

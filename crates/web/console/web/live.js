@@ -5,8 +5,8 @@ import { askTo } from './campaign-actions.js';
 import { linkTo } from './campaign-texts.js';
 import { failingIntakes, intakeProblem } from './campaigns-intake.js';
 import { Problems, problemsOf } from './campaigns-problems.js';
-import { html, Icon, Select } from './html.js';
-import { figures, moments } from './live-figures.js';
+import { flag, html, Icon, Select } from './html.js';
+import { figures, moments, Technical } from './live-figures.js';
 import { changePace, hasQueue, Queue, QueueFigures, SetPace } from './live-pace.js';
 import { put, putHero, scenes, turnTo } from './live-scenes.js';
 import { isOver, isRace, sceneOf, timeToSellOut } from './live-state.js';
@@ -69,15 +69,15 @@ async function readLive(data) {
 async function refresh(data) {
   refreshIntake(data);
   refreshChecks(data);
-  const known = data.live?.sold_out_at;
+  const known = data.live?.first_sold_out_at;
   data.live = await readLive(data);
-  const { campaign, sold_out_at: soldOutAt } = data.live;
+  const { campaign, first_sold_out_at: soldOutAt } = data.live;
   if (soldOutAt !== known) data.opening = data.film = data.crowd = undefined;
   if (!campaign.next_opening && soldOutAt && isRace(campaign) && !isComplete(data.opening, soldOutAt)) {
     data.opening = await api(path(data, 'opening'));
     const hasWins = Date.parse(data.opening.recorded_until) >= Date.parse(soldOutAt);
     data.film = hasWins ? filmOf(data.opening, timeToSellOut(data.live)) : undefined;
-    data.crowd = hasWins ? crowdOf(data.opening, data.live.sold_out_units, timeToSellOut(data.live)) : undefined;
+    data.crowd = hasWins ? crowdOf(data.opening, data.live.first_sold_out_units, timeToSellOut(data.live)) : undefined;
   }
   data.stores = await readStores(campaign, data.stores);
   data.scene = sceneOf(data);
@@ -86,7 +86,6 @@ async function refresh(data) {
 const showsStores = ({ stores, scene }) => stores?.left.order.length > 0 && ['countdown', 'opening'].includes(scene);
 
 const Lead = ([first, second] = ['', '']) =>
-  (first || second) &&
   html`<p class="lead">${first && html`<b>${first}</b>`} ${second && html`<span>${second}</span>`}</p>`;
 
 const Player = (t, { until }) => html`
@@ -99,16 +98,26 @@ const Player = (t, { until }) => html`
 const proofText = (t, { proof }) =>
   !proof ? '' : proof.exact ? t.verified(proof.records) : t.wrong(proof.differences);
 
-function Verify(t, { live, film, crowd, scene }) {
+function Views(t, { film, crowd, scene }) {
   const Tab = (name) =>
     html`<button data-do="turn" value="${name}" aria-pressed="${String(name === scene)}">${t[name]}</button>`;
-  const Tabs = html`<div class="tabs" role="group" aria-label="${t.views}">${Tab('film')}${Tab('crowd')}</div>`;
+  return (
+    film &&
+    crowd &&
+    html`<div class="tabs views" role="group" aria-label="${t.views}">${Tab('film')}${Tab('crowd')}</div>`
+  );
+}
+
+// What developers want to know. It stays open when the page is drawn again.
+function Verify(t, data) {
+  const Again = html`<button class="button quiet" data-do="verify">${Icon('check')}${t.verifyAgain}</button>`;
+  const Proof = html`<div class="controls verify">${canOperate() && Again}<p id="verified">${proofText(t, data.live)}</p></div>`;
   return html`
-    <div class="controls verify">
-      ${film && crowd && Tabs}
-      ${canOperate() && html`<button class="button quiet" data-do="verify">${Icon('check')}${t.verify}</button>`}
-      <p id="verified">${proofText(t, live)}</p>
-    </div>`;
+    <details id="technical" ${flag('open', find('#technical')?.open)}>
+      <summary>${t.verify}</summary>
+      <dl class="figures">${Technical(t, data)}</dl>
+      ${isOver(data.scene) && Proof}
+    </details>`;
 }
 
 function Pause(t, campaign) {
@@ -135,7 +144,7 @@ function Actions(t, { id, campaigns, live: { campaign } }) {
       }
       <button class="plain" data-do="link">${Icon('copy')}<span>${t.wallLink}</span></button>
       <button class="plain" data-do="wall">${Icon('wall')}${t.wall}</button>
-      <a class="button quiet" href="${linkTo('results', id)}">${t.results}</a>
+      <a class="button quiet" href="${linkTo('campaigns', id)}">${t.results}</a>
       ${canOperate() && [SetPace(campaign), Pause(t, campaign)]}
     </div>`;
 }
@@ -169,8 +178,11 @@ function view(t, data) {
       <figure><canvas id="chart" role="img" aria-label="${chart}"></canvas></figure>
       ${showsStores(data) && StoreSection(data.stores)}
       ${isFilm && Player(t, film)}
-      ${isOver(scene) && !isWall && Verify(t, data)}
-      <dl class="figures">${figures[scene](t, data)}</dl>
+      ${isOver(scene) && !isWall && Views(t, data)}
+      <footer>
+        <dl class="figures">${figures[scene](t, data)}</dl>
+        ${!isWall && Verify(t, data)}
+      </footer>
     </main>`;
 }
 
@@ -201,7 +213,7 @@ function frameOf({ scene, live: { campaign, latest_round: latest, now }, film, c
     counts.quantity,
     counts.left_is_bound,
     latest?.left_is_bound,
-    latest?.sold_out_at,
+    latest?.first_sold_out_at,
     // "Today" and "tomorrow" change at midnight.
     day(now),
     checked && problemsOf(checked),
@@ -219,10 +231,12 @@ function frameOf({ scene, live: { campaign, latest_round: latest, now }, film, c
 }
 
 function showNumbers(t, data) {
-  const { value, chart } = moments[data.scene](t, data);
+  const { value, lead, chart } = moments[data.scene](t, data);
   if (value) putHero(value);
   find('#chart').setAttribute('aria-label', chart);
-  find('.figures').innerHTML = html`${figures[data.scene](t, data)}`;
+  find('footer > .figures').innerHTML = html`${figures[data.scene](t, data)}`;
+  if (!isWall) find('#technical dl').innerHTML = html`${Technical(t, data)}`;
+  if (find('.lead')) find('.lead').outerHTML = html`${Lead(lead)}`;
   put('verified', proofText(t, data.live));
   if (find('.queue')) find('.queue dl').innerHTML = QueueFigures(data.live.campaign);
   if (!showsStores(data)) return;

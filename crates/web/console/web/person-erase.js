@@ -104,6 +104,7 @@ export async function askToErase(button, _, page) {
   await ask({
     title: t.question,
     yes: t.yes,
+    isFinal: true,
     body: html`
       <p class="quote"><b>${user}</b></p>
       <ul class="effects">${effects.map((effect) => html`<li>${effect}</li>`)}</ul>`,

@@ -113,14 +113,18 @@ function recallStep(s, claim) {
   return (at ? step : untimed)(at ?? lastKnown, s.recalled, [claim.code, claim.recall_reason], 'minus');
 }
 
-// A deadline can be extended, so its time is unknown afterwards.
+// The log does not keep a deadline that has passed, so this is the one before any extension.
 function expirySteps(s, data, claim) {
   const hold = paySeconds(data);
   const limit = hold && (isPaced(data) ? s.holdFromTurn(spanWords(hold)) : s.hold(hold));
   const isUnclear = mayHaveLapsed(data, claim);
+  const since = claim.decided_at ?? claim.claim.timestamp;
+  if (!isUnclear && hold && data.claims.includes(claim)) {
+    return [step(new Date(Date.parse(since) + hold * 1000).toISOString(), s.expired, [limit], 'clock')];
+  }
   return [
     isUnclear && step(claim.decided_at, s.wonOrAdmitted, []),
-    untimed(claim.decided_at ?? claim.claim.timestamp, isUnclear ? s.lapsed : s.expired, [limit], 'clock'),
+    untimed(since, isUnclear ? s.lapsed : s.expired, [limit], 'clock'),
   ];
 }
 

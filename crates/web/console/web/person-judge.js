@@ -174,7 +174,8 @@ function ofSoldOut(data, press, facts) {
   // The last win of a restored log need not be the last one that happened.
   if (restoredAt(data)) return { verdict: 'sold_out', facts };
   // Presses that arrive before the log has recorded the last coupon have no distance to it.
-  const lastCouponAt = press.sold_out_at ?? data.sold_out_at;
+  const first = data.first_sold_out_at;
+  const lastCouponAt = Date.parse(first) <= Date.parse(press.at) ? first : (press.sold_out_at ?? first);
   const late = Date.parse(press.at) - Date.parse(lastCouponAt);
   return { verdict: late > 0 ? 'late' : 'sold_out', facts: { ...facts, number: press.number, late, lastCouponAt } };
 }
@@ -225,7 +226,7 @@ function ofSilence({ campaign, campaigns, presses_searched: isSearched, record, 
 }
 
 // A request from an intake topic leaves no attempt while it is unread, or if it is invalid.
-function ofTopic({ campaign, sold_out_at: at }) {
+function ofTopic({ campaign, first_sold_out_at: at }) {
   const soldOutAt = campaign.draw ? undefined : at;
   return { verdict: 'by_topic', facts: { ...campaign.intake, topic: campaign.intake_topic, soldOutAt } };
 }
@@ -283,7 +284,7 @@ function missedOf(data) {
   const ended = endedParts(campaign).flatMap(({ per: { round: only = round, ...choice } }) =>
     Number(only) === round ? chosenIn(data, { choice }) : [],
   );
-  const soldOutAt = (latestRound ?? data).sold_out_at;
+  const soldOutAt = (latestRound ?? data).first_sold_out_at;
   return { round, roundDay: roundDays(campaign)(round), soldOutAt, ended };
 }
 

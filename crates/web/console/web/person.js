@@ -81,7 +81,9 @@ async function drawsOf({ campaign, claims, asked }) {
 async function askedCoupon({ text, found_by: foundBy, campaign: { id }, claims, coupons = [] }, rank) {
   const ofCode = foundBy === 'code' ? await couponIn(id, text) : undefined;
   const isAsked = (coupon) => coupon.campaign === id && coupon.rank === (ofCode?.rank ?? rank);
-  return [...claims, ...coupons].find(isAsked) ?? ofCode;
+  const listed = coupons.find(isAsked);
+  // The list of a user's coupons does not say what staff can do with them.
+  return claims.find(isAsked) ?? ofCode ?? (listed?.code && (await couponIn(id, listed.code))) ?? listed;
 }
 
 // The page, once it is drawn.
@@ -126,8 +128,9 @@ const usableOf = (data) =>
     .map(({ code, offer }) => (offer.campaign.id === data.campaign.id ? code : `${code} (${titleOf(offer.campaign)})`));
 
 function Answer(t, data) {
+  const first = data.page?.language === 'en' ? 'en' : 'ko';
   const Tab = ([lang, name]) => html`
-    <button data-do="language" value="${lang}" lang="${lang}" aria-pressed="${String(lang === 'ko')}">${name}</button>`;
+    <button data-do="language" value="${lang}" lang="${lang}" aria-pressed="${String(lang === first)}">${name}</button>`;
   const answer = {
     ...data,
     usable: usableOf(data),
@@ -137,7 +140,7 @@ function Answer(t, data) {
     mayBeLost: !data.coupon && restoredAt(data),
   };
   const Text = (lang) =>
-    html`<p lang="${lang}" ${flag('hidden', lang !== 'ko')}>${answerOf(lang, titleOf(data.campaign), answer)}</p>`;
+    html`<p lang="${lang}" ${flag('hidden', lang !== first)}>${answerOf(lang, titleOf(data.campaign), answer)}</p>`;
   const Receipt = html`
     <button class="button quiet" data-do="receipt">${Icon('copy')}<span>${t.copyReceipt}</span></button>`;
   return html`
@@ -163,12 +166,9 @@ const termsOf = (t, { campaign, page }, coupon) =>
     .join(' · ');
 
 function Coupon(t, data) {
-  const { coupon, verdict } = data;
-  const mayCancel =
-    ['won', 'useless', 'stopped', 'early'].includes(verdict) &&
-    coupon.code &&
-    (canOperate() || can('backend', 'service'));
-  const mayReplace = mayCancel && canOperate() && !isErased(data.user);
+  const { coupon } = data;
+  const mayCancel = coupon.can_cancel && coupon.code && (canOperate() || can('backend', 'service'));
+  const mayReplace = coupon.can_replace && canOperate() && !isErased(data.user);
   const successor = coupon.replaced_by_user;
   return html`
     <div class="coupon">
@@ -176,7 +176,7 @@ function Coupon(t, data) {
       ${shopOrderOf(coupon) && html`<p>${t.steps.order(coupon.order)}</p>`}
       ${coupon.cancel_reason && !coupon.recall_reason && html`<p>${t.reason(reasonWords(coupon.cancel_reason))}</p>`}
       ${successor && html`<a class="button quiet" href="#${query({ find: successor, campaign: data.campaign.id })}">${grantWords().successor(successor)}</a>`}
-      ${mayCancel && html`<button class="button quiet" data-do="cancel">${t.cancel}</button>`}
+      ${mayCancel && html`<button class="button quiet final" data-do="cancel">${t.cancel}</button>`}
       ${mayReplace && html`<button class="button quiet" data-do="replace">${grantWords().replace.yes}</button>`}
     </div>`;
 }
@@ -219,7 +219,7 @@ const eventRows = ({ user, campaign, campaigns }) =>
 const Erase = (t) => html`
   <section class="erase">
     <div><h2>${t.privacy}</h2><p class="soft">${t.privacyLead}</p></div>
-    <button class="button quiet" data-do="erase">${t.erase}</button>
+    <button class="button quiet final" data-do="erase">${t.erase}</button>
   </section>`;
 
 function Grant({ campaign }) {

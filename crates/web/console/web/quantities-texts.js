@@ -18,6 +18,13 @@ export const countsOf = ({ counts }) => /** @type {Schemas['Counts'] & { quantit
 export const leftText = ({ left, left_is_bound: isBound }) =>
   isBound && left > 0 ? quantityWords().atMost(left) : count(left);
 
+/** Used coupons in percent of the won ones. Only none is 0, and only all is 100. @param {{ won: number, used: number }} counts */
+export function rateOf({ won, used }) {
+  const rate = (used / won) * 100;
+  if (used > 0 && rate < 1) return rate < 0.1 ? '<0.1' : rate.toFixed(1);
+  return String(used < won && rate > 99 ? Math.floor(rate * 10) / 10 : Math.round(rate));
+}
+
 /** A reader who gets "today" and "tomorrow". */
 const presentReader = () => ({ ...reader(), now: serverNow() });
 
@@ -45,7 +52,7 @@ export function openingNames(campaign) {
 }
 
 /** How long a round's coupons lasted, in ms. With a draw, that says nothing about the demand. @param {Campaign} campaign @param {Row} row */
-export function sellOutMs({ draw }, { opens_at: start, sold_out_at: end }) {
+export function sellOutMs({ draw }, { opens_at: start, first_sold_out_at: end }) {
   if (draw || !start || !end) return undefined;
   return Math.max(0, Date.parse(end) - Date.parse(start));
 }

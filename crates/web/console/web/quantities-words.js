@@ -8,7 +8,6 @@ import { count } from './html.js';
 const ko = {
   day: '날짜',
   round: '회차',
-  event: '이벤트',
   quantity: '수량',
   won: '당첨',
   used: '사용',
@@ -16,13 +15,11 @@ const ko = {
   state: '상태',
   action: '작업',
   total: '합계',
-  whole: '전체',
   unknown: '확인 불가',
   coupons: '쿠폰 현황',
   rowsBy: '나누는 기준',
   allRounds: '전체 기간',
   noMatch: '이 이름의 항목이 없습니다.',
-  download: '이 표 내려받기',
   /** @type {Phrase} */
   by: (name) => `${name}별`,
   /** @type {Phrase} */
@@ -51,6 +48,9 @@ const ko = {
   pending: (n) => `${count(n)}장 확정 대기`,
   /** @type {Counted} */
   released: (n) => `${count(n)}장 취소`,
+  /** @type {(n: number, isPaid: boolean) => string} */
+  lapsed: (n, isPaid) => `${count(n)}장 ${isPaid ? '미결제' : '입장 전 종료'}`,
+  noOpening: '오픈 안 함',
   /** @type {Counted} */
   pressed: (n) => `${count(n)}명 참여`,
   wonAgain: '쓰지 않고 만료된 쿠폰은 다시 나가므로, 당첨은 수량보다 많을 수 있습니다. 사용은 수량을 넘지 않습니다.',
@@ -59,14 +59,6 @@ const ko = {
   stockDiffers: (stock, quantity) => `총수량은 ${count(stock)}장이고, 그중 ${count(quantity)}장이 배정되어 있습니다.`,
   /** @type {Counted} */
   omitted: (n) => `표에 없는 ${count(n)}개 회차도 합계에 들어 있습니다.`,
-  pagers: {
-    rows: {
-      earlier: '이전 항목',
-      later: '다음 항목',
-      /** @type {(from: number, to: number, total: number) => string} */
-      range: (from, to, total) => `${count(total)}개 중 ${count(from)}–${count(to)}`,
-    },
-  },
 
   change: '변경',
   /** @type {Phrase} */
@@ -79,6 +71,9 @@ const ko = {
   /** @type {Counted} */
   enterQuantity: (n) => `지금은 ${count(n)}장입니다. 이미 나간 쿠폰을 포함한 새 수량을 입력해 주세요.`,
   tooFew: '그만큼 줄일 수 없습니다. 아직 나가지 않은 쿠폰만 뺄 수 있습니다.',
+  tooMany: '전체 수량은 각 줄의 수량을 더한 값보다 클 수 없습니다. 표에서 각 줄의 수량을 먼저 늘려 주세요.',
+  staysShut: '수량이 0장이면 오픈하지 않습니다. 나중에 다시 늘릴 수 있습니다.',
+  waitlistFirst: '대기 중인 고객 가운데 조건이 맞는 고객이 순서대로 먼저 받습니다.',
   cannotChange: '이 수량은 더 이상 바꿀 수 없습니다. 화면을 새로고침해 주세요.',
 };
 
@@ -86,7 +81,6 @@ const ko = {
 const en = {
   day: 'Day',
   round: 'Round',
-  event: 'Event',
   quantity: 'Quantity',
   won: 'Won',
   used: 'Used',
@@ -94,13 +88,11 @@ const en = {
   state: 'Status',
   action: 'Action',
   total: 'Total',
-  whole: 'All',
   unknown: 'Unknown',
   coupons: 'Coupons',
   rowsBy: 'Break down by',
   allRounds: 'Whole event',
   noMatch: 'No matches.',
-  download: 'Export this table',
   by: (name) => `By ${inSentence(name)}`,
   all: (name) => `Every ${inSentence(name)}`,
   find: (name) => `Search by ${inSentence(name)}`,
@@ -115,18 +107,13 @@ const en = {
   unclaimed: (n) => `${count(n)} not claimed`,
   pending: (n) => `${count(n)} pending`,
   released: (n) => `${count(n)} cancelled`,
+  lapsed: (n, isPaid) => `${count(n)} ${isPaid ? 'not paid' : 'not admitted'}`,
+  noOpening: 'No opening',
   pressed: (n) => `${count(n)} took part`,
   wonAgain: 'Coupons that expire unused are given out again, so more than the quantity can be won, but not used.',
   shared: 'The rows share their coupons, so fewer are left in total than the rows add up to.',
   stockDiffers: (stock, quantity) => `The stock is ${count(stock)}, of which the event offers ${count(quantity)}.`,
   omitted: (n) => `The total includes rounds that are not listed (${count(n)}).`,
-  pagers: {
-    rows: {
-      earlier: 'Previous rows',
-      later: 'Next rows',
-      range: (from, to, total) => `${count(from)}–${count(to)} of ${count(total)}`,
-    },
-  },
 
   change: 'Change',
   chooseRow: (name) => `Each ${inSentence(name)} has its own quantity. Choose the one to change.`,
@@ -137,6 +124,9 @@ const en = {
   done: 'The quantity was changed',
   enterQuantity: (n) => `It is ${count(n)} now. Enter the new quantity, including the coupons that are already won.`,
   tooFew: 'The quantity cannot go that low. Only unclaimed coupons can be removed.',
+  tooMany: 'The total cannot exceed the sum of the rows. Raise the rows in the table first.',
+  staysShut: 'With 0 coupons, it does not open. You can raise it again later.',
+  waitlistFirst: 'People on the waitlist come first, if their claims fit.',
   cannotChange: 'This quantity can no longer change. Reload the page.',
 };
 

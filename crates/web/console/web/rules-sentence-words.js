@@ -9,6 +9,7 @@ import { count } from './html.js';
  * @property {string} atOnce
  * @property {(time: string) => string} on
  * @property {(schedule: string) => string} daily
+ * @property {(span: string) => string} entries
  * @property {(numbers: number[]) => string} coupons
  * @property {(numbers: number[]) => string} perDay
  * @property {(name: string, numbers: number[]) => string} perValue
@@ -37,6 +38,7 @@ const ko = {
   atOnce: '즉시',
   on: (time) => `${time}에`,
   daily: (schedule) => `${schedule}에`,
+  entries: (span) => `${span} 동안 응모받아 추첨`,
   coupons: (numbers) => `${range(numbers, '~', '최대')}장`,
   perDay: (numbers) => `하루 ${ko.coupons(numbers)}`,
   perValue: (name, numbers) => `${name}마다 ${ko.coupons(numbers)}`,
@@ -64,6 +66,7 @@ const en = {
   atOnce: 'at once',
   on: (time) => `on ${time}`,
   daily: (schedule) => schedule.replace(/^Every/, 'every'),
+  entries: (span) => `a draw after ${span} of entries`,
   coupons: (numbers) => `${range(numbers, ' to ', 'up to')} ${Math.max(...numbers) === 1 ? 'coupon' : 'coupons'}`,
   perDay: (numbers) => `${en.coupons(numbers)} a day`,
   perValue: (name, numbers) => `${en.coupons(numbers)} per ${inSentence(name)}`,

@@ -25,6 +25,13 @@ function hasEnded(campaign, keys) {
   return ended.some(({ per }) => Object.entries(per).every(([key, value]) => keys[key] === value));
 }
 
+/** The values of a choice that staff have not ended, or all if none is left. @param {any} campaign @param {string} key @returns {string[]} */
+export function runningValues(campaign, key) {
+  const values = Array.from(campaign.choices?.[key] ?? [], String);
+  const running = values.filter((value) => !hasEnded(campaign, { [key]: value }));
+  return running.length > 0 && campaign.state !== 'closed' ? running : values;
+}
+
 /**
  * Such as `하루 100장`, or `1,000 coupons today, then 100 a day`. Stores with different quantities are added up.
  * @param {Limit} limit @param {any} campaign @param {{ key: string, name: string }} [choice]
@@ -34,9 +41,7 @@ function dailyShareWords(limit, campaign, choice) {
   const maxOf = maxReader(limit, campaign);
   const rounds = distinctRounds(limit, campaign);
   /** @type {Record<string, string>[]} */
-  const stores = choice ? Array.from(campaign.choices[choice.key], (value) => ({ [choice.key]: String(value) })) : [{}];
-  const running = campaign.state === 'closed' ? [] : stores.filter((keys) => !hasEnded(campaign, keys));
-  const counted = running.length > 0 ? running : stores;
+  const counted = choice ? runningValues(campaign, choice.key).map((value) => ({ [choice.key]: value })) : [{}];
   const days = rounds.map((round) => counted.map((keys) => maxOf({ ...keys, round: String(round) })));
   if (choice && isEven(days.flat())) return t.perValueAndDay(choice.name, days[0][0]);
 

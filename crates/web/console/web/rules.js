@@ -19,7 +19,7 @@ import {
   shownSchedule,
 } from './rules-rounds.js';
 import { sentenceWords } from './rules-sentence-words.js';
-import { shareWords, totalWords } from './rules-supply.js';
+import { runningValues, shareWords, totalWords } from './rules-supply.js';
 import { words } from './rules-words.js';
 
 const root = document.documentElement;
@@ -234,6 +234,25 @@ export function sentenceParts(campaign, page) {
 
 export const sentence = (campaign, page) => plain(sentenceParts(campaign, page));
 
+// The rules without the quantities of days and stores, as phrases by subject.
+export function termsOf(campaign, page) {
+  const t = phrases();
+  const rules = withDailySchedule(campaign);
+  const seconds = drawSeconds(rules);
+  const [{ text: opening }] = openingParts(rules, t);
+
+  const isInTable = ({ per }) => per.every((key) => key === 'round' || Object.hasOwn(rules.choices ?? {}, key));
+  const others = limitsAfter(rules).filter((limit) => !isInTable(limit) && !limit.per.includes('user'));
+  return {
+    schedule: [opening, seconds && sentenceWords().entries(spanWords(seconds))].filter(Boolean).join(' · '),
+    limits: [
+      personClauses(rules, page, t).map(plain).join(', '),
+      ...others.map((limit) => limitWords(limit, rules, page, t)),
+    ],
+    conditions: furtherParts({ ...rules, choice_times: undefined }, page, t).map(({ text }) => text),
+  };
+}
+
 // A later closing time adds no round.
 function extensionWords(campaign, pattern, t) {
   const { closes_at: end } = shownSchedule(campaign);
@@ -286,9 +305,9 @@ export function details(campaign, page) {
 function capacityOf({ per, max, counts }, campaign) {
   const keys = per.filter((key) => key !== 'round');
   if (counts === 'wins' || !keys.every((key) => Array.isArray(campaign.choices?.[key]))) return Infinity;
-  const counters = keys.reduce((product, key) => product * campaign.choices[key].length, 1);
+  const counters = keys.reduce((product, key) => product * runningValues(campaign, key).length, 1);
   if (typeof max !== 'object') return max * counters;
-  const values = campaign.choices?.[ownerOf(max, per, campaign)] ?? [];
+  const values = runningValues(campaign, ownerOf(max, per, campaign));
   return (sum(values.map((value) => Number(max[value] ?? max['*']))) * counters) / values.length || Infinity;
 }
 
@@ -360,6 +379,8 @@ export function hasGeneratedDescription(campaign, page) {
     { ...one, choice_times: undefined },
     // A grant can raise a limit, which the descriptions of 0.5.0 ignored.
     { ...one, adjusted: undefined },
+    // A store can be ended without the console.
+    { ...one, stopped_parts: undefined },
   ]);
   const texts = versions.flatMap((version) => [description(version, page), formerDescription(version, page)]);
   return texts.map(withoutYears).includes(withoutYears(page.description));

@@ -53,7 +53,7 @@ function menu() {
 
 function MenuItem(name) {
   const t = common();
-  const here = ['editor', 'results'].includes(String(root.dataset.page)) ? 'campaigns' : root.dataset.page;
+  const here = root.dataset.page === 'editor' ? 'campaigns' : root.dataset.page;
   const Badge = html`<span class="badge" hidden><span id="waiting"></span><span class="hidden"> ${t.open}</span></span>`;
   return html`<a href="${name}" ${flag('aria-current="page"', name === here)}>${t[name]}${name === 'attention' && Badge}</a>`;
 }

@@ -1,18 +1,18 @@
 // The day-by-day table: all days of one store or of their sum, or all stores of one day. It prints the server's numbers.
-/** @import { Campaign, Schemas } from './api-types.js' */
-/** @import { Row } from './quantities-texts.js' */
-import { apiUrl, campaignPath, serverNow } from './api.js';
-import { nameOf, stateOf, stateWords } from './campaign-texts.js';
-import { dayWords, zone } from './dates.js';
-import { count, html, Icon, Select, Switch } from './html.js';
-import { leftText, nextText, openingNames, sellOutText } from './quantities-texts.js';
-import { quantityWords } from './quantities-words.js';
-import { Pager, rateOf, Search } from './results-parts.js';
-import { hasKeys } from './rules-limits.js';
-import { localDate } from './rules-rounds.js';
-import { keyName } from './rules.js';
-import { clockTime } from './times.js';
-import { canOperate } from './ui.js';
+/** @import { Campaign, Schemas } from '../api-types.js' */
+/** @import { Row } from '../quantities-texts.js' */
+import { serverNow } from '../api.js';
+import { nameOf, stateOf, stateWords } from '../campaign-texts.js';
+import { dayWords } from '../dates.js';
+import { count, html, Select, Switch } from '../html.js';
+import { leftText, nextText, openingNames, rateOf, sellOutText } from '../quantities-texts.js';
+import { quantityWords } from '../quantities-words.js';
+import { hasKeys } from '../rules-limits.js';
+import { localDate } from '../rules-rounds.js';
+import { keyName } from '../rules.js';
+import { clockTime } from '../times.js';
+import { canOperate } from '../ui.js';
+import { Pager, Search } from './pager.js';
 
 /** @typedef {{ by?: string, rows?: 'rounds' | 'values', value?: string, round?: string }} Selection */
 /**
@@ -24,10 +24,7 @@ import { canOperate } from './ui.js';
  * @property {number} [first] index of the page's first row, once somebody has turned it
  * @property {boolean} [isChoosing] whether "Change" on a sum has led here
  */
-/**
- * With `results`, the table is part of the report: it has participants, use rates and a download instead of "Change".
- * @typedef {{ campaign: Campaign, page: Schemas['EventPage'], quantities: Quantities, results?: Schemas['Results'] }} Data
- */
+/** @typedef {{ campaign: Campaign, page: Schemas['EventPage'], quantities: Quantities, results: Schemas['Results'] }} Shown */
 
 const PAGE_ROWS = 14;
 const ROWS_BEFORE_TODAY = 6;
@@ -37,19 +34,26 @@ const NONE = '–';
 export const queryOf = (fields) =>
   new URLSearchParams(Object.entries(fields).flatMap(([name, value]) => (value ? [[name, value]] : [])));
 
-/** @param {Data} data */
+/** @param {Shown} data */
 function rowTitle({ campaign, page, quantities: { selection } }) {
-  if (selection.rows === 'rounds') return openingNames(campaign).title;
-  return selection.by ? keyName(selection.by, page) : quantityWords().event;
+  return selection.rows === 'rounds' ? openingNames(campaign).title : keyName(selection.by, page);
 }
+
+/** One row would only repeat the figures. @param {Quantities} quantities */
+export const hasTable = ({ selection, table, rounds }) =>
+  Boolean(selection.rows) && (table.rows.length > 1 || rounds.length > 1 || Boolean(selection.by && rounds.length));
+
+/** The row that "Change" beside the total sets. An event with one day or store has no table. @param {Schemas['QuantityTable']} table */
+export const rowOfTotal = ({ total, rows }) =>
+  [total, ...(rows.length === 1 ? rows : [])].find((row) => row.can_change);
 
 /** @param {Row} row */
 const hasOpened = ({ opens_at: at = '' }) => Date.parse(at) <= serverNow();
 
-/** How the latest day is going, and when the next one opens. @param {Data} data */
+/** How the latest day is going, and when the next one opens. @param {Shown} data */
 function headline({ campaign, quantities: { rounds } }) {
   const t = quantityWords();
-  if (campaign.draft || campaign.state === 'closed') return t.coupons;
+  if (campaign.draft || campaign.state === 'closed') return '';
 
   const parts = [];
   const latest = rounds.findLast(hasOpened);
@@ -58,12 +62,13 @@ function headline({ campaign, quantities: { rounds } }) {
 
   const next = rounds.find((row) => row.state === 'scheduled' && row.left > 0 && !hasOpened(row));
   if (next?.opens_at && stateOf(campaign) !== 'paused') parts.push(nextText(next.opens_at));
-  return parts.join(' · ') || t.coupons;
+  return parts.join(' · ');
 }
 
 /** @param {Row} row */
-function stateText({ state, round, opens_at: opensAt = '', sold_out_at: soldOutAt, unclaimed }) {
+function stateText({ state, round, quantity, opens_at: opensAt = '', first_sold_out_at: soldOutAt, unclaimed }) {
   const t = quantityWords();
+  if (quantity === 0 && state !== 'ended') return t.noOpening;
   if (soldOutAt) {
     const namesDay = round && localDate(soldOutAt) === localDate(opensAt);
     const time = clockTime(soldOutAt, 0);
@@ -74,26 +79,28 @@ function stateText({ state, round, opens_at: opensAt = '', sold_out_at: soldOutA
   return stateWords(state === 'over' || state === 'ended' ? 'closed' : state);
 }
 
-/** @param {Data} data @param {Row} row */
-function remarks({ results }, row) {
+/** @param {Shown} data @param {Row} row */
+function remarks({ campaign, results }, row) {
   const t = quantityWords();
   // Attempts are not recorded by store.
-  const pressed = row.value === undefined && results?.rounds.find(({ round }) => round === row.round)?.pressed;
+  const pressed = row.value === undefined && results.rounds.find(({ round }) => round === row.round)?.pressed;
+  const { lapsed = 0 } = row;
   const parts = [
     stateText(row),
     row.pending && t.pending(row.pending),
-    row.released && t.released(row.released),
+    row.released > lapsed && t.released(row.released - lapsed),
+    lapsed && t.lapsed(lapsed, campaign.hold_seconds > 0),
     pressed && t.pressed(pressed),
   ];
   return parts.filter(Boolean).join(' · ');
 }
 
-/** @param {Data} data @param {Row} row */
-function Numbers({ results }, row) {
+/** @param {Row} row */
+function Numbers(row) {
   const { quantity, won, used } = row;
-  const isAhead = !hasOpened(row) && won === 0;
+  const isAhead = (!hasOpened(row) || quantity === 0) && won === 0;
   const usedText = used === undefined ? quantityWords().unknown : count(used);
-  const Rate = results && won > 0 && used !== undefined && html` <small>${rateOf({ won, used })}%</small>`;
+  const Rate = won > 0 && used !== undefined && html` <small>${rateOf({ won, used })}%</small>`;
   return html`
     <td class="number quantity">${quantity === undefined ? NONE : count(quantity)}</td>
     <td class="number won">${isAhead ? NONE : count(won)}</td>
@@ -101,17 +108,19 @@ function Numbers({ results }, row) {
     <td class="number left">${row.is_past ? NONE : leftText(row)}</td>`;
 }
 
-/** @param {Data} data */
-const offersChanges = ({ campaign, results }) => !results && canOperate() && campaign.state !== 'closed';
+/** @param {Shown} data */
+const offersChanges = ({ campaign }) => canOperate() && campaign.state !== 'closed';
 
-/** A sum changes through its parts, if each store has a limit per day. @param {Data} data @param {Row} row */
-function canChange({ campaign, quantities: { selection } }, row) {
-  if (row.per) return true;
+/**
+ * A sum changes through its parts, if each store has a limit per day.
+ * @param {Campaign} campaign @param {Quantities} quantities @param {Row} row
+ */
+export function leadsToParts({ limits = [] }, { selection }, row) {
   if (row.is_past || row.state === 'ended' || selection.round || selection.value) return false;
-  return campaign.limits?.some((limit) => hasKeys(limit, ['round', selection.by ?? '']));
+  return limits.some((limit) => hasKeys(limit, ['round', selection.by ?? '']));
 }
 
-/** @param {Data} data @param {Row} row @param {string} name */
+/** @param {Shown} data @param {Row} row @param {string} name */
 function BodyRow(data, row, name) {
   const t = quantityWords();
   const { selection, table, rounds } = data.quantities;
@@ -119,31 +128,29 @@ function BodyRow(data, row, name) {
   const hasParts = rounds.length > 0 && selection.by;
   const isCurrent = selection.rows === 'rounds' && hasOpened(row) && !row.is_past;
 
+  const canChange = row.can_change || leadsToParts(data.campaign, data.quantities, row);
   const Change = html`
-    <button id="change-${index}" class="button quiet" data-do="changeQuantity" value="${index}"
+    <button id="change-${index}" class="button quiet" data-do="changeRow" value="${index}"
       aria-label="${t.change}: ${name}">${t.change}</button>`;
   return html`
-    <tr class="${isCurrent && 'current'} ${!selection.rows && 'total'}">
+    <tr class="${isCurrent && 'current'}">
       <th scope="row">${hasParts ? html`<button data-do="breakDown" value="${index}">${name}</button>` : name}</th>
-      ${Numbers(data, row)}
+      ${Numbers(row)}
       <td class="remarks">${remarks(data, row)}</td>
-      ${offersChanges(data) && html`<td class="action">${canChange(data, row) && Change}</td>`}
+      ${offersChanges(data) && html`<td class="action">${canChange && Change}</td>`}
     </tr>`;
 }
 
-/** @param {Data} data @param {Row[]} rows */
+/** @param {Shown} data @param {Row[]} rows */
 function Table(data, rows) {
   const t = quantityWords();
   const { selection, table } = data.quantities;
   const names = openingNames(data.campaign);
   /** @param {Row} row */
-  const rowName = (row) => {
-    if (selection.rows === 'rounds') return names.long(row);
-    return selection.by ? nameOf(data.page, row.value) : t.whole;
-  };
+  const rowName = (row) => (selection.rows === 'rounds' ? names.long(row) : nameOf(data.page, row.value));
 
   const Total = html`
-    <tfoot><tr class="total"><th scope="row">${t.total}</th>${Numbers(data, table.total)}</tr></tfoot>`;
+    <tfoot><tr class="total"><th scope="row">${t.total}</th>${Numbers(table.total)}</tr></tfoot>`;
   return html`
     <table class="quantities" aria-label="${t.coupons}">
       <thead><tr>
@@ -153,7 +160,7 @@ function Table(data, rows) {
         ${offersChanges(data) && html`<th scope="col" class="action"><span class="hidden">${t.action}</span></th>`}
       </tr></thead>
       <tbody>${rows.map((row) => BodyRow(data, row, rowName(row)))}</tbody>
-      ${selection.rows && Total}
+      ${Total}
     </table>`;
 }
 
@@ -169,7 +176,7 @@ function firstShown({ selection, first }, rows) {
 /** @param {Quantities} quantities */
 const hasSearch = ({ selection, table }) => selection.rows === 'values' && table.rows.length > PAGE_ROWS;
 
-/** One page of the rows that match the search. @param {Data} data */
+/** One page of the rows that match the search. @param {Shown} data */
 export function QuantityRows(data) {
   const t = quantityWords();
   const { quantities, page } = data;
@@ -181,10 +188,10 @@ export function QuantityRows(data) {
   const range = { first, size: PAGE_ROWS, total: rows.length, action: 'turnRows' };
   return html`
     ${Table(data, rows.slice(first, first + PAGE_ROWS))}
-    ${(first > 0 || rows.length > PAGE_ROWS) && Pager(t, 'rows', range)}`;
+    ${(first > 0 || rows.length > PAGE_ROWS) && Pager('rows', range)}`;
 }
 
-/** Chooses between days and the values of each choice. @param {Data} data */
+/** Chooses between days and the values of each choice. @param {Shown} data */
 function RowSwitch({ campaign, page, quantities: { selection } }) {
   const t = quantityWords();
   const options = Object.keys(campaign.choices ?? {}).map((key) => [key, t.by(keyName(key, page))]);
@@ -194,7 +201,7 @@ function RowSwitch({ campaign, page, quantities: { selection } }) {
   return options.length > 1 && Switch('rows-by', t.rowsBy, Object.fromEntries(options), chosen);
 }
 
-/** Narrows the days to one store, or the stores to one day. @param {Data} data */
+/** Narrows the days to one store, or the stores to one day. @param {Shown} data */
 function Menu({ campaign, page, quantities: { selection, rounds } }) {
   const t = quantityWords();
   if (!selection.by || !campaign.rounds) return '';
@@ -210,14 +217,7 @@ function Menu({ campaign, page, quantities: { selection, rounds } }) {
   return Select('of-round', names.title, [['', t.allRounds], ...days], selection.round);
 }
 
-/** @param {Data} data */
-function Download({ campaign, quantities }) {
-  const query = queryOf({ ...quantities.selection, lang: document.documentElement.lang, zone: zone() });
-  const href = apiUrl(`${campaignPath(campaign.id)}/quantities.xlsx?${query}`);
-  return html`<a class="button quiet" href="${href}" download>${Icon('download')}${quantityWords().download}</a>`;
-}
-
-/** Explains a total that is not the sum of the rows, not the stock, or below its wins. @param {Data} data */
+/** Explains a total that is not the sum of the rows, not the stock, or below its wins. @param {Shown} data */
 function Notes({ campaign: { stock, unused_coupons: unused }, quantities: { selection, table } }) {
   const t = quantityWords();
   const { quantity = stock } = table.total;
@@ -231,17 +231,16 @@ function Notes({ campaign: { stock, unused_coupons: unused }, quantities: { sele
   return notes.map((note) => note && html`<p class="hint">${note}</p>`);
 }
 
-/** The content of `#quantities`. @param {Data} data */
+/** The content of `#quantities`. @param {Shown} data */
 export function QuantityTable(data) {
   const t = quantityWords();
   const { quantities } = data;
   return html`
     <div class="heading">
-      <h2>${headline(data)}</h2>
+      <div><h2>${t.by(rowTitle(data))}</h2><p class="soft">${headline(data)}</p></div>
       <div class="row">
         ${RowSwitch(data)}${Menu(data)}
         ${hasSearch(quantities) && Search('row-search', quantities.search, t.find(rowTitle(data)))}
-        ${data.results && Download(data)}
       </div>
     </div>
     ${quantities.isChoosing && html`<p class="quote" id="choose-row" tabindex="-1">${t.chooseRow(rowTitle(data))}</p>`}

@@ -1,16 +1,16 @@
 // Loads the day-by-day table, and handles its controls. The address keeps the selection, so a reload shows the same rows.
-/** @import { Campaign } from './api-types.js' */
-/** @import { Data, Quantities, Selection } from './quantities-table.js' */
-import { find, redraw } from './actions.js';
-import { api, campaignPath, params, Problem } from './api.js';
-import { problemText } from './common-words.js';
-import { askForQuantity } from './quantities-change.js';
-import { queryOf, QuantityRows, QuantityTable } from './quantities-table.js';
-import { quantityWords } from './quantities-words.js';
-import { keepPagerFocus } from './results-parts.js';
-import { notice } from './ui.js';
+/** @import { Campaign } from '../api-types.js' */
+/** @import { Row } from '../quantities-texts.js' */
+/** @import { Page } from './data.js' */
+/** @import { Quantities, Selection } from './table.js' */
+import { find, redraw } from '../actions.js';
+import { api, campaignPath, params } from '../api.js';
+import { quantityWords } from '../quantities-words.js';
+import { notice } from '../ui.js';
+import { askForQuantity } from './change.js';
+import { keepPagerFocus } from './pager.js';
+import { queryOf, QuantityRows, QuantityTable, rowOfTotal } from './table.js';
 
-/** @typedef {{ data: Data, load: () => Promise<void> }} Page */
 /** @typedef {(button: HTMLButtonElement, t: unknown, page: Page) => unknown} Action */
 
 /** The table begins with a choice that has a limit, because only that one can run out. @param {Campaign} campaign */
@@ -65,45 +65,45 @@ export async function readQuantities(campaign) {
 /** The latest request. A response that it has overtaken is dropped. @type {Selection | undefined} */
 let wanted;
 
+/** The controls of the table exist only after the report has arrived. @param {Page} page */
+const reportOf = ({ data }) => /** @type {import('./data.js').Report} */ (data.report);
+
 /** @param {Page} page @param {Selection} selection */
 async function select(page, selection, isChoosing = false) {
-  const { campaign } = page.data;
+  const { data } = page;
   wanted = selection;
-  const quantities = await readSelection(campaign, selection);
-  if (wanted !== selection || page.data?.campaign?.id !== campaign.id || !find('#quantities')) return;
+  const quantities = await readSelection(data.campaign, selection);
+  if (wanted !== selection || page.data !== data || !find('#quantities')) return;
 
-  page.data.quantities = { ...quantities, isChoosing };
+  reportOf(page).quantities = { ...quantities, isChoosing };
   keepInAddress(quantities);
   notice('');
-  redraw('#quantities', QuantityTable(page.data));
+  redraw('#quantities', QuantityTable({ ...data, ...reportOf(page) }));
 }
 
 /** @param {Page} page @param {Partial<Quantities>} change */
-function showRows({ data }, change) {
-  Object.assign(data.quantities, change);
-  redraw('#quantity-rows', QuantityRows(data));
+function showRows(page, change) {
+  Object.assign(reportOf(page).quantities, change);
+  redraw('#quantity-rows', QuantityRows({ ...page.data, ...reportOf(page) }));
 }
 
 /** Handles the table's menus and its search. @param {HTMLInputElement} control @param {Page} page */
 export async function changeSelection({ name, value }, page) {
   if (name === 'row-search') return showRows(page, { search: value, first: 0 });
 
-  const { by, round } = page.data.quantities.selection;
+  const { by, round } = reportOf(page).quantities.selection;
   /** @type {Record<string, Selection>} */
   const selections = {
     'rows-by': value ? { by: value, rows: 'values', round } : { by, rows: 'rounds' },
     'of-value': { by, rows: 'rounds', value },
     'of-round': { by, rows: 'values', round: value },
   };
-  return select(page, selections[name]).catch((problem) => {
-    if (!(problem instanceof Problem)) throw problem;
-    notice(problemText(problem));
-  });
+  return select(page, selections[name]);
 }
 
 /** Shows the stores of a day, or the days of a store. @param {Page} page @param {number} index */
 async function breakDown(page, index, isChoosing = false) {
-  const { selection, table } = page.data.quantities;
+  const { selection, table } = reportOf(page).quantities;
   const { by, rows } = selection;
   const { round, value } = table.rows[index];
   /** @type {Selection} */
@@ -113,8 +113,29 @@ async function breakDown(page, index, isChoosing = false) {
   (find('#choose-row') ?? find('#quantities select'))?.focus();
 }
 
+/**
+ * Asks for the new quantity of the row that `pick` finds in a fresh table.
+ * @param {Page} page @param {string} buttonId @param {Selection} selection
+ * @param {(table: Quantities['table']) => Row | undefined} pick
+ */
+async function change(page, buttonId, selection, pick) {
+  // The revision is read before the quantity, so the server rejects the change if a colleague was faster.
+  const campaign = await api(campaignPath(page.data.campaign.id));
+  const row = pick(await readTable(campaign.id, selection));
+  if (!row?.can_change) return notice(quantityWords().cannotChange);
+
+  const { quantities } = reportOf(page);
+  const by = selection.by ?? quantities.selection.by;
+  if (!(await askForQuantity({ campaign, page: page.data.page, row, by }))) return undefined;
+
+  keepInAddress(quantities);
+  await page.load();
+  await page.data?.arrivals.report;
+  return find(`#${buttonId}`)?.focus();
+}
+
 /** @type {Record<string, Action>} */
-export const quantityActions = {
+export const tableActions = {
   breakDown: ({ value }, _, page) => breakDown(page, Number(value)),
 
   turnRows({ id, dataset }, _, page) {
@@ -122,21 +143,15 @@ export const quantityActions = {
     keepPagerFocus(id, 'rows');
   },
 
-  async changeQuantity({ id: buttonId, value: index }, _, page) {
-    const { data } = page;
-    const { selection, table } = data.quantities;
+  changeRow({ id, value: index }, _, page) {
+    const { selection, table } = reportOf(page).quantities;
     const shown = table.rows[Number(index)];
-    if (!shown.per) return breakDown(page, Number(index), true);
+    if (!shown.can_change) return breakDown(page, Number(index), true);
 
-    // The revision is read before the quantity, so the server rejects a difference from an outdated number.
-    const campaign = await api(campaignPath(data.campaign.id));
-    const { rows } = await readTable(campaign.id, selection);
-    const row = rows.find(({ round, value }) => round === shown.round && value === shown.value);
-    if (!row?.per) return notice(quantityWords().cannotChange);
-    if (!(await askForQuantity(campaign, data.page, row))) return undefined;
-
-    keepInAddress(data.quantities);
-    await page.load();
-    return find(`#${buttonId}`)?.focus();
+    return change(page, id, selection, ({ rows }) =>
+      rows.find(({ round, value }) => round === shown.round && value === shown.value),
+    );
   },
+
+  changeTotal: ({ id }, _, page) => change(page, id, {}, rowOfTotal),
 };

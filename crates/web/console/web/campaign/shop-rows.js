@@ -1,7 +1,7 @@
 // Says where the shop's coupon table differs from the coupons that Dibs has issued.
-/** @import { Schemas } from './api-types.js' */
-import { count, html } from './html.js';
-import { enTime, koTime } from './person-answers.js';
+/** @import { Schemas } from '../api-types.js' */
+import { count, html } from '../html.js';
+import { enTime, koTime } from '../person-answers.js';
 
 /**
  * @typedef {object} Words
