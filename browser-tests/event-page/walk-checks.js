@@ -90,7 +90,7 @@ const SENTENCES = [
   [/다음 분께/, () => false],
   [/사용한 쿠폰이에요/, has('redeemed')],
   [/사용 기한이 지났어요/, ({ wins }) => wins.some((win) => win.has_ended || (win.state === 'expired' && win.code))],
-  [/^(아쉽지만 |이번 회차 )?쿠폰이 모두 나갔어요|차이로 놓쳤어요/m, is(/sold_out/)],
+  [/^(아쉽지만 |이번 회차 |오늘 )?쿠폰이 모두 나갔어요|차이로 놓쳤어요/m, is(/sold_out/)],
   [/고른 쿠폰이 (모두 나갔어요|모자라요)/, isChosenGone],
   [/받을 수 있는 쿠폰이 모두 나갔어요/, ({ gone }) => gone.length > 0],
   [/대기 신청(을 하면|하기)|대기 가능/, ({ status }) => status.waitlist],
