@@ -381,7 +381,7 @@ fn a_node_never_takes_other_records_for_those_that_it_has_decided() {
     cluster.lose_blocks_after(&kept);
     assert_eq!(claim(&cluster.start("unaware", &[]), "c", "other")["rank"], 2);
     assert!(cluster.fail_to_start("a", SECRET).contains("has lost commits"));
-    assert!(cluster.migrate(&cluster.path("a"), &cluster.log, 3).contains("nothing was copied"));
+    assert!(cluster.migrate(&cluster.path("a"), &cluster.log, 3).contains("WINS MAY BE MISSING"));
     assert!(cluster.fail_to_start("b", &"cd".repeat(32)).contains("If this database is a copy"));
 }
 
