@@ -229,6 +229,12 @@ await test('a day at 0 has no opening, and a shared stock stays for the other da
   await page.getByRole('row', { name: /9월 11일.*오픈 안 함/ }).waitFor();
   equal((await printedRows(page)).at(-1), '6 1 0 5');
   await see(page.locator('.title'), '다음 오픈: 9월 12일');
+  await lacks(page, '날짜별 수량의 합계');
+
+  await write('campaigns/holiday/quantity', { quantity: 2 });
+  await claim(server, 'holiday', 'lee');
+  await press(page, '새로고침');
+  await page.getByRole('row', { name: /9월 12일.*남은 쿠폰 없음/ }).waitFor();
   await page.finish();
 });
 
@@ -245,6 +251,13 @@ await test('a late cancellation leaves the time of the sell-out, and the end nam
   await goTo(page, 'live#campaign=quick');
   await see(page.locator('#hero'), /^2\d\.\d$/);
 
+  await write('campaigns/quick/restock', { units: 3 });
+  await write('campaigns/quick/close', {});
+  await goTo(page, 'campaigns#campaign=quick');
+  for (const text of [/^2\d\.\d 초$/, '2장 미수령']) await see(page.locator('.totals .outcome'), text);
+  await press(page, '변경 내역');
+  await see(page.locator('.log li', { hasText: '소진' }), '9월 15일');
+
   await create(server, { id: 'slow', stock: 60 });
   await claim(server, 'slow', 'kim');
   await write('campaigns/slow/close', {});
@@ -255,7 +268,7 @@ await test('a late cancellation leaves the time of the sell-out, and the end nam
 });
 
 await test('Overview, Share and Live show the same problems', async () => {
-  await createDaily('unpaid', { from: '10-01', days: 2, stock: 5, hold_seconds: 600 });
+  await createDaily('unpaid', { from: '10-01', days: 2, stock: 50, hold_seconds: 600 });
   const page = await visit('campaigns');
   const lists = [];
   for (const address of ['campaigns#', 'live#', 'campaigns#tab=share&']) {

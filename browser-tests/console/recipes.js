@@ -143,14 +143,17 @@ const PAGE_ROWS = 14;
 
 // For each screen: its address, and the texts that each selector must find.
 const SCREENS = {
-  history: ({ campaign, changes }) => [
+  history: ({ campaign, changes, live }) => [
     `campaigns#campaign=${campaign.id}&tab=history`,
     {
       // The page is saved with the creation, and shares its entry unless partner codes come between.
       '.log time': changes
-        .filter(({ change }) => change !== 'page' || campaign.imported_codes)
+        .filter(({ change }) => change !== 'sold_out' && (change !== 'page' || campaign.imported_codes))
+        .map(({ at }) => at)
+        .concat(live.first_sold_out_at ?? [])
+        .sort()
         .toReversed()
-        .map(({ at }) => `${dateOf(at)} ${clockOf(at)}`),
+        .map((at) => `${dateOf(at)} ${clockOf(at)}`),
     },
   ],
   live({ campaign, live }) {

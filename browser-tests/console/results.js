@@ -227,6 +227,23 @@ await test('the uses of partner codes are unknown, and not 0%', async () => {
   await page.finish();
 });
 
+await test('a cancellation of a partner code warns, and support promises no use without a code', async () => {
+  const page = await signIn('campaigns#campaign=gift', { lang: 'en' });
+  await page.getByRole('button', { name: 'Cancel coupon: kim' }).click();
+  await seen(page, 'The code still works at your partner');
+  await page.getByRole('dialog').getByRole('button', { name: 'Cancel coupon' }).click();
+  await seen(page, 'excludes 1 cancelled');
+
+  for (const user of ['lee', 'park']) await server.api('campaigns/gift/claims', { user });
+  await page.getByRole('button', { name: 'Reload' }).click();
+  await page.getByRole('row', { name: /park.*Waiting for a code/ }).waitFor();
+  await page.goto(`${server.url}/console/person#find=park&campaign=gift`);
+  await seen(page, 'It has no code');
+  await page.getByText('We are preparing its code').waitFor({ state: 'attached' });
+  equal(await page.getByText('You can use it now').count(), 0);
+  await page.finish();
+});
+
 await test('the page appears before a slow read of the uses', async () => {
   const page = await signIn('campaigns');
   let release;

@@ -120,6 +120,32 @@ await test('a new win has a moment, unless the customer prefers reduced motion o
   }
 });
 
+await test('a coupon without a code says that its code follows, and shows it once staff add one', async () => {
+  await server.api('campaigns/gift/codes', 'GIFT-1001');
+  await create({ id: 'gift', stock: 1, imported_codes: true });
+  await server.api('campaigns/gift/grants', { user: 'sponsor', grant_reason: 'sponsor' });
+  await server.api('coupons/GIFT-1001/cancel', {});
+  const page = await visit('last', 'gift');
+  await state(page, 'open');
+  await press(page);
+  await page.getByText('쿠폰 번호를 준비하고 있어요').first().waitFor();
+  equal(await page.getByText(/번호 복사|보여 주세요/).count(), 0);
+  await inspect(page, 'won-without-code');
+
+  await server.api('campaigns/gift/codes', 'GIFT-1002');
+  await page.reload();
+  await page.getByText('GIFT-1002').first().waitFor();
+  await page.finish();
+});
+
+await test('days that share a total name both numbers', async () => {
+  const rounds = { daily: ['10:00'], zone: 'Asia/Seoul', from: '2099-08-03', days: 7 };
+  await create({ id: 'shared', stock: 300, rounds, limits: [{ per: ['round'], max: 100 }] });
+  const page = await visit('early', 'shared');
+  await page.getByText('하루 100장, 모두 300장').waitFor();
+  await page.finish();
+});
+
 await test('a winner whose answers are lost gets the coupon, and only one', async () => {
   await create({ id: 'summer', title: 'Summer', stock: 5, per_user_limit: 3 });
   const page = await visit('lost', 'summer');

@@ -51,6 +51,7 @@ pub(crate) fn check_refusals(api: &Api<'_>) {
         ("parts/resume", &store),
         ("parts/close", &store),
         ("reduce", &json!({"units": 1})),
+        ("quantity", &json!({"quantity": 1})),
     ] {
         call(route, body).expect_problem(410, "closed");
         api.post(&format!("/v1/campaigns/none/{route}"), body).expect_problem(404, "unknown_campaign");

@@ -90,6 +90,7 @@ pub(crate) fn check_fixed_result(coverage: &Coverage) {
         post("close", Value::Null).expect_problem(409, "draw_pending");
         post("recall", json!({"recall_reason": "Sorry"})).expect_problem(409, "draw_pending");
         post("reduce", json!({"units": 1})).expect_problem(409, "draw_pending");
+        post("quantity", json!({"quantity": 77})).expect_problem(409, "draw_pending");
         for route in ["parts/pause", "parts/resume", "parts/close"] {
             post(route, json!({"per": {"round": 1}})).expect_problem(409, "draw_pending");
         }

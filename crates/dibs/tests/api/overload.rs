@@ -41,6 +41,7 @@ fn write_requests(server: &Server, campaign: &str, code: &str) -> Vec<(String, V
         (path("/parts/resume"), json!({"per": {"store": "a"}})),
         (path("/parts/close"), json!({"per": {"store": "a"}})),
         (path("/reduce"), json!({"units": 1})),
+        (path("/quantity"), json!({"quantity": 2_000_000})),
         (path("/close"), Value::Null),
         (path("/recall"), json!({"recall_reason": "A wrong price"})),
         ("/v1/take-over/receipts".into(), json!({"receipts": [unknown_receipt(server, campaign)]})),
@@ -147,6 +148,8 @@ pub(crate) fn call_while_overloaded(coverage: &Coverage) {
                 }
                 let body = if path.ends_with("/claims") {
                     json!({"user": format!("w{attempt}")})
+                } else if path.ends_with("/quantity") {
+                    json!({"quantity": 2_000_000 + attempt})
                 } else if path.ends_with("/grants") {
                     json!({"user": format!("g{attempt}"), "grant_reason": "complaint"})
                 } else if path.ends_with("/apply") {

@@ -246,8 +246,8 @@ impl Campaign {
 
         self.parking.reset_unless_tracked(command);
         self.remember_digest(command, verdict);
-        self.note_sell_outs(earlier_wins);
         self.reset_outlook();
+        self.note_sell_outs(earlier_wins, context.now);
         verdict
     }
 

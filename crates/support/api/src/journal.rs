@@ -108,7 +108,7 @@ pub struct CampaignChanges {
     /// The last 100 changes of the campaign, the last 100 of its page and coupons, and when it sold out.
     /// Oldest first.
     pub changes: Vec<CampaignChange>,
-    /// Like the time of `sold_out`, but without the units that came back or were added after a sell-out.
+    /// When the campaign first sold out. It stays when units come back or are added.
     pub first_sold_out_at: Option<Time>,
     /// The `display_name` of each API key in `changes` that has one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

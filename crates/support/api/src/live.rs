@@ -216,7 +216,7 @@ pub struct Live {
     pub sold_out_at: Option<Time>,
     /// The units that were won by then. Grants can have added more since.
     pub sold_out_units: Option<u64>,
-    /// Like `sold_out_at`, but without the units that came back or were added after a sell-out.
+    /// When the campaign first sold out. It stays when units come back or are added.
     pub first_sold_out_at: Option<Time>,
     /// The units that were won by then.
     pub first_sold_out_units: Option<u64>,

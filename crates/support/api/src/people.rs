@@ -77,7 +77,7 @@ pub struct PersonInCampaign {
     pub last_win_at: Option<Time>,
     /// When the last free unit went, by the log. Only with `all_taken`.
     pub sold_out_at: Option<Time>,
-    /// The same without the units that came back or were added after a sell-out.
+    /// When the campaign first sold out. It stays when units come back or are added.
     pub first_sold_out_at: Option<Time>,
     /// The place on the waitlist.
     pub waitlist_position: Option<u64>,

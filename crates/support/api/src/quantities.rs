@@ -63,9 +63,10 @@ pub struct QuantityRow {
     pub lapsed: u64,
     /// When its last unit was won. Only in the state `sold_out`.
     pub sold_out_at: Option<Time>,
-    /// The same without the units that came back or were added after a sell-out.
+    /// When it first sold out. It stays when a unit comes back.
     pub first_sold_out_at: Option<Time>,
-    /// The part of `quantity` that nobody has claimed. Only in the state `over`.
+    /// The part of `quantity` that nobody has claimed. Only in the states `over` and `ended`, and not for a
+    /// round that began after the campaign had sold out.
     pub unclaimed: Option<u64>,
     /// The `per` with which `restock` and `reduce` change its quantity. Absent if they cannot.
     pub per: Option<BTreeMap<String, String>>,

@@ -294,7 +294,9 @@ impl<W: Write> Workbook<W> {
 /// Excel counts days from the end of 1899. It would round a fraction of a second up, to a time that other
 /// screens do not show.
 fn days_of(time: DateTime) -> f64 {
-    time.duration_since(date(1899, 12, 30).at(0, 0, 0, 0)).as_secs() as f64 / 86_400.0
+    let days = time.duration_since(date(1899, 12, 30).at(0, 0, 0, 0)).as_secs() as f64 / 86_400.0;
+    // LibreOffice shows the second before if the cell's eight decimals are rounded down.
+    (days * 1e8).ceil() / 1e8
 }
 
 /// `_x0001_` stands for a character that XML does not allow (ECMA-376 part 1, 22.9.2.19). So a text that

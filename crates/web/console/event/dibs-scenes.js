@@ -150,7 +150,8 @@ function terms(view, names = ['period', 'daily', 'entry', 'stock', 'limit', 'pay
     rules.max_redemptions && fill(t.firstUsed, { n: rules.max_redemptions }),
   ];
   const whole = rules.has_rounds || rules.draw_seconds ? t.inAll : t.firstCome;
-  const amount = join([limitWords(view, false)], ', ') || fill(whole, { n: rules.stock });
+  const total = rules.shares_stock && fill(t.inAll, { n: rules.stock });
+  const amount = join([limitWords(view, false), total], ', ') || fill(whole, { n: rules.stock });
   // What a draw leaves goes to those who press first.
   const willDraw = rules.draw_seconds && (rules.has_rounds || view.campaign?.draw !== 'drawn');
   const deadline = !rules.has_rounds && view.campaign?.draw_until;
@@ -472,9 +473,10 @@ function openWords(view) {
   return joinsWaitlist(view) ? [words[0], t.waitlist[1]] : words;
 }
 
-// A coupon that can be used.
+// A coupon that can be used, as soon as it has its code. A partner's codes can run out.
 function valid(view, words, dock) {
   const { t, answer: win, symbols } = view;
+  if (!win.code) return coupon(view, [t.won[0], t.codeFollows], ticket(view, win, 'valid', ''), again(view));
   const marks = ['qr', 'barcode'].map((kind) => symbols?.[kind] && symbol(t[kind], kind, symbols[kind]));
   const card = ticket(view, win, 'valid', [marks, text('b', win.code, 'class="code"')]);
   return coupon(

@@ -35,7 +35,7 @@ export const Draw = (t, { draw }) => html`
     <p>${t.draws[draw.state](draw, me.draws_by_itself)}</p>
     ${draw.too_late && html`<p class="hint problem">${t.drawnTooLate}</p>`}
     ${draw.seed && html`<p class="hint">${t.usedSeed} ${draw.seed}</p>`}
-    ${draw.beacon === 'drand' && html`<p class="hint">${t.aboutDrand}</p>`}
+    ${draw.beacon === 'drand' && draw.verification !== 'not_verified' && html`<p class="hint">${t.aboutDrand}</p>`}
     ${draw.beacon === 'other' && html`<p>${t.otherBeacon}</p>`}
     ${draw.state === 'due' && canOperate() && SignatureForm(t, draw)}
   </section>`;

@@ -56,7 +56,8 @@ function typedPreview({ entry, ofPage }) {
 
 /** A coupon that is cancelled and won again does not move the sell-out. @param {Schemas['CampaignChanges']} history */
 function withFirstSellOut({ changes, first_sold_out_at: first }) {
-  const moved = changes.map((entry) => (entry.change === 'sold_out' && first ? { ...entry, at: first } : entry));
+  const others = changes.filter(({ change }) => change !== 'sold_out');
+  const moved = first ? [...others, { change: 'sold_out', at: first }] : others;
   return moved.sort((a, b) => Date.parse(a.at) - Date.parse(b.at));
 }
 

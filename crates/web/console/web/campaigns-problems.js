@@ -35,7 +35,10 @@ export function problemsOf({ campaign, page, checks: { checks, plan } }) {
 
   if (lacksPayPage(campaign, page)) problems.push(noPayPage());
   if (lacksFacts(campaign)) problems.unshift(noFacts());
-  return [...problems, ...mistakeTexts(plan, page, campaign)];
+
+  // Days that share a total are a kind of event. Whoever has published one has read that.
+  const mistakes = plan.mistakes.filter(({ kind }) => campaign.draft || kind !== 'stock_below_limits');
+  return [...problems, ...mistakeTexts({ ...plan, mistakes }, page, campaign)];
 }
 
 /** @param {Checked} checked */

@@ -13,6 +13,11 @@ const words = {
       '고객 화면에는 취소된 쿠폰으로 표시됩니다.',
       '이벤트가 아직 진행 중이면 이 수량은 다른 고객이 받을 수 있습니다.',
     ],
+    partnerEffects: [
+      '제휴사에서는 이 번호를 계속 쓸 수 있으니, 제휴사에 폐기를 요청해 주세요.',
+      '고객 화면에는 취소된 쿠폰으로 표시되며, 되돌릴 수 없습니다.',
+      '이벤트가 아직 진행 중이면 다른 고객이 새 번호로 받습니다. 남은 번호가 없으면 번호를 추가해 주세요.',
+    ],
     erased: '삭제된 고객',
     reason: '취소 사유',
     reasons: { customer_request: '고객 요청', abuse: '부정 참여', mistake: '잘못 발급', other: '기타' },
@@ -35,6 +40,11 @@ const words = {
       'It stops working immediately. This cannot be undone.',
       'The customer sees it as cancelled.',
       'If the event is still running, another customer can get a coupon instead.',
+    ],
+    partnerEffects: [
+      'The code still works at your partner, so ask them to void it.',
+      'The customer sees it as cancelled. This cannot be undone.',
+      'If the event is still running, another customer can win, and needs a new code. Add one if none is left.',
     ],
     erased: 'Erased user',
     reason: 'Reason',
@@ -61,11 +71,12 @@ export const userWords = (user) => (user && isErased(user) ? own().erased : user
 
 /**
  * Returns whether the coupon was cancelled. `id` is that of its campaign.
- * @param {{ id: string, user?: string, code: string, benefit?: string }} coupon
+ * @param {{ id: string, user?: string, code: string, benefit?: string, isPartners?: boolean }} coupon
  * @param {() => void} [onRefusal] called while the dialog stays open, because the page behind it may be out of date
  */
-export async function askToCancel({ id, user, code, benefit }, onRefusal) {
+export async function askToCancel({ id, user, code, benefit, isPartners }, onRefusal) {
   const t = own();
+  const effects = isPartners ? t.partnerEffects : t.effects;
   const path = `coupons/${encodeURIComponent(code)}/cancel?${new URLSearchParams({ campaign: id })}`;
   const isCancelled = await ask({
     title: t.title,
@@ -73,7 +84,7 @@ export async function askToCancel({ id, user, code, benefit }, onRefusal) {
     isFinal: true,
     body: html`
       <p class="quote"><b>${[userWords(user), code].filter(Boolean).join(' · ')}</b>${benefit}</p>
-      <ul class="effects">${t.effects.map((effect) => html`<li>${effect}</li>`)}</ul>
+      <ul class="effects">${effects.map((effect) => html`<li>${effect}</li>`)}</ul>
       <div class="field">
         <span class="label">${t.reason}</span>
         ${Switch('reason', t.reason, t.reasons, 'customer_request')}

@@ -2,7 +2,7 @@
 import { find, say } from './actions.js';
 import { serverNow } from './api.js';
 import { common } from './common-words.js';
-import { gapOf, offerOf } from './editor-definition.js';
+import { gapOf, offerOf, sumOfShares } from './editor-definition.js';
 import { Form } from './editor-form.js';
 import { patch } from './editor-patch.js';
 import { flag, html, Icon, Switch } from './html.js';
@@ -64,9 +64,14 @@ function Readback(t, work, campaign, offer) {
     ${problem?.isConflict && html`<button class="button quiet" data-do="loadLatest">${t.loadLatest}</button>`}`;
 }
 
-function drawPreview(t, { preview }, definition, offer) {
+function drawPreview(t, { preview, answers }, definition, offer) {
   const lists = Object.entries(definition.choices ?? {}).filter(([, values]) => values.length);
-  const campaign = { opens_at: new Date(serverNow()).toISOString(), ...definition, choices: Object.fromEntries(lists) };
+  const campaign = {
+    opens_at: new Date(serverNow()).toISOString(),
+    ...definition,
+    choices: Object.fromEntries(lists),
+    shares_stock: definition.stock < sumOfShares(answers),
+  };
   const states = previewStates(campaign);
   const state = states.includes(preview.state) ? preview.state : states[0];
   const dark = preview.dark ?? isDark();

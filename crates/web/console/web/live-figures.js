@@ -163,6 +163,7 @@ function Proof(t, { live: { campaign, proof }, crowd }) {
     Figure({ id: 'presses', label: served, value: crowd && count(crowd.total), unit: t.people, icon: 'check' }),
     Held(t, campaign),
     Figure({ id: 'audit', label: t.audit, value: audit, icon: checkIf(proof?.exact) }),
+    campaign.draw?.verification === 'not_verified' && Figure({ label: t.draw, value: t.unverified, icon: 'alert' }),
   ];
 }
 

@@ -98,8 +98,10 @@ const answers = {
     unreadable: (p) => [koWon(p), '쿠폰 사용 여부는 확인한 뒤 다시 안내해 드릴게요.'],
     won: (p) => [
       koWon(p),
-      p.code && `쿠폰 번호는 다음과 같아요: ${p.code}.`,
-      p.valid_until ? `${koTime(lastMoment(p))}까지 사용하실 수 있어요.` : '지금 바로 사용하실 수 있어요.',
+      p.code
+        ? `쿠폰 번호는 다음과 같아요: ${p.code}.`
+        : '쿠폰 번호를 준비하고 있어요. 번호가 나온 뒤에 사용하실 수 있어요.',
+      p.valid_until ? `${koTime(lastMoment(p))}까지 사용하실 수 있어요.` : p.code && '지금 바로 사용하실 수 있어요.',
     ],
     ended: (p) => [
       koWon(p),
@@ -222,8 +224,8 @@ const answers = {
     unreadable: (p) => [enWon(p), 'We will check whether your coupon was used, and get back to you.'],
     won: (p) => [
       enWon(p),
-      p.code && `Your code is ${p.code}.`,
-      p.valid_until ? `You can use it until ${enTime(lastMoment(p))}.` : 'You can use it now.',
+      p.code ? `Your code is ${p.code}.` : 'We are preparing its code, which you need to use it.',
+      p.valid_until ? `You can use it until ${enTime(lastMoment(p))}.` : p.code && 'You can use it now.',
     ],
     ended: (p) => [
       enWon(p),

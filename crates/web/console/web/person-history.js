@@ -103,7 +103,10 @@ function cancelStep(s, claim, actor) {
   if (at) return step(at, s.cancelled, [code, reasonWords(claim.cancel_reason), actor], 'minus');
   const lastKnown = claim.decided_at ?? claim.claim.timestamp;
   const what = claim.replaced_by_rank ? s.replaced : s.cancelled;
-  return claim.state === 'cancelled' && untimed(lastKnown, what, [code, successor && `→ ${successor}`, actor], 'minus');
+  return (
+    claim.state === 'cancelled' &&
+    untimed(lastKnown, what, [successor ? `${code} → ${successor}` : code, actor], 'minus')
+  );
 }
 
 // A recall has no time until it has reached the coupon.

@@ -100,7 +100,11 @@ export const words = {
         '당첨되었고, 사용 여부는 알 수 없습니다',
         (p) => `${koWon(p)} 쇼핑몰 테이블에서 이 쿠폰을 읽지 못했습니다. 쇼핑몰에서 확인해 주세요.`,
       ],
-      won: ['당첨되었습니다', (p) => `${koWon(p)} 쿠폰은 아직 사용하지 않았습니다.`],
+      won: [
+        '당첨되었습니다',
+        (p) =>
+          `${koWon(p)} ${p.code ? '쿠폰은 아직 사용하지 않았습니다.' : '쿠폰 번호가 없습니다. 이벤트 화면에서 번호를 추가해 주세요.'}`,
+      ],
       ended: [
         '쿠폰의 기한이 지났습니다',
         (p) => `${koWon(p)} ${p.valid_until ? koTime(lastMoment(p)) : '기한'}까지 사용하지 않았습니다.`,
@@ -191,7 +195,10 @@ export const words = {
         (p) => `${koTime(p.pressedAt)}에 거절되었습니다. 참여하려면 새 링크가 필요합니다.`,
       ],
       not_open: ['오픈 전에만 눌렀습니다', '오픈한 뒤에는 이 고객이 누른 기록이 없습니다.'],
-      outside_times: ['신청 기간이 아닐 때 눌렀습니다', '이 이벤트는 항목이나 대상마다 신청 기간이 다릅니다.'],
+      outside_times: [
+        '신청 기간이 아닐 때 눌렀습니다',
+        '그날 오픈하지 않았거나, 고른 항목의 신청 기간이 아니었습니다.',
+      ],
       between: ['신청 시간이 아닐 때 눌렀습니다', '그 뒤로는 이 고객이 누른 기록이 없습니다.'],
       paused: ['일시정지 중에 눌렀습니다', '그 뒤로는 이 고객이 누른 기록이 없습니다.'],
       closed: ['종료된 뒤에 눌렀습니다', (p) => `${koTime(p.pressedAt)}에는 이벤트가 이미 끝나 있었습니다.`],
@@ -361,7 +368,11 @@ export const words = {
         'Won, redemption status unknown',
         (p) => `${enWon(p)} Dibs cannot read the coupon from the shop’s table. Check it there.`,
       ],
-      won: ['Won', (p) => `${enWon(p)} The coupon has not been used.`],
+      won: [
+        'Won',
+        (p) =>
+          `${enWon(p)} ${p.code ? 'The coupon has not been used.' : 'It has no code. Add codes on the page of the event.'}`,
+      ],
       ended: [
         'The coupon has expired',
         (p) => `${enWon(p)} It was not used by ${p.valid_until ? enTime(lastMoment(p)) : 'its expiry'}.`,
@@ -449,10 +460,7 @@ export const words = {
         (p) => `They were turned away at ${enTime(p.pressedAt)} and need a new link to take part.`,
       ],
       not_open: ['Tried before the event opened', 'There is no record of a later attempt.'],
-      outside_times: [
-        'Tried outside their claim period',
-        'In this event, claim periods differ by option or customer group.',
-      ],
+      outside_times: ['Tried outside their claim period', 'That day had no opening, or their option was not open.'],
       between: ['Tried outside the opening hours', 'There is no record of a later attempt.'],
       paused: ['Tried while the event was paused', 'There is no record of a later attempt.'],
       closed: ['Tried after the event ended', (p) => `The event was already over at ${enTime(p.pressedAt)}.`],

@@ -367,7 +367,8 @@ mount({
       const { user, text, coupon } = page.data;
       const { campaign, code, rank } = coupon;
       const benefit = benefitOf(page.data);
-      if (await askToCancel({ id: campaign, user, code, benefit }, () => page.load()))
+      const isPartners = coupon.offer?.campaign.imported_codes ?? page.data.campaign?.imported_codes;
+      if (await askToCancel({ id: campaign, user, code, benefit, isPartners }, () => page.load()))
         go(page, { find: text, campaign, rank });
       else if (document.activeElement === document.body) find('h1').focus();
     },

@@ -51,6 +51,7 @@ const ko = {
   /** @type {(n: number, isPaid: boolean) => string} */
   lapsed: (n, isPaid) => `${count(n)}장 ${isPaid ? '미결제' : '입장 전 종료'}`,
   noOpening: '오픈 안 함',
+  noneLeft: '남은 쿠폰 없음',
   /** @type {Counted} */
   pressed: (n) => `${count(n)}명 참여`,
   wonAgain: '쓰지 않고 만료된 쿠폰은 다시 나가므로, 당첨은 수량보다 많을 수 있습니다. 사용은 수량을 넘지 않습니다.',
@@ -109,6 +110,7 @@ const en = {
   released: (n) => `${count(n)} cancelled`,
   lapsed: (n, isPaid) => `${count(n)} ${isPaid ? 'not paid' : 'not admitted'}`,
   noOpening: 'No opening',
+  noneLeft: 'No coupons left',
   pressed: (n) => `${count(n)} took part`,
   wonAgain: 'Coupons that expire unused are given out again, so more than the quantity can be won, but not used.',
   shared: 'The rows share their coupons, so fewer are left in total than the rows add up to.',

@@ -40,6 +40,41 @@ fn a_coupon_that_is_won_again_does_not_move_the_first_sell_out() {
 }
 
 #[test]
+fn a_coupon_that_nobody_wins_again_leaves_the_sell_out_in_the_report() {
+    let event = Event::create(two_stores(2, json!([{"per": ["round", "store"], "max": 1}])));
+    event.advance_to(1, 11);
+    let first = event.claim("kim", "a").expect_status(201);
+    event.advance_to(1, 13);
+    event.claim("lee", "b").expect_status(201);
+    event.advance_to(1, 20);
+    event.cancel(&first);
+    event.advance_to(9, 9);
+
+    for view in [event.table("")["total"].take(), event.get("/live"), event.get("/changes")] {
+        assert_eq!(day_of(&view["first_sold_out_at"]), "2060-03-01T13");
+        assert_eq!(view["sold_out_at"], Value::Null);
+    }
+    assert_eq!(day_of(&event.column("rows=values&round=1", "first_sold_out_at")[0]), "2060-03-01T11");
+    assert_eq!(event.column("", "first_sold_out_at")[1], Value::Null);
+}
+
+#[test]
+fn a_late_cancellation_does_not_turn_days_without_stock_into_days_without_demand() {
+    let event = Event::create(two_stores(3, json!([{"per": ["round"], "max": 2}])));
+    let mut wins = Vec::new();
+    for (day, user) in [(1, "kim"), (1, "lee"), (2, "park")] {
+        event.advance_to(day, 12 + wins.len() as u64);
+        wins.push(event.claim(user, "a").expect_status(201));
+    }
+    event.advance_to(4, 12);
+    event.cancel(&wins[2]);
+    event.advance_to(9, 9);
+
+    assert_eq!(event.column("", "state"), json!(["sold_out", "sold_out", "over", "over", "over"]));
+    assert_eq!(event.column("", "unclaimed"), json!([null, null, null, null, 0]));
+}
+
+#[test]
 fn each_store_and_day_has_its_own_first_sell_out() {
     let event = Event::create(two_stores(8, json!([{"per": ["round", "store"], "max": 1}])));
     event.advance_to(1, 11);
@@ -102,4 +137,5 @@ fn the_page_promises_no_coupons_of_an_ended_store() {
 
     event.post("parts/close", &json!({"per": {"store": "b"}})).expect_status(200);
     assert!(promises(8));
+    assert_eq!(event.column("", "unclaimed"), json!([null, 29, null]));
 }

@@ -5,7 +5,7 @@
 
 use dibs_model::{ClaimParams, Counter, Rule, Shortage, Timestamp, Verdict, allotment::Demand};
 
-use super::{Campaign, limits::ALL_AXES, schedule::Phase};
+use super::{Campaign, schedule::Phase};
 use crate::{event::Event, record::Context};
 
 /// What a claim asks for.
@@ -188,9 +188,8 @@ impl Campaign {
     /// Whether a unit that comes back could cure a refusal. It cures neither a personal limit, nor a part
     /// that is shut, stopped or without units.
     fn is_worth_waiting(&self, refusal: Verdict, demand: &Demand<'_>, round: u32) -> bool {
-        let has_no_units = self.was_resized() && self.has_zero_limit(round, demand.combination, ALL_AXES);
         !matches!(refusal, Verdict::LimitReached(_) | Verdict::NotOpen)
-            && !has_no_units
+            && !self.is_combination_empty(round, demand.combination)
             && self.stop_of(round, demand.combination).is_none()
     }
 

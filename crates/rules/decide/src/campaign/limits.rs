@@ -26,9 +26,6 @@ use crate::{
     winners::Win,
 };
 
-/// The value of `fixed` for a whole combination.
-pub(super) const ALL_AXES: u32 = u32::MAX;
-
 /// Used units of the stock and of each limit. They are recomputed from the wins and the waitlist, so
 /// snapshots omit them.
 pub(super) struct Counters {

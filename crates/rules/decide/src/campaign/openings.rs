@@ -5,10 +5,12 @@ use dibs_model::{
     allotment::{Demand, Times},
 };
 
-use super::{Campaign, admission::Claim, limits::ALL_AXES, outlook::cached, parts::Stop};
+use super::{Campaign, admission::Claim, outlook::cached, parts::Stop};
 
 /// Maximum number of rounds that a search tries for one combination. Verdicts depend on it.
 const ROUNDS: usize = 1_000;
+/// The value of `fixed` for a whole combination.
+const ALL_AXES: u32 = u32::MAX;
 
 impl Campaign {
     /// The opening that a claim with the verdict `not_open` waits for.
@@ -41,6 +43,11 @@ impl Campaign {
         let find = || self.search(from, combination, fixed, &|_, _| true);
         let found = if fixed == 0 { cached(&self.outlook.next, from, find) } else { find() };
         found.filter(|opening| now < opening.at)
+    }
+
+    /// Like [`Campaign::is_round_empty`], for one combination.
+    pub(super) fn is_combination_empty(&self, round: u32, combination: u32) -> bool {
+        self.was_resized() && self.has_zero_limit(round, combination, ALL_AXES)
     }
 
     /// The start of the first round after this one that is not [empty](Campaign::is_round_empty).

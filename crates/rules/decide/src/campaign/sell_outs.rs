@@ -22,9 +22,11 @@ pub(super) struct SellOuts {
     emptied_by: BTreeMap<Supply, Rank>,
     /// The time and the live units after the latest win that was no refill, if it emptied a supply.
     latest: Option<(Timestamp, u64)>,
+    /// The same, as it was when a win first left the whole campaign without units.
+    first: Option<(Timestamp, u64)>,
 }
 
-encode_fields!(SellOuts { emptied_by, latest });
+encode_fields!(SellOuts { emptied_by, latest, first });
 
 impl Campaign {
     /// Whether a win took a unit that came back or was added after a sell-out in its round.
@@ -36,27 +38,43 @@ impl Campaign {
                 .any(|supply| emptied_by.get(&supply).is_some_and(|rank| *rank < win.rank))
     }
 
-    /// Like [`Campaign::sold_out_at`], but without refills. Also returns the units that were taken by then.
+    /// Whether a win was the first to leave the stock or one of its counters empty.
+    pub fn has_emptied(&self, win: &Win<'_>) -> bool {
+        let emptied_by = &self.sell_outs.emptied_by;
+        !emptied_by.is_empty()
+            && self.supplies_of(win).any(|supply| emptied_by.get(&supply) == Some(&win.rank))
+    }
+
+    /// When the campaign first had no units left, and the units that were taken by then. Unlike
+    /// [`Campaign::sold_out_at`], it stays when units come back or are added.
     pub fn first_sell_out(&self, now: Timestamp) -> Option<(Timestamp, u64)> {
-        let sold_out_at = self.sold_out_at(now)?;
-        // Without a mark, a reduction has taken the last free units.
-        Some(self.sell_outs.latest.unwrap_or((sold_out_at, self.live())))
+        self.sell_outs.first.or_else(|| {
+            let sold_out_at = self.sold_out_at(now)?;
+            // Without a mark, a reduction has taken the last free units.
+            Some(self.sell_outs.latest.unwrap_or((sold_out_at, self.live())))
+        })
     }
 
     /// Notes what the wins of one command have emptied. `earlier` is the number of wins before it.
-    pub(super) fn note_sell_outs(&mut self, earlier: u32) {
+    pub(super) fn note_sell_outs(&mut self, earlier: u32, now: Timestamp) {
+        let mut has_emptied = false;
         for ordinal in earlier + 1..=self.win_count() {
             let win = self.winners.nth(ordinal).expect("ordinals have no gaps");
+            let emptied = Vec::from_iter(self.supplies_of(&win).filter(|supply| self.is_empty(*supply)));
+            has_emptied |= !emptied.is_empty();
             if self.brings_own_unit(win.rank) || self.is_refill(&win) {
                 continue;
             }
 
-            let emptied = Vec::from_iter(self.supplies_of(&win).filter(|supply| self.is_empty(*supply)));
             self.sell_outs.latest = (!emptied.is_empty()).then(|| (self.won_at(&win), self.live()));
             for supply in emptied {
                 let last_rank = self.ranks();
                 self.sell_outs.emptied_by.entry(supply).or_insert(last_rank);
             }
+        }
+
+        if has_emptied {
+            self.sell_outs.first = self.first_sell_out(now);
         }
     }
 

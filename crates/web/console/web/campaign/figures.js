@@ -4,8 +4,9 @@
 /** @import { Data } from './data.js' */
 import { serverNow } from '../api.js';
 import { linkTo } from '../campaign-texts.js';
+import { common } from '../common-words.js';
 import { grantWords } from '../coupon-grant-words.js';
-import { dayWords, hourWords } from '../dates.js';
+import { dayWords, hourWords, timeWords, zoneWords } from '../dates.js';
 import { count, html } from '../html.js';
 import { countsOf, leftText, rateOf, sellOutMs } from '../quantities-texts.js';
 import { quantityWords } from '../quantities-words.js';
@@ -39,8 +40,9 @@ function Figure(name, label, value, { unit, notes = [], buttons } = {}) {
     </div>`;
 }
 
-/** @type {(name: string, label: string, at: string) => unknown} */
-const TimeFigure = (name, label, at) => Figure(`${name} time`, label, dayWords(at), { notes: [hourWords(at)] });
+/** @type {(name: string, label: string, at: string, notes?: unknown[]) => unknown} */
+const TimeFigure = (name, label, at, notes = []) =>
+  Figure(`${name} time`, label, dayWords(at), { notes: [hourWords(at), ...notes] });
 
 /** Where the rows of the table can change, the total follows them. @param {Data} data */
 function ChangeButton({ campaign, report }) {
@@ -122,18 +124,23 @@ const awaitsDraw = ({ draw }) => Boolean(draw) && draw?.state !== 'drawn';
 /** @param {Campaign} campaign @param {Row} total */
 function SellOut(campaign, total) {
   const t = eventWords();
+  // Coupons can have come back, or been added, since the first sell-out.
+  const notes = [
+    total.left > 0 && quantityWords().unitsLeft(leftText(total)),
+    total.unclaimed && quantityWords().unclaimed(total.unclaimed),
+  ];
   const ms = campaign.rounds ? undefined : sellOutMs(campaign, total);
-  if (ms === undefined) return total.first_sold_out_at && TimeFigure('outcome', t.soldOut, total.first_sold_out_at);
+  if (ms === undefined) return TimeFigure('outcome', t.soldOut, String(total.first_sold_out_at), notes);
 
   const [value, unit] = span(ms);
-  return Figure('outcome', t.soldOutIn, value, { unit });
+  return Figure('outcome', t.soldOutIn, value, { unit, notes });
 }
 
 /** The sell-out, what nobody has claimed, what comes next, or what is left. @param {Data} data @param {Schemas['Counts']} counts */
 function Outcome({ campaign, report }, counts) {
   const t = eventWords();
   const total = report?.results.quantities.total;
-  if (total?.state === 'sold_out') return SellOut(campaign, total);
+  if (total?.first_sold_out_at) return SellOut(campaign, total);
   if (campaign.state === 'closed') {
     return total?.unclaimed ? Figure('outcome', t.unclaimed, count(total.unclaimed), { unit: t.couponUnit }) : '';
   }
@@ -159,7 +166,19 @@ function AfterOpening(data) {
   ];
 }
 
+/** Counting reads every win and the shop's table, so the page does not repeat it by itself. @param {Data} data */
+function Age({ campaign, report }) {
+  if (!report || !hasOpened(campaign)) return '';
+  const { at, uses_read_at: readAt = at } = report.results;
+  return html`
+    <p class="row age soft">
+      ${eventWords().asOf(timeWords(readAt), zoneWords())}
+      <button id="reload" class="plain" data-do="reload">${common().reload}</button>
+    </p>`;
+}
+
 /** The content of `#figures`. @param {Data} data */
 export const Figures = (data) => html`
+  ${Age(data)}
   <dl class="totals">${hasOpened(data.campaign) ? AfterOpening(data) : BeforeOpening(data)}</dl>
   ${TableRows(data.report?.results.table_rows)}`;

@@ -89,6 +89,11 @@ export function changeReport(control, page) {
 export const reportActions = {
   ...tableActions,
 
+  async reload(_button, _, page) {
+    await page.load();
+    find('#reload')?.focus();
+  },
+
   async turnWinners({ id }, _, page) {
     const { filter = {}, cursors = [], next = 0 } = page.data.report?.list ?? {};
     await showWinners(page, { filter, cursors: id.endsWith('later') ? [...cursors, next] : cursors.slice(0, -1) });
@@ -109,7 +114,8 @@ export const reportActions = {
     if (!report || !winner) return;
 
     const { rank, user, code = '' } = winner;
-    const isCancelled = await askToCancel({ id: campaign.id, user, code, benefit: textOf(data.page.benefit) });
+    const offer = { benefit: textOf(data.page.benefit), isPartners: campaign.imported_codes };
+    const isCancelled = await askToCancel({ id: campaign.id, user, code, ...offer });
     // After a rejection, the row may be out of date too.
     await showWinners(page, report.list);
     if (isCancelled) {

@@ -57,7 +57,7 @@ function headline({ campaign, quantities: { rounds } }) {
 
   const parts = [];
   const latest = rounds.findLast(hasOpened);
-  if (latest?.state === 'sold_out') parts.push(sellOutText(campaign, latest));
+  if (latest?.state === 'sold_out' && latest.first_sold_out_at) parts.push(sellOutText(campaign, latest));
   if (latest?.state === 'open') parts.push(t.leftOn(openingNames(campaign).short(latest), leftText(latest)));
 
   const next = rounds.find((row) => row.state === 'scheduled' && row.left > 0 && !hasOpened(row));
@@ -66,17 +66,20 @@ function headline({ campaign, quantities: { rounds } }) {
 }
 
 /** @param {Row} row */
-function stateText({ state, round, quantity, opens_at: opensAt = '', first_sold_out_at: soldOutAt, unclaimed }) {
+function stateText(row) {
   const t = quantityWords();
-  if (quantity === 0 && state !== 'ended') return t.noOpening;
-  if (soldOutAt) {
+  const { state, round, quantity, left, opens_at: opensAt = '', first_sold_out_at: soldOutAt, unclaimed } = row;
+  if (state === 'ended') return [stateWords('closed'), unclaimed && t.unclaimed(unclaimed)].filter(Boolean).join(' · ');
+  if (quantity === 0) return t.noOpening;
+  if (soldOutAt && (state === 'sold_out' || row.is_past)) {
     const namesDay = round && localDate(soldOutAt) === localDate(opensAt);
     const time = clockTime(soldOutAt, 0);
     return t.soldOutAt(namesDay ? time : `${dayWords(soldOutAt)} ${time}`);
   }
 
   if (unclaimed) return t.unclaimed(unclaimed);
-  return stateWords(state === 'over' || state === 'ended' ? 'closed' : state);
+  if (state === 'scheduled' && left === 0) return t.noneLeft;
+  return stateWords(state === 'over' ? 'closed' : state);
 }
 
 /** @param {Shown} data @param {Row} row */
@@ -218,10 +221,12 @@ function Menu({ campaign, page, quantities: { selection, rounds } }) {
 }
 
 /** Explains a total that is not the sum of the rows, not the stock, or below its wins. @param {Shown} data */
-function Notes({ campaign: { stock, unused_coupons: unused }, quantities: { selection, table } }) {
+function Notes({ campaign, quantities: { selection, table } }) {
   const t = quantityWords();
+  const { stock, unused_coupons: unused, stopped_parts: stopped = [] } = campaign;
   const { quantity = stock } = table.total;
-  const isWhole = !selection.value && !selection.round;
+  // The stock still has the coupons of an ended store.
+  const isWhole = !selection.value && !selection.round && !stopped.some(({ state }) => state === 'closed');
   const notes = [
     table.rows_share_units && t.shared,
     unused === 'return' && table.total.won + table.total.left > quantity && t.wonAgain,

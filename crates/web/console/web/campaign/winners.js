@@ -4,7 +4,7 @@ import { api, apiUrl, campaignPath } from '../api.js';
 import { nameOf } from '../campaign-texts.js';
 import { reasonWords } from '../coupon-cancel.js';
 import { grantWords } from '../coupon-grant-words.js';
-import { timeWords, zone, zoneWords } from '../dates.js';
+import { zone } from '../dates.js';
 import { count, html, Icon, Select } from '../html.js';
 import { openingNames } from '../quantities-texts.js';
 import { quantityWords } from '../quantities-words.js';
@@ -106,6 +106,7 @@ function stateNames({ campaign, results }) {
 function Row(winner, columns, states) {
   const t = eventWords();
   const { rank, user, code, state } = winner;
+  const stateName = state === 'unused' && !code ? t.awaitsCode : states[state];
   const Cancel = html`
     <button id="cancel-${rank}" class="plain" data-do="cancelCoupon" value="${rank}"
       aria-label="${t.cancel}: ${user}">${t.cancel}</button>`;
@@ -114,7 +115,7 @@ function Row(winner, columns, states) {
       <th scope="row"><a href="person#${new URLSearchParams({ find: user })}">${user}</a></th>
       <td class="code">${code}</td>
       ${columns.map(({ text }) => html`<td class="term">${text(winner)}</td>`)}
-      <td class="outcome" id="state-${rank}" tabindex="-1"><span class="status ${state}">${states[state]}</span></td>
+      <td class="outcome" id="state-${rank}" tabindex="-1"><span class="status ${state}">${stateName}</span></td>
       <td class="change soft">${remarksOf(winner)}</td>
       <td class="action">${state === 'unused' && code && canCancel() && Cancel}</td>
     </tr>`;
@@ -162,10 +163,7 @@ export function Winners(shown) {
   const { find = '', round, state } = list.filter;
   return html`
     <div class="heading">
-      <div>
-        <h2>${t.winners}</h2>
-        <p class="soft">${t.asOf(timeWords(results.uses_read_at ?? results.at), zoneWords())}</p>
-      </div>
+      <h2>${t.winners}</h2>
       <div id="excel">${Excel(campaign, list)}</div>
     </div>
     <form class="row filters" role="search" name="winners" aria-label="${t.winners}">

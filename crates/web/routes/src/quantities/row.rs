@@ -27,6 +27,8 @@ pub(super) struct WinSums {
     last_taken_at: Option<Timestamp>,
     /// The same without [refills](Campaign::is_refill).
     last_taken_first_at: Option<Timestamp>,
+    /// When a win last [emptied](Campaign::has_emptied) the stock or a counter.
+    last_emptied_at: Option<Timestamp>,
 }
 
 impl WinSums {
@@ -51,6 +53,9 @@ impl WinSums {
             self.last_taken_at = self.last_taken_at.max(won_at);
             if !campaign.is_refill(win) {
                 self.last_taken_first_at = self.last_taken_first_at.max(won_at);
+            }
+            if campaign.has_emptied(win) {
+                self.last_emptied_at = self.last_emptied_at.max(won_at);
             }
         }
     }
@@ -109,13 +114,21 @@ pub(super) fn offered(forecast: &Forecast<'_>, part: Part) -> Counts {
 pub(super) struct RowMaker<'a> {
     campaign: &'a Campaign,
     forecast: Forecast<'a>,
+    /// That of the whole campaign.
+    first_sold_out_at: Option<Timestamp>,
     now: Timestamp,
 }
 
 impl<'a> RowMaker<'a> {
     /// `table_rows` is the number of rows that share the bounded work.
     pub(super) fn new(campaign: &'a Campaign, now: Timestamp, table_rows: usize) -> RowMaker<'a> {
-        RowMaker { campaign, forecast: campaign.forecast(now).for_rows(table_rows), now }
+        let forecast = campaign.forecast(now).for_rows(table_rows);
+        RowMaker {
+            campaign,
+            forecast,
+            first_sold_out_at: campaign.first_sell_out(now).map(|(at, _)| at),
+            now,
+        }
     }
 
     /// Makes the row of one part of the campaign: a round, a value of a choice, or both. Round 0 stands for
@@ -151,13 +164,15 @@ impl<'a> RowMaker<'a> {
 
         let claimed = wins.won + wins.pending + wins.released;
         match row.state {
-            RowState::SoldOut => {
-                row.sold_out_at = wins.last_taken_at.map(Time);
-                row.first_sold_out_at = wins.last_taken_first_at.or(wins.last_taken_at).map(Time);
+            RowState::SoldOut => row.sold_out_at = wins.last_taken_at.map(Time),
+            // After a sell-out, a round has only what came back, so its quantity tells nothing about demand.
+            _ if self.first_sold_out_at.is_some_and(|at| at < times.start) => {}
+            RowState::Over | RowState::Ended => {
+                row.unclaimed = row.counts.quantity.map(|all| all.saturating_sub(claimed));
             }
-            RowState::Over => row.unclaimed = row.counts.quantity.map(|all| all.saturating_sub(claimed)),
             _ => {}
         }
+        row.first_sold_out_at = self.first_sell_out(part, &row, &wins).map(Time);
 
         // `per` has the keys with which staff can restock or reduce exactly this row.
         let is_ahead = !row.is_past && row.state != RowState::Ended && row.counts.quantity.is_some();
@@ -170,6 +185,20 @@ impl<'a> RowMaker<'a> {
         row
     }
 
+    /// A row keeps its sell-out when a unit comes back, even if nobody claims that unit.
+    fn first_sell_out(&self, part: Part, row: &QuantityRow, wins: &WinSums) -> Option<Timestamp> {
+        if part == Part::default() && self.first_sold_out_at.is_some() {
+            return self.first_sold_out_at;
+        }
+        if row.state == RowState::SoldOut {
+            return wins.last_taken_first_at.or(wins.last_taken_at);
+        }
+
+        let claimed = wins.won + wins.pending + wins.released;
+        let was_all_claimed = row.counts.quantity.is_some_and(|quantity| claimed >= quantity);
+        wins.last_emptied_at.filter(|at| was_all_claimed && wins.last_taken_first_at == Some(*at))
+    }
+
     fn state(&self, part: Part, counts: &Counts, times: &Range<Timestamp>) -> RowState {
         if self.campaign.part_ended_at(part).is_some_and(|at| at < times.end) {
             return RowState::Ended;
@@ -178,7 +207,8 @@ impl<'a> RowMaker<'a> {
         let taken = counts.won + counts.pending;
         let is_full = taken > 0 && counts.quantity.is_some_and(|quantity| taken >= quantity);
         if times.end <= self.now {
-            let has_lacked_stock = self.campaign.stock_taken_at().is_some_and(|at| at <= times.end);
+            let has_lacked_stock = self.campaign.stock_taken_at().is_some_and(|at| at <= times.end)
+                || (part.round > 0 && self.first_sold_out_at.is_some_and(|at| times.contains(&at)));
             return if is_full || has_lacked_stock { RowState::SoldOut } else { RowState::Over };
         }
 
