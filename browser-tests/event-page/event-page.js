@@ -138,6 +138,22 @@ await test('a coupon without a code says that its code follows, and shows it onc
   await page.finish();
 });
 
+await test('while all coupons are reserved, the page says that unpaid ones may return', async () => {
+  await create({ id: 'reserved', stock: 1, hold_seconds: 600 });
+  const payer = await visit('payer', 'reserved');
+  await state(payer, 'open');
+  await press(payer);
+  await state(payer, 'held');
+  await payer.finish();
+
+  const page = await visit('late', 'reserved');
+  await page.getByText('결제되지 않은 쿠폰은 다시 나올 수 있어요').first().waitFor();
+  await server.api('campaigns/reserved/claims/payer/confirm', {});
+  await page.reload();
+  await page.getByText('선착순으로 마감됐어요').first().waitFor();
+  await page.finish();
+});
+
 await test('days that share a total name both numbers', async () => {
   const rounds = { daily: ['10:00'], zone: 'Asia/Seoul', from: '2099-08-03', days: 7 };
   await create({ id: 'shared', stock: 300, rounds, limits: [{ per: ['round'], max: 100 }] });

@@ -95,6 +95,7 @@ const SENTENCES = [
   [/받을 수 있는 쿠폰이 모두 나갔어요/, ({ gone }) => gone.length > 0],
   [/대기 신청(을 하면|하기)|대기 가능/, ({ status }) => status.waitlist],
   [/^사용$/m, (truth) => truth.opensAt || !is(/sold_out|closed/)(truth) || isSignedOut(truth)],
+  [/다시 나올 수 있어요/, ({ status }) => status.units_may_return],
   [/다음 오픈/, ({ opensAt }) => opensAt],
   [/^잠시 멈췄어요/m, is(/paused/)],
   [/이벤트가 끝났어요/, is(/closed/)],

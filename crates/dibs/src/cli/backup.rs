@@ -117,7 +117,11 @@ impl Backup<'_> {
         ensure!(self.command.since.is_none(), "backups to a folder are always incremental: omit --since");
         let mut target = Target::open(to)?;
         self.run(self.source(target.known()?), &mut |step| target.apply(step), &mut |_| Ok(()))?;
-        eprintln!("{}", read::start_advice(to, self.command.config.path.as_deref())?);
+
+        // A routine backup must stay a backup. Only a restore or a standby's folder is meant to be started.
+        if dibs_backup::is_copy(&self.command.data) || self.command.follow {
+            eprintln!("{}", read::start_advice(to, self.command.config.path.as_deref())?);
+        }
         Ok(())
     }
 

@@ -40,6 +40,7 @@ mod secret;
 mod secret_variables;
 mod serve;
 mod status;
+mod suggestions;
 mod table;
 mod take_over;
 mod unknown_variables;

@@ -1,9 +1,6 @@
 //! `dibs serve`: runs the whole product in one process.
 
-use std::ffi::OsString;
-
 use anyhow::Context;
-use clap::error::{ContextKind, ContextValue};
 use dibs_server::{
     Metrics, Server,
     config::{Config, ConfigSource},
@@ -24,17 +21,6 @@ pub(crate) struct ServeCommand {
     /// Print the resulting configuration as a configuration file, without secrets, and exit
     #[arg(long)]
     print_config: bool,
-}
-
-/// Points from the unknown flag `--port` to `--listen`. clap only compares letters, and would suggest
-/// `--import-ms`.
-pub(super) fn suggest_flag(mut error: clap::Error, args: &[OsString]) -> clap::Error {
-    let is_port = error.get(ContextKind::InvalidArg) == Some(&ContextValue::String("--port".into()));
-    if is_port && args.iter().any(|arg| arg == "serve") {
-        error.insert(ContextKind::SuggestedArg, ContextValue::String("--listen ADDR:PORT".into()));
-        error.remove(ContextKind::Usage);
-    }
-    error
 }
 
 /// Runs the server until SIGINT, SIGTERM or a fatal error. SIGHUP reloads the configuration.

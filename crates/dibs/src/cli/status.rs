@@ -1,6 +1,6 @@
 //! `dibs status`: health, current campaigns, ledger backlog and problems of a running server.
 
-use std::time::Duration;
+use std::{io::IsTerminal, time::Duration};
 
 use anyhow::Context;
 use dibs_api::{
@@ -47,7 +47,10 @@ struct Status {
 }
 
 pub(crate) fn run(api: &ApiClient) -> anyhow::Result<Outcome> {
-    let status = fetch(api)?;
+    let mut status = fetch(api)?;
+    if !api.json && std::io::stdout().is_terminal() {
+        status.campaigns.iter_mut().flatten().for_each(|campaign| add_uses(api, campaign));
+    }
     print_body(api, &json!(status), |_| format_status(&status))?;
     Ok(if status.ok { Outcome::Success } else { Outcome::Failure })
 }
@@ -73,6 +76,14 @@ fn fetch(api: &ApiClient) -> anyhow::Result<Status> {
         Err(error) => return Err(error),
     }
     Ok(status)
+}
+
+/// Only the results read the uses from the shop's table. If they fail, the uses stay unknown.
+fn add_uses(api: &ApiClient, campaign: &mut Campaign) {
+    let Some(counts) = campaign.counts.as_mut().filter(|counts| counts.used.is_none()) else { return };
+    let path = format!("/v1/campaigns/{}/results?lean=true", campaign.id);
+    let results = api.get(&path).and_then(|response| response.into_body());
+    counts.used = results.ok().and_then(|results| results["quantities"]["total"]["used"].as_u64());
 }
 
 /// What the server says about itself.

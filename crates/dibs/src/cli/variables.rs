@@ -15,7 +15,7 @@ use dibs_server::{
 use super::{
     Command, Dibs, command_tree, command_tree_for, config_file, dry_run, help,
     secret_variables::{self, chosen_commands},
-    serve, unknown_variables,
+    suggestions, unknown_variables,
 };
 
 const OTHER_FOLDER: &str = "Dibs would use a data directory in the current directory";
@@ -48,7 +48,7 @@ impl EmptyVariables {
 
         let matches = command
             .try_get_matches_from(&args)
-            .map_err(|error| serve::suggest_flag(error, &args))
+            .map_err(|error| suggestions::correct(error, &args))
             .map_err(|error| help::complete(error, self.remove_from(command_tree()), &args))?;
 
         let mut dibs = Dibs::from_arg_matches(&matches)?;

@@ -82,6 +82,17 @@ fn run(args: &[&str]) -> String {
 }
 
 #[test]
+fn only_the_restore_of_a_backup_advises_to_start_a_server() {
+    let (server, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    let [backup, restored] =
+        ["backup", "restored"].map(|name| format!("{}/{name}/", folder.path().display()));
+    let advises = |from: &str, to: &str| run(&["backup", "--data", from, "--to", to]).contains("dibs serve");
+
+    assert!(!advises(server.folder().to_str().unwrap(), &backup));
+    assert!(advises(&backup, &restored));
+}
+
+#[test]
 fn a_copy_of_a_busy_server_is_complete_and_exact() {
     let (server, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
     create_campaign(&server);

@@ -226,6 +226,8 @@ fn first_steps_and_their_mistakes_lead_to_the_next_step() {
     let [data, ledger] = [other.path(), &ledger].map(|path| path.to_str().unwrap());
     let second = run_dibs(&["serve", "--listen", "localhost:0", "--data", data, "--ledger", ledger]);
     assert!(String::from_utf8_lossy(&second.stderr).contains("see --log"), "{second:?}");
+    let stop = run_dibs(&["campaign", "stop", "summer"]);
+    assert!(String::from_utf8_lossy(&stop.stderr).contains("'pause', 'close'"), "{stop:?}");
     let port = run_dibs(&["serve", "--port", "8081"]);
     assert!(String::from_utf8_lossy(&port.stderr).contains("--listen ADDR:PORT"), "{port:?}");
     let config = other.path().join("dibs.toml");

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::{
     contract::Api,
-    server::{ADMIN_KEY, Server, dibs_command},
+    server::{ADMIN_KEY, Server, dibs_command, wait_until},
 };
 
 /// Runs `dibs` on a terminal of script(1), and types the answer. Returns whether it has succeeded, and the
@@ -28,6 +28,30 @@ fn run_on_terminal(server: &Server, args: &str, answer: &str) -> (bool, String) 
     writeln!(keyboard, "{answer}").unwrap();
     let output = child.wait_with_output().unwrap();
     (output.status.success(), String::from_utf8(output.stdout).unwrap())
+}
+
+#[test]
+fn the_status_shows_the_uses_that_only_the_shops_table_has() {
+    let folder = tempfile::tempdir().unwrap();
+    let [file, mapping] = ["shop.db", "table.toml"].map(|name| folder.path().join(name));
+    let shop = rusqlite::Connection::open(&file).unwrap();
+    shop.busy_timeout(crate::http::TIMEOUT).unwrap();
+    shop.execute_batch("CREATE TABLE wallet (code TEXT, state TEXT)").unwrap();
+    let columns = "columns = { code = 'code', state = { issued = 'NEW' } }";
+    std::fs::write(&mapping, format!("table = 'wallet'\nkey = ['code']\n{columns}")).unwrap();
+    let flags =
+        [format!("--ledger=sqlite:{}", file.display()), format!("--coupon-table={}", mapping.display())];
+    let server = Server::start(&[&flags[0], &flags[1]]);
+
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+    api.claim("c", "kim").expect_status(201);
+    server.wait_for_ledger();
+    shop.execute_batch("UPDATE wallet SET state = 'USED'").unwrap();
+
+    let shows = |args, row: &str| words_on_terminal(&server, args).contains(row);
+    wait_until("the status shows the use", || shows("status", "c open 9 1 1 8").then_some(()));
+    assert!(shows("campaign list", "c open 9 1 unknown 8"));
 }
 
 #[test]

@@ -89,6 +89,19 @@ fn a_test_server_waits_for_its_table_and_takes_the_ledger_of_a_stopped_or_killed
 }
 
 #[test]
+fn a_test_server_rejects_the_rows_that_production_rejects_once_its_table_exists() {
+    let shop = Shop::open();
+    let server =
+        shop.start(&[TEST, &["--strict=1", "--backend-only", "--accept=checkout_undeclared"]].concat());
+    let create = |id: &str| Api::new(&server.address).post("/v1/campaigns", &json!({"id": id, "stock": 1}));
+    create("before-the-table").expect_status(201);
+
+    shop.db.execute_batch("CREATE TABLE wallet (member TEXT, sale TEXT CHECK (sale <> 'wrong'))").unwrap();
+    win(&server, "kim");
+    assert_eq!(create("wrong").expect_status(422)["hazards"], json!(["rows_rejected"]));
+}
+
+#[test]
 fn a_real_ledger_stays_even_if_a_test_has_marked_its_tables_before() {
     let shop = Shop::open();
     // Without the shop's table, this one writes no identity.

@@ -451,6 +451,8 @@ pub struct CampaignStatus {
     pub draw_verification: Option<Verification>,
     /// When the last coupon went. Present while the campaign is sold out.
     pub last_win_at: Option<Time>,
+    /// Present while the campaign is sold out, but an unpaid reservation could return to the next claim.
+    pub units_may_return: Option<bool>,
 }
 
 /// The choices that the query has not fixed.

@@ -68,8 +68,8 @@ hazards! {
         "If only your backend calls Dibs, set `backend_only = true` (--backend-only). For customers, set jwt_key, jwt_issuer, \
          jwt_hmac_secret_file, user_header or links_only."
     NoAdminKey("no_admin_key", 1, Server, None)
-        "The server has no admin key. While no API key exists, its main port accepts every request, so winners can confirm \
-         reservations without paying."
+        "The server has no admin key. While no API key exists, its main port accepts every request, so anybody who reaches \
+         it can act as staff."
         "Set `admin_key = \"SECRET\"` (DIBS_ADMIN_KEY), with at least 16 random characters."
     LostProtection("lost_protection", 1, Server, Some(CheckName::Protections))
         "The settings lack a protection that an earlier start had."

@@ -320,6 +320,8 @@ fn classify(error: &Error, account: &str, opts: &Opts) -> SqlError {
         Error::Io(IoError::Io(error)) if let Some(problem) = certificate_problem(error) => {
             return SqlError::transient(TransientCause::Denied, problem);
         }
+        // The driver puts "Input/output error" before it, twice.
+        Error::Io(IoError::Io(error)) => return SqlError::transient(TransientCause::Io, error.to_string()),
         other => return SqlError::transient(TransientCause::Io, other.to_string()),
     };
 

@@ -462,7 +462,8 @@ function soldOut(view) {
     dots(own.number, view.offer?.rules?.stock),
   ];
   const place = tag('div', arrived, 'class="panel"');
-  return after(view, near || words, place, toShop(view));
+  const [title, line] = near || words;
+  return after(view, [title, campaign.units_may_return ? t.mayReturn : line], place, toShop(view));
 }
 
 function openWords(view) {

@@ -114,6 +114,9 @@ fn status_of(campaign: &Campaign, now: Timestamp, users: Users) -> CampaignStatu
         page_revision: None,
         links_only: None,
         last_win_at: if phase == Phase::SoldOut { last_win_at(campaign) } else { None },
+        // A unit that returns goes to the waitlist first.
+        units_may_return: (phase == Phase::SoldOut && campaign.reserved() > 0 && campaign.waiting() == 0)
+            .then_some(true),
     }
 }
 

@@ -37,18 +37,17 @@ pub(super) fn find(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<PlanS
         (Kind::CustomersConfirm, Hazard::CustomersConfirm, customers_pay && !spec.service_confirms),
         (Kind::CustomersCancel, Hazard::CustomersCancel, customers_pay && can_always_cancel),
         (Kind::NothingToConfirm, Hazard::NothingToConfirm, spec.service_confirms && spec.hold_seconds == 0),
-        // In the next two, the campaign has the right setting, but this server cannot enforce it.
-        (
-            Kind::CustomersConfirm,
-            Hazard::NoAdminKey,
-            customers_pay && spec.service_confirms && !app.has_keys(),
-        ),
+        // The campaign has the right setting, but this server cannot enforce it.
         (Kind::CustomersCancel, Hazard::NoLogin, customers_pay && !can_always_cancel && lacks_login),
         (Kind::StockInFirstRound, Hazard::StockInFirstRound, lacks_share_per_round(spec)),
         (Kind::OpenOnDaysOff, Hazard::OpenOnDaysOff, is_open_on_days_off(spec)),
         (Kind::NeverErased, Hazard::NeverErased, app.host.has_retention && is_endless),
     ]);
 
+    if customers_pay && spec.service_confirms && !app.has_keys() {
+        let hazard = Hazard::NoAdminKey.at("Winners can confirm their reservations without paying");
+        found.insert(0, mistake(Kind::CustomersConfirm, hazard, Value::default()));
+    }
     found.extend(cancelled_wins_again(spec));
     if app.flow.partition(id).state().is_checkout_in_shop() {
         found.extend(not_enforced(spec));

@@ -45,7 +45,7 @@ pub(super) async fn find_mistakes(app: &RouteState, id: &str, spec: &CampaignSpe
         mistakes.insert(0, missing_data(table));
     } else {
         let (earlier, rejected) =
-            tokio::join!(earlier_rows(app, table, id, spec), rejected_rows(app, table, id, spec));
+            tokio::join!(earlier_rows(app, table, id, spec), rejected_rows(app, id, spec));
         mistakes.extend(
             [cannot_return(table, spec), earlier, shared_key(app, table, id, spec), rejected]
                 .into_iter()
@@ -149,17 +149,9 @@ fn shared_key(app: &RouteState, table: &CouponTable, id: &str, spec: &CampaignSp
 }
 
 /// Reports a mistake if the shop's table would reject the largest row that this campaign can write. Returns
-/// `None` also if the database does not respond, because the pre-launch checks report that.
-async fn rejected_rows(
-    app: &RouteState,
-    table: &CouponTable,
-    id: &str,
-    spec: &CampaignSpec,
-) -> Option<PlanStatement> {
-    if table.may_be_missing {
-        return None;
-    }
-
+/// `None` also if the database does not respond, because the pre-launch checks report that. A test server
+/// that still waits for its table counts as such a database.
+async fn rejected_rows(app: &RouteState, id: &str, spec: &CampaignSpec) -> Option<PlanStatement> {
     let row = largest_row(
         view::planned_state(app, id, spec).campaign(id)?,
         app.flow.codes(),
