@@ -152,6 +152,7 @@ nav:
           - reference/data-tools.md
           - reference/personal-data.md
           - reference/upgrade-steps.md
+          - reference/older-upgrade-steps.md
           - reference/compatibility.md
       - kafka-compatibility.md
       - kafka-tools.md
