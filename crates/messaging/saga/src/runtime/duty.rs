@@ -39,12 +39,11 @@ const RETRY: Duration = Duration::from_millis(500);
 pub(crate) async fn define(node: &Node, definitions: &[Definition]) -> Result<(), ClientError> {
     let mut records = Vec::new();
     for (number, partition) in node.partitions.iter().enumerate() {
-        let replica = partition.read();
-        if replica.machine.needs_upgrade() {
+        if partition.read().machine.needs_upgrade() {
             records.push((number, LogRecord::upgrade()));
             // An earlier release stops at this snapshot. Without it, it would replay the log under its own
             // rules.
-            records.extend((replica.machine.next_offset() > 0).then(|| (number, LogRecord::snapshot())));
+            records.push((number, LogRecord::snapshot()));
         }
     }
 
