@@ -9,6 +9,7 @@ use std::{
 
 use rustls::{
     RootCertStore, ServerConfig, ServerConnection, StreamOwned,
+    crypto::{CryptoProvider, ring},
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
     server::WebPkiClientVerifier,
 };
@@ -85,11 +86,14 @@ fn accept_tls(tls: Tls) -> ServerConnection {
     let mut roots = RootCertStore::empty();
     roots.add(read("ca.pem")).unwrap();
     let verifier = match tls {
-        Tls::Mutual => WebPkiClientVerifier::builder(roots.into()).build().unwrap(),
+        Tls::Mutual => WebPkiClientVerifier::builder_with_provider(roots.into(), provider()).build().unwrap(),
         _ => WebPkiClientVerifier::no_client_auth(),
     };
     let key = PrivateKeyDer::from_pem_file(certificate("localhost.key.pem")).unwrap();
-    let config = ServerConfig::builder().with_client_cert_verifier(verifier);
+    let config = ServerConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_client_cert_verifier(verifier);
     ServerConnection::new(config.with_single_cert(vec![read("localhost.pem")], key).unwrap().into()).unwrap()
 }
 
@@ -117,4 +121,9 @@ fn answer(stream: impl Read + Write, answers: &[Answer], requests: &Mutex<Vec<Re
         stream.get_mut().write_all(response.as_bytes())?;
         stream.get_mut().flush()?;
     }
+}
+
+#[expect(deprecated, reason = "Cargo.toml says why rustls uses ring")]
+pub(crate) fn provider() -> Arc<CryptoProvider> {
+    ring::default_provider().into()
 }

@@ -13,6 +13,7 @@ use rustls::{
 };
 use serde_json::{Value, json};
 
+use crate::endpoint::provider;
 use crate::{
     checks::check,
     contract::Api,
@@ -30,7 +31,9 @@ pub(crate) fn start(args: &[&str]) -> Server {
 pub(crate) fn browser() -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(certificate("ca.pem")).unwrap()).unwrap();
-    ClientConfig::builder().with_root_certificates(roots).with_no_client_auth().into()
+    let builder =
+        ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions().unwrap();
+    builder.with_root_certificates(roots).with_no_client_auth().into()
 }
 
 /// Returns the whole response, and the kind of the handshake.

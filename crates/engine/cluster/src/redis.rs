@@ -173,6 +173,7 @@ fn trust(authorities: Vec<CertificateDer<'static>>) -> Result<TlsConnector, Gate
     if roots.add_parsable_certificates(authorities).0 == 0 {
         return Err(GateUrlError::NoCertificate);
     }
+    #[expect(deprecated, reason = "Cargo.toml says why rustls uses ring")]
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()?;
     Ok(TlsConnector::from(Arc::new(config.with_root_certificates(roots).with_no_client_auth())))

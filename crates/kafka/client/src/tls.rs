@@ -59,6 +59,7 @@ impl TlsSettings {
     /// # Errors
     /// [`ClientError::Config`] if a file cannot be read, or if there is no certificate to trust.
     pub(crate) fn load(&self) -> Result<Tls, ClientError> {
+        #[expect(deprecated, reason = "Cargo.toml says why rustls uses ring")]
         let provider = Arc::new(ring::default_provider());
         let verifier = self.load_verifier(provider.clone())?;
 

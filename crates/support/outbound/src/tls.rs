@@ -58,6 +58,7 @@ pub fn tls_client() -> Result<ClientConfig, CallError> {
     let mut trusted = RootCertStore::empty();
     trusted.add_parsable_certificates(system_certificates()?);
     trusted.add_parsable_certificates(webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter().cloned());
+    #[expect(deprecated, reason = "Cargo.toml says why rustls uses ring")]
     let builder = ClientConfig::builder_with_provider(ring::default_provider().into());
     let builder = builder.with_safe_default_protocol_versions().expect("ring has the default versions");
     Ok(builder.with_root_certificates(trusted).with_no_client_auth())
@@ -112,7 +113,9 @@ impl Identity {
     pub fn read(&self) -> Result<CertifiedKey, CallError> {
         let chain = read_certificates(&self.certificate)?;
         let key = PrivateKeyDer::from_pem_slice(&self.read_key()?).map_err(|_| no_key(&self.key))?;
-        CertifiedKey::from_der(chain, key, &ring::default_provider()).map_err(|error| {
+        #[expect(deprecated, reason = "Cargo.toml says why rustls uses ring")]
+        let provider = ring::default_provider();
+        CertifiedKey::from_der(chain, key, &provider).map_err(|error| {
             let key = self.key.display();
             let certificate = self.certificate.display();
             let cause = match error {

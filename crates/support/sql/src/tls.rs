@@ -64,6 +64,7 @@ impl TlsMode {
 impl Tls {
     /// Builds the configuration. Reads the files.
     pub(crate) fn client_config(&self) -> Result<ClientConfig, String> {
+        #[expect(deprecated, reason = "Cargo.toml says why rustls uses ring")]
         let provider = Arc::new(ring::default_provider());
         let authorities = match self.mode {
             TlsMode::VerifyCa | TlsMode::VerifyFull => Some(self.authorities(&provider)?),
@@ -96,6 +97,7 @@ impl Tls {
         let (Some(certificate), Some(file)) = (&self.certificate, &self.key) else { return Ok(None) };
         let bytes = read("sslkey", file)?;
         let key = PrivateKeyDer::from_pem_slice(&bytes).ok().or_else(|| bytes.try_into().ok());
+        #[expect(deprecated, reason = "Cargo.toml says why rustls uses ring")]
         let key = key.and_then(|key| ring::default_provider().key_provider.load_private_key(key).ok());
         let advice = "it has no key without a passphrase. `openssl pkey -in FILE -out plain.key` removes one";
         let key = key.ok_or_else(|| unreadable("sslkey", file, &advice))?;

@@ -278,6 +278,7 @@ async fn redirections_in_circles_end() {
 async fn tls_server() -> u16 {
     let certificate = CertificateDer::from_pem_slice(include_bytes!("../../testdata/localhost.pem")).unwrap();
     let key = PrivateKeyDer::from_pem_slice(include_bytes!("../../testdata/localhost.key.pem")).unwrap();
+    #[expect(deprecated, reason = "Cargo.toml says why rustls uses ring")]
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()

@@ -18,6 +18,7 @@ pub(crate) fn server_config<'s>(
     check_store_types(&setting)?;
     let (chain, key) = read_key_store(&setting)?;
 
+    #[expect(deprecated, reason = "Cargo.toml says why rustls uses ring")]
     let provider = Arc::new(ring::default_provider());
     let builder = ServerConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()

@@ -14,7 +14,7 @@ use dibs_model::Timestamp;
 use dibs_outbound::Identity;
 use rustls::{
     ServerConfig,
-    crypto::ring::{Ticketer, default_provider},
+    crypto::ring::Ticketer,
     server::{ClientHello, ResolvesServerCert},
     sign::CertifiedKey,
 };
@@ -95,7 +95,8 @@ impl Tls {
             looked: Instant::now(),
         };
         let certificate = Arc::new(Certificate { files, current: Mutex::new(current) });
-        let mut config = ServerConfig::builder_with_provider(default_provider().into())
+        #[expect(deprecated, reason = "Cargo.toml says why rustls uses ring")]
+        let mut config = ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_cert_resolver(certificate.clone());
