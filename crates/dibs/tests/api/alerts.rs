@@ -5,19 +5,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use regex::Regex;
 use serde_json::json;
 
-use crate::{
-    checks::start_with_damaged_log,
+use crate::support::{
+    checks::{expect_finding, find_all},
+    commands::back_up,
     contract::Api,
-    draws::write_log,
     endpoint::{Endpoint, Tls},
+    folders::{start_with_damaged_log, write_log},
     intake::Shop,
     producer::message,
-    server::{ADMIN_KEY, Server, dibs_command, fixture, limit_file_size, run_dibs, wait_until},
-    take_over::back_up,
-    users::{claim, hs256, token, valid_claims},
+    server::{ADMIN_KEY, Server, dibs_command, fixture, limit_file_size, wait_until},
+    tokens::{claim, hs256, token, valid_claims},
 };
 
 const RULES: &str = include_str!("../../../../deploy/monitoring/alerts.yml");
@@ -33,11 +32,6 @@ const SAGAS: &str = r#"
 start = { topic = "dibs.coupons", type = "issued" }
 step = [{ name = "charge", command = "payments.commands", timeout = "1h" }]
 "#;
-
-/// The first group of each match.
-fn find_all<'t>(pattern: &str, text: &'t str) -> BTreeSet<&'t str> {
-    Regex::new(pattern).unwrap().captures_iter(text).map(|found| found.get(1).unwrap().as_str()).collect()
-}
 
 /// The names of the labels of each metric that a server has served.
 #[derive(Default)]
@@ -58,20 +52,6 @@ impl Served {
             self.0.insert(name.to_owned(), labels);
         }
     }
-}
-
-/// Waits until `dibs status` and the gauge both have a kind of finding, or both lack it.
-#[track_caller]
-pub(crate) fn expect_finding(server: &Server, kind: &str, is_found: bool) {
-    wait_until(kind, || {
-        let status = run_dibs(&["status", "--json", "--url", &server.url(), "--admin-key", ADMIN_KEY]);
-        let status = String::from_utf8(status.stdout).unwrap();
-        let printed = find_all(r#""kind": ?"(\w+)""#, &status);
-        let metrics = Api::new(&server.address).get("/metrics");
-        let counted = find_all(r#"dibs_findings\{kind="(\w+)".* [1-9]"#, metrics.text());
-        (status.contains("attention") && printed == counted && counted.contains(kind) == is_found)
-            .then_some(())
-    });
 }
 
 /// Leaves out the labels that Prometheus adds.

@@ -10,15 +10,15 @@ use dibs_client::TopicPartition;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{
-    cli::stdout,
+use crate::support::{
+    commands::stdout,
     contract::Api,
     endpoint::{Endpoint, Tls},
     intake::KAFKA,
     producer::{Producer, message},
-    sagas::shop::{Shop, documented_definition},
+    saga_shop::{Shop, documented_definition},
     server::{ADMIN_KEY, Server, fixture, run_dibs, wait_until},
-    users::{claim, hs256, secret, token, valid_claims},
+    tokens::{claim, hs256, secret, token, valid_claims},
 };
 
 const MAPPING: &str =

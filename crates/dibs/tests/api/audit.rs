@@ -8,12 +8,13 @@ use std::{
 use rusqlite::Connection as Db;
 use serde_json::{Value, json};
 
-use crate::{
-    cli::{expect_exit, fill_data_folder, run_json, stdout},
+use crate::support::{
+    commands::{back_up, expect_exit, run_json, stdout},
     contract::Api,
+    folders::fill_data_folder,
     http::Connection,
+    ledger::wait_for_exact_ledger,
     server::{Server, run_dibs, wait_until},
-    take_over::{back_up, wait_for_exact_ledger},
 };
 
 /// Manipulations of a ledger: the SQL statement, the number of differences it causes, and texts from their

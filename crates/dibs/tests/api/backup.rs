@@ -13,10 +13,11 @@ use std::{
     thread,
 };
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::{
+use crate::support::{
     contract::Api,
+    folders::{check_copy, wait_for_copy},
     server::{Server, dibs_command, files_with, run_dibs, wait_until},
 };
 
@@ -44,29 +45,6 @@ fn under_load(address: &str, name: &str, during: impl FnOnce()) -> Vec<String> {
         stop.store(true, Ordering::Relaxed);
         before
     })
-}
-
-/// Starts a server on a copy. These users must have their coupons there, and the ledger must fit the log.
-pub(crate) fn check(folder: &Path, users: &[String]) {
-    let server = Server::start_in(folder, &[]);
-    let api = Api::new(&server.address);
-    for user in users {
-        api.get(&format!("/v1/campaigns/c/claims/{user}")).expect_status(200);
-    }
-    wait_until("all coupons are written", || {
-        let audit = api.post("/v1/audit", &Value::Null).expect_status(200);
-        assert_eq!(audit["exact"], true, "{audit}");
-        (audit["not_yet_issued"] == 0).then_some(())
-    });
-}
-
-pub(crate) fn wait_for_copy(copy: &Path) {
-    let mark = || {
-        let state = fs::read(copy.join("copy.state")).ok()?;
-        serde_json::from_slice::<Value>(&state).ok()?["time"].as_i64()
-    };
-    let now = jiff::Timestamp::now().as_millisecond();
-    wait_until("the copy has everything up to now", || mark().filter(|time| *time > now));
 }
 
 fn create_campaign(server: &Server) {
@@ -106,7 +84,7 @@ fn a_copy_of_a_busy_server_is_complete_and_exact() {
     let users = under_load(&server.address, "b", || copy(&second));
     drop(server);
     run(&["restore", &first, &second, "--data", &restored]);
-    check(Path::new(&restored), &users);
+    check_copy(Path::new(&restored), &users);
     // Now it is the folder of a server.
     let again = run_dibs(&["restore", &first, "--data", &restored]);
     assert_eq!(again.status.code(), Some(3), "{}", String::from_utf8_lossy(&again.stderr));
@@ -125,7 +103,7 @@ fn another_server_continues_with_a_copy_that_follows() {
     follower.kill().unwrap();
     follower.wait().unwrap();
     drop(server);
-    check(&copy, &users);
+    check_copy(&copy, &users);
 }
 
 /// A folder in which commands run. It begins with the copies of an earlier release, and with their server's
@@ -386,7 +364,8 @@ fn a_copy_takes_only_the_ledger_of_its_log_and_says_where_it_is_restored() {
     {
         let (data, to) = (server.folder().to_str().unwrap(), path(&format!("{own}.dibs")));
         let output = run_dibs(&["backup", "--data", data, "--ledger", &path(ledger), "--to", &to]);
-        let is_refused = crate::cli::stderr(&output).contains("the ledger belongs to another installation");
+        let is_refused =
+            crate::support::commands::stderr(&output).contains("the ledger belongs to another installation");
         assert_eq!((output.status.success(), is_refused), (*own == ledger, *own != ledger), "{output:?}");
     }
     let restored = run_dibs(&["restore", &path("long.db.dibs"), "--data", &path("new")]);

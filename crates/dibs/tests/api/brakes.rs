@@ -6,11 +6,11 @@ use std::sync::LazyLock;
 use jiff::{Timestamp, tz::TimeZone};
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::Api,
     http::Response,
+    ledger::wait_for_exact_ledger,
     server::{Server, wait_until},
-    take_over::wait_for_exact_ledger,
 };
 
 const DAY: i64 = 86_400;

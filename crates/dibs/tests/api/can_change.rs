@@ -3,7 +3,7 @@
 use dibs_model::Setting;
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::Api,
     server::{ADMIN_KEY, Server},
 };

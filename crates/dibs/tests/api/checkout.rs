@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::{
-    cli::{expect_exit, run_json},
+use crate::support::{
+    commands::{expect_exit, run_json},
     contract::Api,
     server::{ADMIN_KEY, Server, run_dibs},
 };

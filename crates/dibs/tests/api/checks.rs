@@ -3,35 +3,21 @@
 use std::{
     fs::File,
     net::TcpListener,
-    os::unix::fs::FileExt,
     sync::{Arc, atomic::AtomicU16},
 };
 
 use serde_json::{Value, json};
 
-use crate::{
-    console::serve_webhooks,
+use crate::support::{
+    checks::{check, create_campaign, verdict},
+    commands::back_up,
     contract::Api,
     endpoint::{Endpoint, OWN_BEACON, OWN_ROUND, Tls},
+    events::serve_webhooks,
+    folders::start_with_damaged_log,
     server::{ADMIN_KEY, Server, fixture, wait_until},
-    take_over::back_up,
-    users::{hs256, secret, token, valid_claims},
+    tokens::{hs256, secret, token, valid_claims},
 };
-
-pub(crate) fn create_campaign(server: &Server) {
-    Api::new(&server.address)
-        .post("/v1/campaigns", &json!({"id": "summer", "stock": 500}))
-        .expect_status(201);
-}
-
-/// One check of the campaign `summer`. `null` if the list lacks it.
-pub(crate) fn check(server: &Server, name: &str) -> Value {
-    let all = Api::new(&server.address).get_as_admin("/v1/campaigns/summer/checks").expect_status(200);
-    let found = all["checks"].as_array().unwrap().iter().find(|check| check["name"] == name);
-    let Some(check) = found else { return Value::Null };
-    assert!(check["ok"] == true || all["ready"] == false, "{all}");
-    check.clone()
-}
 
 #[test]
 fn the_check_of_claimers_names_the_backend_if_a_customer_with_a_login_cannot_claim() {
@@ -118,36 +104,11 @@ fn events_are_not_good_from_the_first_failure_of_their_target() {
     assert!(events["ok"] == false && events["value"]["failing_seconds"].as_u64() >= Some(1), "{events}");
 }
 
-pub(crate) fn start_with_damaged_log(folder: &std::path::Path) -> Server {
-    let mut server = Server::start_in(folder, &[]);
-    create_campaign(&server);
-    // A start reads the last few KB of the log, and would refuse damage in them.
-    for user in 0..100 {
-        Api::new(&server.address).claim("summer", &format!("u-{user}")).expect_status(201);
-    }
-    assert_eq!(check(&server, "log")["ok"], true);
-    // The stop saves a snapshot at the ledger's position. Without one, the next start would replay the
-    // damaged record.
-    server.wait_for_ledger();
-    assert!(server.stop().success());
-    let segment = folder.join("dibs.claims-0/00000000000000000000.log");
-    // The first record begins after the 61 bytes of the batch's header.
-    File::options().write(true).open(segment).unwrap().write_all_at(b"damage", 70).unwrap();
-    let server = Server::start_in(folder, &[]);
-    server.wait_for_log("the log is damaged");
-    server
-}
-
 #[test]
 fn a_damaged_log_is_not_good() {
     let folder = tempfile::tempdir().unwrap();
     let log = check(&start_with_damaged_log(folder.path()), "log");
     assert!(log["ok"] == false && log["value"]["error"].to_string().contains("restore"), "{log}");
-}
-
-/// Whether a check is good, and whether it warns.
-pub(crate) fn verdict(check: &Value) -> (bool, bool) {
-    (check["ok"].as_bool().expect("the list has the check"), check["warning"] == true)
 }
 
 fn start_with_audience() -> Server {

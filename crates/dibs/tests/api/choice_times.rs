@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{contract::Api, http::Response, server::Server, take_over::wait_for_exact_ledger};
+use crate::support::{contract::Api, http::Response, ledger::wait_for_exact_ledger, server::Server};
 
 fn may(day: u32) -> String {
     format!("2080-05-{day:02}T00:00:00.000Z")

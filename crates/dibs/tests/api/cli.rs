@@ -1,62 +1,24 @@
 //! Tests of the command line: configuration, start, shutdown, and every command that calls the API.
 
-use std::{path::Path, process::Output};
+use std::path::Path;
 
 use rusqlite::Connection as Db;
 use rustix::process::{Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
+    commands::{expect_exit, run_json, stderr, stdout},
     contract::Api,
+    folders::fill_data_folder,
     http::Connection,
     server::{ADMIN_KEY, Server, dibs_command, run_dibs, wait_until},
 };
-
-pub(crate) fn stderr(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stderr).into_owned()
-}
-
-pub(crate) fn stdout(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stdout).into_owned()
-}
-
-/// Checks the exit code of a finished command. Returns its stderr.
-#[track_caller]
-pub(crate) fn expect_exit(output: &Output, code: i32) -> String {
-    let stderr = stderr(output);
-    assert_eq!(output.status.code(), Some(code), "{stderr}{}", stdout(output));
-    assert!(!stderr.contains("panicked"), "{stderr}");
-    stderr
-}
-
-/// Runs a command that must succeed and print JSON. Returns the JSON.
-#[track_caller]
-pub(crate) fn run_json(args: &[&str]) -> Value {
-    let output = run_dibs(args);
-    expect_exit(&output, 0);
-    serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("{e}: {}", stdout(&output)))
-}
 
 /// Waits until the ledger contains this number of coupons, including cancelled ones.
 fn wait_for_coupons(api: &Api<'_>, campaign: &str, coupons: usize) {
     wait_until("every coupon is written", || {
         (api.get(&format!("/v1/campaigns/{campaign}")).expect_status(200)["issued"] == coupons).then_some(())
     });
-}
-
-/// Fills a data directory with campaign `c` and five of its ten coupons, one redeemed and one cancelled.
-/// Returns the wins.
-pub(crate) fn fill_data_folder(folder: &Path) -> Vec<Value> {
-    let mut server = Server::start_in(folder, &["--events", "off"]);
-    let api = Api::new(&server.address);
-    api.post("/v1/campaigns", &json!({"id": "c", "stock": 10})).expect_status(201);
-    let wins: Vec<Value> = (1..=5).map(|i| api.claim("c", &format!("u-{i}")).expect_status(201)).collect();
-    let code = wins[0]["code"].as_str().unwrap();
-    api.post(&format!("/v1/coupons/{code}/redeem"), &json!({"by": "till 7"})).expect_status(200);
-    api.post("/v1/campaigns/c/claims/u-2/cancel", &Value::Null).expect_status(200);
-    server.wait_for_ledger();
-    assert_eq!(server.stop().code(), Some(0));
-    wins
 }
 
 #[test]

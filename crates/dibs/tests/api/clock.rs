@@ -4,7 +4,7 @@ use std::fs;
 
 use jiff::{SignedDuration, Timestamp, tz::TimeZone};
 
-use crate::server::{Server, run_dibs};
+use crate::support::server::{Server, run_dibs};
 
 #[test]
 fn a_start_long_after_the_last_one_needs_the_date_of_today() {

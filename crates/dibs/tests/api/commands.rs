@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use shell::Shell;
 
-use crate::server::dibs_command;
+use crate::support::server::dibs_command;
 
 /// Returns the help for a terminal of this width.
 fn read_help(command: &[&str], flag: &str, columns: usize) -> String {

@@ -5,7 +5,7 @@ use std::{io::Write, thread};
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::expect_undocumented_problem,
     http::Connection,
     server::{Server, allow_all_files, wait_until},
@@ -255,7 +255,7 @@ fn a_connection_of_nginx_with_its_defaults_ends_after_the_response() {
 #[test]
 fn a_claim_gets_the_same_response_with_and_without_hyper() {
     let server = Server::start(&["--allow-origin", "https://shop.example"]);
-    let api = crate::contract::Api::new(&server.address);
+    let api = crate::support::contract::Api::new(&server.address);
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
     api.claim("c", "first").expect_status(201);
     for origin in ["https://shop.example", "https://other.example"] {
@@ -296,7 +296,7 @@ fn the_pause_for_an_erasure_drops_no_request_of_an_active_client() {
                 let mut connection = Connection::open(&server.address);
                 Some(connection.request("POST", "/v1/erasures", &[], br#"{"user":"kim"}"#))
                     .filter(|response| response.status != 503)
-                    .map(|asked| crate::writes::erasure_result(&server, &asked))
+                    .map(|asked| crate::support::ledger::erasure_result(&server, &asked))
                     // The ledger's threads have a low priority, and the server does not pause while they lag.
                     .filter(|erasure| !erasure.to_string().contains("the ledger does not respond"))
             });

@@ -1,7 +1,6 @@
 //! Tests of the console's files and of the operations that it needs.
 
 use std::{
-    io::{Read, Write},
     net::TcpListener,
     sync::{
         Arc,
@@ -11,8 +10,9 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::{Api, Coverage},
+    events::serve_webhooks,
     http::Response,
     server::{ADMIN_KEY, Server, wait_until},
 };
@@ -174,30 +174,6 @@ fn rehearse(server: &Server, api: &Api<'_>) {
     rehearse(50).expect_problem(409, "no_rehearsal_now");
 }
 
-/// Answers every webhook with the current status, until the test ends. 429 asks for a pause of an hour.
-pub(crate) fn serve_webhooks(listener: TcpListener, status: Arc<AtomicU16>) {
-    std::thread::spawn(move || {
-        for stream in listener.incoming() {
-            let mut stream = stream.unwrap();
-            let (mut request, mut part) = (Vec::new(), [0; 4_096]);
-            // The body is one JSON object. The sender may hang up while this machine is busy, and then tries
-            // again.
-            while !request.ends_with(b"}") {
-                match stream.read(&mut part) {
-                    Ok(read @ 1..) => request.extend_from_slice(&part[..read]),
-                    _ => break,
-                }
-            }
-            let status = status.load(Ordering::SeqCst);
-            let pause = if status == 429 { "retry-after: 3600\r\n" } else { "" };
-            let _ = write!(
-                stream,
-                "HTTP/1.1 {status} X\r\n{pause}content-length: 0\r\nconnection: close\r\n\r\n"
-            );
-        }
-    });
-}
-
 /// A webhook refuses events. One is skipped, and the other one is accepted in the end.
 fn refuse_events(coverage: &Coverage) {
     let (folder, listener) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
@@ -263,7 +239,8 @@ fn read_refused_events_without_their_table(coverage: &Coverage) {
 #[test]
 fn the_console_is_served_with_a_strict_policy() {
     let server = Server::start(&[]);
-    let get = |path: &str| crate::http::Connection::open(&server.address).request("GET", path, &[], b"");
+    let get =
+        |path: &str| crate::support::http::Connection::open(&server.address).request("GET", path, &[], b"");
     assert_eq!((get("/console").status, get("/console").header("location")), (308, Some("console/")));
     for page in ["", "live", "person", "campaigns", "attention"] {
         let page = get(&format!("/console/{page}"));

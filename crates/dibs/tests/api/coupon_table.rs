@@ -1,42 +1,16 @@
 //! The shop's own coupon table, in SQLite. The tests of `dibs-ledger` write it in database servers.
 
-use std::{fs, path::Path};
+use std::fs;
 
 use rusqlite::Connection as Db;
 use serde_json::{Value, json};
 
-use crate::{
-    cli::{expect_exit, run_json, stderr, stdout},
+use crate::support::{
+    commands::{erase, expect_exit, run_json, stderr, stdout},
     contract::Api,
-    erase::erase,
+    ledger::{CREATE, SETTINGS, shop},
     server::{Server, dibs_command, run_dibs, wait_until},
 };
-
-const SETTINGS: &str = r#"
-table = "member_coupon"
-key = ["member_id", "policy_id"]
-time_zone = "Asia/Seoul"
-[columns]
-member_id = "user"
-policy_id = "data.policy_id"
-status = { issued = "ISSUED", redeemed = "USED", cancelled = "CANCELLED" }
-issued_at = "claimed_at"
-expires_at = "valid_until"
-"#;
-
-/// Creates the shop's tables in the ledger's file. Returns the path of the settings.
-pub(crate) fn shop(folder: &Path) -> (Db, String) {
-    let db = Db::open(folder.join("ledger.db")).unwrap();
-    db.execute_batch(
-        "CREATE TABLE policy (id INTEGER PRIMARY KEY); INSERT INTO policy VALUES (17); \
-         CREATE TABLE member_coupon (id INTEGER PRIMARY KEY, member_id BIGINT NOT NULL, policy_id BIGINT NOT NULL \
-         REFERENCES policy, status TEXT NOT NULL, issued_at DATETIME NOT NULL, expires_at DATETIME)",
-    )
-    .unwrap();
-    let file = folder.join("table.toml");
-    fs::write(&file, SETTINGS).unwrap();
-    (db, file.to_str().unwrap().to_owned())
-}
 
 fn wait_for_rows(db: &Db, columns: &str, expected: &str) {
     let sql = format!("SELECT group_concat(concat_ws(' ', {columns}), ', ' ORDER BY id) FROM member_coupon");
@@ -132,9 +106,6 @@ fn a_server_does_not_start_with_settings_that_do_not_fit_the_table() {
         assert!(!output.status.success() && stderr(&output).contains(message), "{output:?}");
     }
 }
-
-const CREATE: &str =
-    r#"campaign create c --stock 9 --valid-until 2080-01-01T00:00:00Z --data {"policy_id":17}"#;
 
 /// Claims a coupon of the campaign `c`, and returns its code.
 fn claim(server: &Server, user: u32) -> String {
@@ -362,7 +333,7 @@ fn a_test_clock_never_writes_into_a_table_with_rows_of_others() {
     let ((db, settings), ledger) = (shop(folder.path()), folder.path().join("ledger.db"));
     let args = ["--test-clock", "--coupon-table", &settings, "--ledger", ledger.to_str().unwrap()];
     db.execute_batch("INSERT INTO member_coupon VALUES (1, 4711, 17, 'ISSUED', '2026-07-01', NULL)").unwrap();
-    assert!(crate::test_clock::refused_start(data.path(), &args).contains("has rows"));
+    assert!(crate::support::commands::refused_start(data.path(), &args).contains("has rows"));
     assert_eq!(data.path().read_dir().unwrap().count(), 0);
     db.execute_batch("DELETE FROM member_coupon").unwrap();
     let server = Server::start_in(data.path(), &args);
@@ -378,7 +349,7 @@ fn a_test_clock_never_writes_into_a_table_with_rows_of_others() {
     db.execute_batch("INSERT INTO member_coupon VALUES (9, 7, 17, 'USED', '2026-07-01', NULL)").unwrap();
     let ledger = other.path().join("ledger.db").display().to_string();
     assert!(
-        crate::test_clock::refused_start(data.path(), &[&args[..4], &[&ledger]].concat())
+        crate::support::commands::refused_start(data.path(), &[&args[..4], &[&ledger]].concat())
             .contains("has rows")
     );
     let replay =

@@ -3,12 +3,12 @@
 use rustix::process::{Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::Api,
     http::Connection,
     server::{ADMIN_KEY, Server, allow_all_files, fixture, run_dibs, wait_until},
     target::Target,
-    users::{ed25519, start_with_args, token, valid_claims},
+    tokens::{ed25519, start_with_args, token, valid_claims},
 };
 
 const STATUS: &str = "/v1/campaigns/c/status";

@@ -1,39 +1,13 @@
 //! Tests of `/v1/dead-letters`.
 
-use std::{io::Write, process::Stdio};
-
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
+    commands::run_tool,
     contract::{Api, Coverage},
-    server::{Server, dibs_command, wait_until},
+    events::create_letters,
+    server::{Server, wait_until},
 };
-
-const TIMEOUT: &str = "kafka_dlt-exception-fqcn:java.net.SocketTimeoutException";
-const REFUSED: &str =
-    "kafka_dlt-exception-fqcn:shop.RefusedException,kafka_dlt-exception-message:no balance,shop:7";
-
-/// Runs a Kafka tool with this input. Returns its output.
-pub(crate) fn run_tool(kafka: &str, args: &[&str], input: &str) -> String {
-    let mut command = dibs_command(&[args, &["--bootstrap-server", kafka]].concat());
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
-    let output = child.wait_with_output().unwrap();
-    assert!(output.status.success(), "{args:?}");
-    String::from_utf8(output.stdout).unwrap()
-}
-
-/// Creates the topic `orders` and four dead letters of it.
-pub(crate) fn create_letters(kafka: &str) {
-    for topic in ["orders", "orders-dlt"] {
-        run_tool(kafka, &["topic", "create", "--topic", topic, "--partitions", "1"], "");
-    }
-    let letters = format!(
-        "{TIMEOUT}\tkim\t{{\"n\":1}}\n{REFUSED}\tlee\t{{\"n\":2}}\n{TIMEOUT}\tkim\t{{\"n\":3}}\n{TIMEOUT}\than\tnot JSON\n"
-    );
-    let produce = ["produce", "--topic", "orders-dlt", "--property", "parse.key=true", "--property"];
-    run_tool(kafka, &[&produce[..], &["parse.headers=true"]].concat(), &letters);
-}
 
 /// Calls every operation, also with invalid requests.
 pub(crate) fn check_every_call(coverage: &Coverage) {

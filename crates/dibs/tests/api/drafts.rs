@@ -2,13 +2,13 @@
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::{Api, OPENAPI},
     http::Connection,
     server::{ADMIN_KEY, Server},
 };
 
-fn publish(api: &Api<'_>, id: &str) -> crate::http::Response {
+fn publish(api: &Api<'_>, id: &str) -> crate::support::http::Response {
     api.post(&format!("/v1/campaigns/{id}/publish"), &Value::Null)
 }
 
@@ -134,5 +134,5 @@ fn the_ledger_stays_exact_when_the_id_of_a_deleted_draft_is_used_again() {
     let server = Server::start(&["--admin-key", ADMIN_KEY]);
     let api = Api::new(&server.address);
     check_deletion(&api);
-    assert_eq!(crate::take_over::wait_for_exact_ledger(&api)["campaigns"], 1);
+    assert_eq!(crate::support::ledger::wait_for_exact_ledger(&api)["campaigns"], 1);
 }

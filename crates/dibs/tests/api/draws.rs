@@ -3,25 +3,19 @@
 //! The logs are from August 2023, so that drand's real round 1000 is their seed and no test waits for a
 //! round.
 
-use std::{path::Path, sync::Arc};
-
 use dibs_beacon::signed_seed;
-use dibs_flow::{CLAIMS_TOPIC, OWN_RECORD};
-use dibs_keys::Secret;
-use dibs_log::{DiskStorage, Store, StoreConfig};
 use dibs_model::Beacon;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{
-    cli::{expect_exit, stdout},
+use crate::support::{
+    commands::{expect_exit, stdout},
     contract::{Api, Coverage},
     endpoint::{Endpoint, OWN_BEACON, OWN_ROUND, Tls},
+    folders::{OPENING, append, write_log},
     server::{Server, run_dibs, wait_until},
 };
 
-/// 21 seconds before round 1000, in ms.
-const OPENING: i64 = 1_692_806_343_000;
 const SIGNATURE: &str =
     "b44679b9a59af2ec876b1a6b1ad52ea9b1615fc3982b19576350f93447cb1125e342b73a8dd2bacbe47e4b6b63ed5e39";
 const RANDOMNESS: &str = "fe290beca10872ef2fb164d2aa4442de4566183ec51c56ff3cd603d930e54fdd";
@@ -29,34 +23,6 @@ const RANDOMNESS: &str = "fe290beca10872ef2fb164d2aa4442de4566183ec51c56ff3cd603
 const OTHER_ROUND: &str =
     "b75c69d0b72a5d906e854e808ba7e2accb1542ac355ae486d591aa9d43765482e26cd02df835d3546d23c4b13e0dfc92";
 const USERS: [&str; 5] = ["ann", "bob", "cho", "dan", "eve"];
-
-/// Appends commands at this time.
-fn append(folder: &Path, time: i64, records: &[(&str, Value)]) {
-    let store = Store::open(Arc::new(DiskStorage::new(folder).unwrap()), StoreConfig::default()).unwrap();
-    if store.partition(CLAIMS_TOPIC, 0).is_none() {
-        store.create_topic(CLAIMS_TOPIC, 1).unwrap();
-    }
-    let log = store.partition(CLAIMS_TOPIC, 0).unwrap();
-    for (key, value) in records {
-        log.append_with(Some(key.as_bytes()), Some(value.to_string().as_bytes()), &[OWN_RECORD]).unwrap();
-    }
-    log.commit(time).unwrap();
-    store.close().unwrap();
-}
-
-/// Writes a data directory with campaigns in which these users have pressed. Each has 2 coupons and a draw,
-/// unless its settings differ.
-pub(crate) fn write_log(folder: &Path, campaigns: &[(&str, Value)], users: &[impl AsRef<str>]) {
-    let mut records = Vec::new();
-    for (id, settings) in campaigns {
-        let mut create = json!({"type": "create", "rules": 5, "title": id, "stock": 2, "opens_at": OPENING, "draw_seconds": 10});
-        create.as_object_mut().unwrap().extend(settings.as_object().unwrap().clone());
-        records.push((*id, create));
-        records.extend(users.iter().map(|user| (*id, json!({"type": "claim", "user": user.as_ref()}))));
-    }
-    append(folder, OPENING, &records);
-    std::fs::write(folder.join("secret.key"), Secret::new([7; 32]).to_hex()).unwrap();
-}
 
 fn folder_with(campaigns: &[(&str, Value)]) -> TempDir {
     let folder = tempfile::tempdir().unwrap();

@@ -1,19 +1,14 @@
 //! `dibs erase` on the files of a real server.
 
-use std::{
-    fs,
-    io::Write,
-    path::{Path, PathBuf},
-    process::{Output, Stdio},
-};
+use std::{fs, path::PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::{
-    backup::{check, wait_for_copy},
-    cli::stdout,
+use crate::support::{
+    commands::{erase, expect, produce},
     contract::Api,
     events::read_events,
+    folders::{check_copy, wait_for_copy},
     server::{ADMIN_KEY, Server, dibs_command, files_with, run_dibs, wait_until},
 };
 
@@ -24,18 +19,6 @@ const SAGAS: &str = r#"
 start = { topic = "dibs.coupons", type = "issued" }
 step = [{ name = "charge", command = "payments.commands", timeout = "1h" }]
 "#;
-
-#[track_caller]
-pub(crate) fn erase(folder: &Path, args: &[&str], code: i32) -> String {
-    expect(&run_dibs(&[&["erase", "--data", folder.to_str().unwrap()], args].concat()), code)
-}
-
-#[track_caller]
-fn expect(output: &Output, code: i32) -> String {
-    let text = format!("{}{}", stdout(output), String::from_utf8_lossy(&output.stderr));
-    assert_eq!(output.status.code(), Some(code), "{text}");
-    text
-}
 
 /// A stopped server whose events are in the outbox. `GONE` has won in a closed campaign, `STAYS` in an open
 /// one.
@@ -130,7 +113,7 @@ fn an_interrupted_erasure_locks_the_folder_until_it_is_finished() {
 fn a_draw_can_be_checked_after_its_users_are_erased() {
     let folder = tempfile::tempdir().unwrap();
     let users: Vec<_> = (0..10).map(|n| format!("{n}{GONE}")).collect();
-    crate::draws::write_log(folder.path(), &[("d", json!({"rules": 4}))], &users);
+    crate::support::folders::write_log(folder.path(), &[("d", json!({"rules": 4}))], &users);
     let mut server = Server::start_in(folder.path(), &[]);
     let api = Api::new(&server.address);
     api.post("/v1/campaigns/d/draw", &json!({"seed": "0123456789abcdef"})).expect_status(200);
@@ -247,7 +230,7 @@ fn a_copy_that_follows_loses_the_erased_user_too() {
     follower.kill().unwrap();
     follower.wait().unwrap();
     assert_eq!(files_with(copy.path(), GONE), [] as [PathBuf; 0]);
-    check(copy.path(), &[STAYS.into()]);
+    check_copy(copy.path(), &[STAYS.into()]);
 }
 
 #[test]
@@ -261,14 +244,6 @@ fn a_user_inside_a_text_of_a_saga_is_reported() {
     assert!(erase(server.folder(), &["--user", "20261225"], 1).contains("dibs.sagas"));
     erase(server.folder(), &["--user", GONE], 0);
     wait_until("the sagas run again", || (start().status == 200).then_some(()));
-}
-
-/// Writes lines with a key, a tab and a value to a topic of the server.
-pub(crate) fn produce(kafka: &str, topic: &str, lines: &str) {
-    let args = ["produce", "--topic", topic, "--property", "parse.key=true", "--bootstrap-server", kafka];
-    let mut child = dibs_command(&args).stdin(Stdio::piped()).spawn().unwrap();
-    child.stdin.take().unwrap().write_all(lines.as_bytes()).unwrap();
-    expect(&child.wait_with_output().unwrap(), 0);
 }
 
 /// Sends every command that has a request key. Each key, and each `by`, contains `GONE`.

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::{
+use crate::support::{
     contract::Api,
     http::Connection,
     server::{ADMIN_KEY, Server, wait_until},

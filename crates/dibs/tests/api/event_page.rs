@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::{
+use crate::support::{
     contract::{Api, Coverage},
     http::{Connection, Response},
     server::{ADMIN_KEY, Server, run_dibs, wait_until},

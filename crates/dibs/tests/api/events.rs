@@ -10,9 +10,10 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::{
-    cli::{expect_exit, stdout},
+use crate::support::{
+    commands::{expect_exit, stdout},
     contract::{Api, OPENAPI, validate},
+    events::{header, read_events},
     server::{Server, dibs_command, run_dibs, wait_until},
 };
 
@@ -29,24 +30,6 @@ static SCHEMAS: LazyLock<[Value; 2]> = LazyLock::new(|| {
         schema
     })
 });
-
-/// Reads the first events of `dibs.coupons`. Waits until they and their topic exist.
-pub(crate) fn read_events(kafka: &str, count: usize) -> Vec<Value> {
-    let max = count.to_string();
-    let args =
-        ["consume", "--bootstrap-server", kafka, "--topic", "dibs.coupons", "--from-beginning", "--json"];
-    wait_until("all events", || {
-        let output = run_dibs(&[&args[..], &["--timeout-ms", "1000", "--max-messages", &max]].concat());
-        let events: Vec<Value> =
-            stdout(&output).lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-        (events.len() == count).then_some(events)
-    })
-}
-
-pub(crate) fn header<'a>(record: &'a Value, name: &str) -> &'a str {
-    let headers = record["headers"].as_array().unwrap();
-    headers.iter().find(|header| header[0] == name).unwrap()[1].as_str().unwrap()
-}
 
 #[test]
 fn every_change_of_coupons_and_campaigns_is_an_event() {

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::{Api, OPENAPI},
     http::Connection,
     server::{ADMIN_KEY, Server},

@@ -3,16 +3,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{contract::Api, http::Response, server::Server, take_over::wait_for_exact_ledger};
-
-pub(crate) fn grant(api: &Api<'_>, campaign: &str, user: &str, more: &Value) -> Response {
-    let mut body = json!({"user": user, "grant_reason": "complaint"});
-    body.as_object_mut().unwrap().extend(more.as_object().cloned().unwrap_or_default());
-    let path = format!("/v1/campaigns/{campaign}/grants");
-    let [dry_run, real] = ["?dry_run=true", ""].map(|query| api.post(&format!("{path}{query}"), &body));
-    assert_eq!(dry_run.status, real.status, "{}", dry_run.text());
-    real
-}
+use crate::support::{contract::Api, ledger::wait_for_exact_ledger, server::Server, staff::grant};
 
 /// Causes each rejection of a grant.
 pub(crate) fn check_rejections(api: &Api<'_>) {

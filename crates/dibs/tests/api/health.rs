@@ -8,7 +8,7 @@ use std::{
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
-use crate::{
+use crate::support::{
     checks::{check, create_campaign, verdict},
     intake::{KAFKA, Shop},
     producer::{Producer, message},

@@ -7,34 +7,18 @@ use std::{
     sync::Arc,
 };
 
-use rustls::{
-    ClientConfig, ClientConnection, HandshakeKind, RootCertStore, StreamOwned,
-    pki_types::{CertificateDer, pem::PemObject},
-};
+use rustls::{ClientConfig, ClientConnection, HandshakeKind, StreamOwned};
 use serde_json::{Value, json};
 
-use crate::endpoint::provider;
-use crate::{
+use crate::support::{
     checks::check,
     contract::Api,
     endpoint::certificate,
     http::{Connection, TIMEOUT},
-    offers::put_page,
+    https::{browser, start},
     server::{Server, dibs_command, fixture, run_dibs, wait_until},
+    staff::put_page,
 };
-
-pub(crate) fn start(args: &[&str]) -> Server {
-    let (chain, key) = (certificate("localhost.pem"), certificate("localhost.key.pem"));
-    Server::start(&[&["--tls-cert", &chain, "--tls-key", &key], args].concat())
-}
-
-pub(crate) fn browser() -> Arc<ClientConfig> {
-    let mut roots = RootCertStore::empty();
-    roots.add(CertificateDer::from_pem_file(certificate("ca.pem")).unwrap()).unwrap();
-    let builder =
-        ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions().unwrap();
-    builder.with_root_certificates(roots).with_no_client_auth().into()
-}
 
 /// Returns the whole response, and the kind of the handshake.
 fn get(browser: &Arc<ClientConfig>, address: &str, path: &str) -> io::Result<(String, HandshakeKind)> {

@@ -2,72 +2,14 @@
 
 use serde_json::{Value, json};
 
-use crate::{
-    cli::{stderr, stdout},
+use crate::support::{
+    commands::{run_tool, stderr, stdout},
     contract::Api,
-    dead_letters::run_tool,
-    offers::put_page,
-    producer::{Message, Producer, message},
+    intake::{KAFKA, Shop},
+    producer::{Message, message},
     server::{Server, run_dibs, wait_until},
+    staff::put_page,
 };
-
-pub(crate) const KAFKA: [&str; 2] = ["--kafka-listen", "127.0.0.1:0"];
-
-/// A server, and a producer that writes to it.
-pub(crate) struct Shop {
-    pub(crate) server: Server,
-    pub(crate) api: Api<'static>,
-    pub(crate) producer: Producer,
-    kafka: String,
-}
-
-impl Shop {
-    pub(crate) fn start() -> Shop {
-        Shop::on(Server::start(&KAFKA))
-    }
-
-    pub(crate) fn on(mut server: Server) -> Shop {
-        let kafka = server.kafka_address();
-        Shop { api: Api::new(&server.address), producer: Producer::connect(&kafka), kafka, server }
-    }
-
-    /// Creates a campaign with 100 coupons on the topic `requests`, unless the settings say otherwise.
-    pub(crate) fn create(&self, id: &str, settings: &Value) {
-        let mut campaign = json!({"id": id, "stock": 100, "intake_topic": "requests"});
-        campaign.as_object_mut().unwrap().extend(settings.as_object().unwrap().clone());
-        self.api.post("/v1/campaigns", &campaign).expect_status(201);
-    }
-
-    /// Waits until the campaign has read its topic to the end. Returns its intake status.
-    pub(crate) fn drain(&self, id: &str) -> Value {
-        wait_until("the topic is read", || {
-            let status = self.api.get(&format!("/v1/campaigns/{id}")).json()["intake"].take();
-            (status["lag"] == 0).then_some(status)
-        })
-    }
-
-    pub(crate) fn check(&self, id: &str) -> Value {
-        let checks = self.api.get(&format!("/v1/campaigns/{id}/checks")).expect_status(200);
-        let check =
-            checks["checks"].as_array().unwrap().iter().find(|check| check["name"] == "intake").unwrap();
-        assert!(check["ok"] == true || checks["ready"] == false);
-        check.clone()
-    }
-
-    pub(crate) fn winners(&self, id: &str) -> Vec<String> {
-        let page = self.api.get(&format!("/v1/campaigns/{id}/coupons?limit=1000")).expect_status(200);
-        page["coupons"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|coupon| coupon["user"].as_str().unwrap().into())
-            .collect()
-    }
-
-    fn change(&self, id: &str, settings: &Value, status: u16) -> Value {
-        self.api.post(&format!("/v1/campaigns/{id}/change"), settings).expect_status(status)
-    }
-}
 
 fn counts(status: &Value) -> [u64; 4] {
     ["read", "accepted", "skipped", "dead_lettered"].map(|name| status[name].as_u64().unwrap())
@@ -411,7 +353,7 @@ fn the_metrics_have_the_delay_from_a_record_to_its_verdict() {
 
 #[test]
 fn a_campaign_that_only_a_backend_feeds_has_no_checks_of_its_page() {
-    let server = crate::users::start_with_args(&["--backend-only"]);
+    let server = crate::support::tokens::start_with_args(&["--backend-only"]);
     let api = Api::new(&server.address);
     for campaign in
         [json!({"id": "fed", "stock": 1, "intake_topic": "requests"}), json!({"id": "plain", "stock": 1})]

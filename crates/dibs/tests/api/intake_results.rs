@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     intake::{KAFKA, Shop},
     producer::message,
     server::{Server, wait_until},

@@ -3,9 +3,10 @@
 //!
 //! A model wrote and labelled these samples. `interop/spring-intake` runs a real producer.
 
+use Outcome::{Invalid, Skipped, Wins};
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     intake::Shop,
     producer::{Message, message},
 };
@@ -17,8 +18,6 @@ enum Outcome {
     /// A part of `last_error`.
     Invalid(&'static str),
 }
-
-use Outcome::{Invalid, Skipped, Wins};
 
 fn declared(filter: &str, user_field: &str) -> Value {
     json!({"intake_filter": filter, "intake_user_field": user_field})

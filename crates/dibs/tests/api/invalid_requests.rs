@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::{Api, expect_undocumented_problem},
     http::Connection,
     server::{ADMIN_KEY, Server},

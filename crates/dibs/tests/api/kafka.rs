@@ -3,7 +3,6 @@
 //! Each test starts its own `dibs broker`. With `DIBS_TEST_BOOTSTRAP=HOST:PORT`, all tests use that broker
 //! instead, for example Apache Kafka (`interop/apache-kafka start DIR`).
 
-mod broker;
 mod consume;
 mod dead_letters;
 mod errors;

@@ -2,15 +2,14 @@
 
 use serde_json::{Value, json};
 
-use crate::{
-    cli::{expect_exit, run_json},
+use crate::support::{
+    commands::{back_up, erase, expect_exit, produce, run_json},
     contract::Api,
-    erase::{erase, produce},
     events::read_events,
     http::Response,
+    ledger::wait_for_exact_ledger,
     server::{Server, files_with, fixture, run_dibs, wait_until},
-    take_over::{back_up, wait_for_exact_ledger},
-    users::{hs256, signed, start_with_args, valid_claims},
+    tokens::{hs256, signed, start_with_args, valid_claims},
 };
 
 fn in_seconds(seconds: i64) -> String {

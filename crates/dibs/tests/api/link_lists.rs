@@ -4,7 +4,7 @@ use data_encoding::BASE64;
 use dibs_sheets::{Cell, CodeFileOptions, CustomerList, NumberFormat, Workbook};
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::Api,
     links::{call, sheet, start},
 };

@@ -7,36 +7,19 @@ use data_encoding::{BASE64, BASE64URL_NOPAD};
 use dibs_routes::route_table;
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     checks::{check, verdict},
-    cli::stderr,
+    commands::{back_up, stderr},
     contract::{Api, Coverage},
     http::{Connection, Response},
-    offers::put_page,
+    links::{call, link, sheet, start},
     server::{ADMIN_KEY, Server, fixture, run_dibs, wait_until},
-    take_over::back_up,
-    users::{hs256, token, valid_claims},
+    staff::put_page,
+    tokens::{hs256, token, valid_claims},
 };
-
-pub(crate) fn start(args: &[&str]) -> Server {
-    Server::start(&[args, &["--admin-key", ADMIN_KEY, "--test-clock"]].concat())
-}
-
-pub(crate) fn link(api: &Api<'_>, campaign: &str, user: &str) -> String {
-    let made = api.post(&format!("/v1/campaigns/{campaign}/links"), &json!({"link_users": [user]}));
-    made.expect_status(200)["links"][0]["token"].as_str().unwrap().into()
-}
-
-pub(crate) fn call(api: &Api<'_>, token: &str, method: &str, path: &str) -> Response {
-    api.call(method, path, &[("authorization", &format!("Bearer {token}"))], b"")
-}
 
 fn press(api: &Api<'_>, token: &str) -> Response {
     call(api, token, "POST", "/v1/campaigns/c/claims")
-}
-
-pub(crate) fn sheet(api: &Api<'_>, path: &str, file: &[u8]) -> Response {
-    api.call("POST", path, &[("authorization", &format!("Bearer {ADMIN_KEY}"))], file)
 }
 
 /// Waits for the latest entry of a user's presses to have this verdict.
@@ -220,8 +203,8 @@ fn support_finds_and_erases_the_holder_of_links_in_any_spelling() {
     });
     let found = api.get_as_admin("/v1/people?find=01011112222").expect_status(200);
     assert_eq!([0, 1].map(|index| &found["campaigns"][index]["has_place"]), [true, true]);
-    crate::erase::erase(server.folder(), &["--user", "01011112222"], 0);
-    assert!(crate::server::files_with(server.folder(), "1111-2222").is_empty());
+    crate::support::commands::erase(server.folder(), &["--user", "01011112222"], 0);
+    assert!(crate::support::server::files_with(server.folder(), "1111-2222").is_empty());
     for token in tokens {
         let refusal =
             wait_until("the pause ends", || Some(press(&api, &token)).filter(|answer| answer.status != 503));
@@ -230,7 +213,7 @@ fn support_finds_and_erases_the_holder_of_links_in_any_spelling() {
     press(&api, &link(&api, "c", "010-3333-4444")).expect_status(201);
     recorded(&api, "010-3333-4444", "won");
     assert!(
-        crate::server::files_with(server.folder(), "1111-2222").is_empty(),
+        crate::support::server::files_with(server.folder(), "1111-2222").is_empty(),
         "a refusal has stored the id again"
     );
 }
@@ -243,10 +226,10 @@ fn an_erasure_without_a_server_is_refused_where_a_link_would_stay() {
     press(&api, &link(&api, "c", "010-1111-2222")).expect_status(201);
     server.stop();
     for spelling in ["01011112222", "010-1111-2222"] {
-        crate::erase::erase(server.folder(), &["--user", spelling], 3);
-        crate::erase::erase(server.folder(), &["--user", spelling, "--dry-run"], 3);
+        crate::support::commands::erase(server.folder(), &["--user", spelling], 3);
+        crate::support::commands::erase(server.folder(), &["--user", spelling, "--dry-run"], 3);
     }
-    assert!(!crate::server::files_with(server.folder(), "1111-2222").is_empty());
+    assert!(!crate::support::server::files_with(server.folder(), "1111-2222").is_empty());
 }
 
 #[test]
@@ -290,7 +273,7 @@ fn an_erasure_ends_a_link_that_a_restore_has_lost() {
     second.wait_for_ledger();
     api.post("/v1/campaigns/c/resume", &json!({"missing_wins": 0})).expect_status(200);
     api.advance(0);
-    crate::erase::erase(second.folder(), &["--user", "lee"], 0);
+    crate::support::commands::erase(second.folder(), &["--user", "lee"], 0);
     let refusal =
         wait_until("the pause ends", || Some(press(&api, &token)).filter(|answer| answer.status != 503));
     assert_eq!(refusal.json()["refused_token"], "link_withdrawn");

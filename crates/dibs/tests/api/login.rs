@@ -7,11 +7,11 @@ use dibs_flow::{CLAIMS_TOPIC, now};
 use dibs_log::{DiskStorage, Store, StoreConfig};
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::{Api, Coverage, OPENAPI},
     endpoint::{Endpoint, Tls},
     server::{ADMIN_KEY, Server, fixture, wait_until},
-    users::{claim, ed25519, hs256, read, rsa, secret, signed, start_with_args, token, valid_claims},
+    tokens::{claim, ed25519, hs256, read, rsa, secret, signed, start_with_args, token, valid_claims},
 };
 
 const DOWN: (&str, &str) = ("500 Internal Server Error", "");

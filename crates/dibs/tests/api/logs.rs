@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::{
-    cli::expect_exit,
+use crate::support::{
+    commands::expect_exit,
     contract::Api,
-    coupon_table::shop,
+    ledger::shop,
     server::{Server, run_dibs},
 };
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::{contract::Api, server::Server};
+use crate::support::{contract::Api, server::Server};
 
 const EXPIRIES: [&str; 4] = ["valid_days", "valid_until", "choice_times", "valid_for_round"];
 

@@ -2,11 +2,12 @@
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     checks::{check, create_campaign},
+    commands::back_up,
     contract::Api,
+    ledger::wait_for_exact_ledger,
     server::{Server, run_dibs},
-    take_over::{back_up, wait_for_exact_ledger},
 };
 
 #[test]

@@ -1,6 +1,6 @@
 //! Tests of the HTTP API and the command line. They run the real binary on real files.
 //!
-//! Every response is validated with `openapi.json` of `dibs-http` ([`contract`]). The test in [`scenario`]
+//! Every response is validated with `openapi.json` of `dibs-http` ([`support::contract`]). The test in [`scenario`]
 //! fails if a documented response never occurs.
 
 #![allow(missing_docs, reason = "tests need no documentation for users")]
@@ -21,15 +21,11 @@ mod clock;
 mod commands;
 mod connections;
 mod console;
-mod contract;
-#[expect(dead_code, reason = "shared with the tests of nodes")]
-mod coupon_history;
 mod coupon_table;
 mod crowd;
 mod dead_letters;
 mod drafts;
 mod draws;
-mod endpoint;
 mod erase;
 mod event_metrics;
 mod event_page;
@@ -38,7 +34,6 @@ mod gateway;
 mod generated_clients;
 mod grants;
 mod health;
-mod http;
 mod https;
 mod intake;
 mod intake_results;
@@ -57,6 +52,7 @@ mod memory;
 mod newer_records;
 mod offers;
 mod old_campaigns;
+mod openapi;
 mod operate;
 // It reads the states of threads in /proc.
 #[cfg(target_os = "linux")]
@@ -71,11 +67,9 @@ mod partner_codes;
 mod payments;
 mod plans;
 mod presses;
-mod producer;
 mod protections;
 mod quantities;
 mod real_events;
-mod released_answers;
 mod releases;
 mod replanning;
 mod results;
@@ -86,14 +80,12 @@ mod sagas;
 mod scenario;
 mod scripts;
 mod secrets;
-mod server;
 mod sessions;
 mod settings;
 mod shop_checkout;
 mod staff_views;
 mod strict;
 mod take_over;
-mod target;
 mod terminal;
 mod test_clock;
 mod test_database;
@@ -102,3 +94,6 @@ mod users;
 mod valid_coupons;
 mod variables;
 mod writes;
+
+#[path = "../support/mod.rs"]
+mod support;

@@ -4,8 +4,8 @@ use std::{fs, net::TcpListener};
 
 use serde_json::json;
 
-use crate::{
-    cli::expect_exit,
+use crate::support::{
+    commands::expect_exit,
     contract::Api,
     server::{ADMIN_KEY, Server, dibs_command, run_dibs},
 };

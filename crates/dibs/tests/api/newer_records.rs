@@ -5,10 +5,9 @@ use dibs_model::{RECORD_RULES, RULES};
 use rusqlite::Connection as Db;
 use serde_json::json;
 
-use crate::{
-    cli::{expect_exit, stdout},
+use crate::support::{
+    commands::{expect_exit, run_tool, stdout},
     contract::Api,
-    dead_letters::run_tool,
     producer::{Message, Producer, message},
     server::{Server, run_dibs, wait_until},
 };

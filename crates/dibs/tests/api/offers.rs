@@ -2,25 +2,12 @@
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::Api,
     http::{Connection, Response},
     server::{ADMIN_KEY, Server, run_dibs},
+    staff::{PNG, add_picture, put_page, send},
 };
-
-const PNG: &[u8] = b"\x89PNG\r\n\x1a\n kim";
-
-fn send(api: &Api<'_>, method: &str, path: &str, body: &[u8]) -> Response {
-    api.call(method, path, &[("authorization", &format!("Bearer {ADMIN_KEY}"))], body)
-}
-
-pub(crate) fn put_page(api: &Api<'_>, id: &str, page: &Value) -> Response {
-    send(api, "PUT", &format!("/v1/campaigns/{id}/page"), page.to_string().as_bytes())
-}
-
-pub(crate) fn add_picture(api: &Api<'_>) -> String {
-    send(api, "POST", "/v1/pictures", PNG).expect_status(201)["id"].as_str().unwrap().to_owned()
-}
 
 fn get_file(server: &Server, path: &str) -> Response {
     Connection::open(&server.address).request("GET", path, &[], b"")

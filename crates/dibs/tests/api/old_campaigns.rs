@@ -7,8 +7,8 @@ use dibs_keys::Secret;
 use dibs_log::{DiskStorage, Store, StoreConfig};
 use serde_json::{Value, json};
 
-use crate::{
-    cli::stdout,
+use crate::support::{
+    commands::stdout,
     contract::Api,
     server::{Server, run_dibs},
 };

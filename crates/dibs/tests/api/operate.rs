@@ -6,7 +6,7 @@ use rusqlite::Connection as Db;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
-use crate::{
+use crate::support::{
     contract::Api,
     server::{ADMIN_KEY, Server, dibs_command, run_dibs, wait_until},
 };

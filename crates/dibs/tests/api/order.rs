@@ -9,7 +9,7 @@ use std::{
 use rustix::process::{Signal, kill_process};
 use rustls::{ClientConnection, StreamOwned};
 
-use crate::{
+use crate::support::{
     http::{Connection, connect},
     https,
     server::{Server, allow_all_files, wait_until},

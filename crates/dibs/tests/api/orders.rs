@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::Api,
     events::read_events,
     server::{ADMIN_KEY, Server},

@@ -2,8 +2,8 @@
 
 use std::process::Output;
 
-use crate::{
-    cli::expect_exit,
+use crate::support::{
+    commands::expect_exit,
     endpoint::{Endpoint, Tls, certificate},
     server::dibs_command,
 };

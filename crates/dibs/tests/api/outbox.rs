@@ -1,6 +1,6 @@
 //! `dibs relay` with the outbox of another service.
 
-use crate::server::{Server, dibs_command, run_dibs};
+use crate::support::server::{Server, dibs_command, run_dibs};
 
 #[test]
 fn the_key_and_the_headers_of_a_row_reach_the_record() {

@@ -6,7 +6,7 @@ use dibs_coupon::receipt::{ReceiptSigner, SignedWin};
 use dibs_keys::Secret;
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::{Api, Coverage},
     http::{Connection, Response},
     server::{ADMIN_KEY, Server, limit_file_size, wait_until},

@@ -2,13 +2,13 @@
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     checks::check,
     contract::{Api, Coverage},
     events::{header, read_events},
+    ledger::wait_for_exact_ledger,
     server::{ADMIN_KEY, Server, fixture, run_dibs, wait_until},
-    take_over::wait_for_exact_ledger,
-    users::{hs256, token, valid_claims},
+    tokens::{hs256, token, valid_claims},
 };
 
 fn set_pace(api: &Api<'_>, pace: Option<u32>) {
@@ -94,8 +94,13 @@ fn the_checks_ask_for_tokens_that_outlast_the_wait() {
     for (seconds, warns) in [(3_600, true), (7_200, false)] {
         let mut claims = valid_claims("kim");
         claims["exp"] = (jiff::Timestamp::now().as_second() + seconds).into();
-        crate::links::call(&api, &token("HS256", &claims, &hs256()), "GET", "/v1/campaigns/summer/claims/me")
-            .expect_status(404);
+        crate::support::links::call(
+            &api,
+            &token("HS256", &claims, &hs256()),
+            "GET",
+            "/v1/campaigns/summer/claims/me",
+        )
+        .expect_status(404);
         assert_eq!(!check(&server, "token_lifetime").is_null(), warns, "{seconds} s");
     }
 }

@@ -3,7 +3,7 @@
 
 use serde_json::json;
 
-use crate::{
+use crate::support::{
     contract::{Api, Coverage, OPENAPI},
     http::Connection,
     server::{ADMIN_KEY, Server},

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::Api,
     http::Response,
     server::{Server, run_dibs},
@@ -166,7 +166,7 @@ fn the_checks_ask_for_a_code_in_place_of_that_of_a_cancelled_coupon() {
     let server = Server::start(&[]);
     let api = Api::new(&server.address);
     let found = || {
-        let check = crate::checks::check(&server, "codes");
+        let check = crate::support::checks::check(&server, "codes");
         json!([check["ok"], check["value"]["missing_codes"]])
     };
     create(&api, "summer", &json!({}));

@@ -5,7 +5,7 @@ use std::fs;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use crate::{contract::Api, http::Response, server::Server, take_over::wait_for_exact_ledger};
+use crate::support::{contract::Api, http::Response, ledger::wait_for_exact_ledger, server::Server};
 
 fn act(api: &Api<'_>, user: &str, action: &str) -> Response {
     api.post(&format!("/v1/campaigns/c/claims/{user}/{action}"), &Value::Null)

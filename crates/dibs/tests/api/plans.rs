@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{contract::Api, server::Server};
+use crate::support::{contract::Api, server::Server};
 
 /// Marketing moves the date. After the first win, the conditions stay.
 pub(crate) fn change_plans(api: &Api<'_>) {

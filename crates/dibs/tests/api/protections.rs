@@ -4,10 +4,10 @@ use std::{fs, path::PathBuf};
 
 use serde_json::json;
 
-use crate::{
+use crate::support::{
     checks::{check, create_campaign, verdict},
-    cli::stdout,
-    coupon_table::shop,
+    commands::stdout,
+    ledger::shop,
     server::{ADMIN_KEY, Server, files_with, fixture, run_dibs, wait_until},
 };
 

@@ -6,7 +6,7 @@ mod setting;
 
 use serde_json::{Value, json};
 
-use crate::{contract::Api, http::Response, server::Server};
+use crate::support::{contract::Api, http::Response, server::Server};
 
 /// The campaign `e`, on a server whose clock is in March 2060.
 struct Event {

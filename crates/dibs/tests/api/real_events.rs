@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fs, path::Path, sync::Barrier};
 
 use serde_json::{Value, json};
 
-use crate::{contract::Api, server::Server, take_over::wait_for_exact_ledger};
+use crate::support::{contract::Api, ledger::wait_for_exact_ledger, server::Server};
 
 /// Lets the users press, each with all tabs at the same moment. Returns the units that each user has won.
 fn press_at_once(

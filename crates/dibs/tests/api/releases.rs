@@ -9,8 +9,8 @@ use std::{
 use rustix::process::{Signal, kill_process};
 use serde_json::Value;
 
-use crate::{
-    erase::erase,
+use crate::support::{
+    commands::erase,
     http::Connection,
     released_answers::{contains, expect_answers},
     server::{ADMIN_KEY, Server, dibs_command, files_with, run_dibs, wait_until},

@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::{Api, Coverage},
     http::Connection,
-    offers::{add_picture, put_page},
     server::{ADMIN_KEY, Server, wait_until},
+    staff::{add_picture, put_page},
 };
 
 fn fields(object: &Value, names: &str) -> Value {

@@ -4,7 +4,7 @@ use std::{io::Write, process::Stdio};
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::{Api, Coverage},
     server::{ADMIN_KEY, Server, dibs_command, run_dibs, wait_until},
 };

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::{Api, Coverage, OPENAPI},
     http::{Connection, Response},
     server::{ADMIN_KEY, Server, dibs_command, fixture, run_dibs, wait_until},

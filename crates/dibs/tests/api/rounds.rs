@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{contract::Api, server::Server};
+use crate::support::{contract::Api, server::Server};
 
 #[test]
 fn a_campaign_tells_the_number_and_the_end_of_its_rounds() {

@@ -2,15 +2,14 @@
 
 mod accounts;
 mod queues;
-pub(crate) mod shop;
 mod starts;
 
 use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
-use crate::{
-    cli::expect_exit,
+use crate::support::{
+    commands::expect_exit,
     contract::{Api, Coverage},
     producer::{Producer, message},
     server::{ADMIN_KEY, Server, run_dibs, wait_until},
@@ -118,7 +117,7 @@ fn the_coupon_of_a_failed_saga_goes_to_the_next_user_unless_it_was_replaced() {
         saga(&["list"]).split_whitespace().find(|word| word.ends_with("-00000002")).map(str::to_owned)
     });
     let transfer = json!({"grant_reason": "transfer", "replaces_rank": 2});
-    crate::grants::grant(&api, "summer", "third", &transfer).expect_status(200);
+    crate::support::staff::grant(&api, "summer", "third", &transfer).expect_status(200);
     api.post("/v1/sagas", &json!({"action": "compensate", "id": id})).expect_status(200);
     wait_until("the replaced coupon is refused", || {
         saga(&["show", &id]).contains("replaced by rank 3").then_some(())

@@ -7,11 +7,13 @@ use serde_json::{Value, json};
 use crate::{
     apply, checkout,
     console::call_console_operations,
-    contract::{Api, Coverage, OPENAPI},
-    dead_letters, drafts, draws, event_page,
-    http::Connection,
-    limits, offers, overload, pages, plans, presses, results, retries, roles, sagas,
-    server::{ADMIN_KEY, Server, run_dibs, wait_until},
+    dead_letters, drafts, draws, event_page, limits, offers, overload, pages, plans, presses, results,
+    retries, roles, sagas,
+    support::{
+        contract::{Api, Coverage, OPENAPI},
+        http::Connection,
+        server::{ADMIN_KEY, Server, run_dibs, wait_until},
+    },
     take_over, test_clock, writes,
 };
 
@@ -567,7 +569,7 @@ fn watch_a_campaign(api: &Api<'_>) {
         wait_until("a progress event", || {
             let line = stream.read_line().expect("the stream stays open");
             let data: Value = serde_json::from_str(line.strip_prefix("data: ")?).unwrap();
-            crate::contract::validate(campaign, &data, "").unwrap();
+            crate::support::contract::validate(campaign, &data, "").unwrap();
             (data["won"] == won).then_some(())
         });
     };

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::Api,
     server::{Server, run_dibs},
 };

@@ -8,11 +8,11 @@ use std::{
 
 use serde_json::json;
 
-use crate::{
-    cli::expect_exit,
+use crate::support::{
+    commands::expect_exit,
     contract::Api,
     server::{ADMIN_KEY, Server, dibs_command, fixture},
-    users,
+    tokens,
 };
 
 /// Used for every secret in these tests. No output may contain it.
@@ -215,8 +215,9 @@ fn a_secret_comes_from_its_variable_or_from_a_file() {
 
     let api = Api::new(&server.address);
     api.call("POST", "/v1/campaigns/c/claims", &[], br#"{"user":"ann"}"#).expect_status(401);
-    let claims = json!({"sub": "ann", "exp": users::valid_claims("ann")["exp"]});
-    users::claim(&api, &users::token("HS256", &claims, &users::secret(hmac.as_bytes()))).expect_status(201);
+    let claims = json!({"sub": "ann", "exp": tokens::valid_claims("ann")["exp"]});
+    tokens::claim(&api, &tokens::token("HS256", &claims, &tokens::secret(hmac.as_bytes())))
+        .expect_status(201);
 }
 
 #[test]
@@ -265,7 +266,7 @@ fn no_variable_of_a_server_prints_a_secret_in_place_of_its_file() {
             if name.contains("WEBHOOK") {
                 command.args(["--events", "http://127.0.0.1:1"]);
             }
-            let stderr = crate::cli::stderr(&command.env(name, value).output().unwrap());
+            let stderr = crate::support::commands::stderr(&command.env(name, value).output().unwrap());
             assert!(!stderr.contains(MARKER), "{name}: {stderr}");
             stderr
         };
@@ -327,7 +328,7 @@ fn only_the_owner_can_read_a_data_folder() {
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 10})).expect_status(201);
     api.claim("c", "u").expect_status(201);
     // Until then, files about events in transit come and go.
-    crate::server::wait_until("the coupon is issued", || {
+    crate::support::server::wait_until("the coupon is issued", || {
         (api.get("/v1/campaigns/c").expect_status(200)["issued"] == 1).then_some(())
     });
     let check = |names: &[&str]| {

@@ -3,7 +3,7 @@
 use data_encoding::BASE64URL_NOPAD;
 use serde_json::json;
 
-use crate::{
+use crate::support::{
     contract::Api,
     http::{Connection, Response},
     server::{ADMIN_KEY, Server},

@@ -6,8 +6,8 @@ use dibs_model::{
 };
 use serde_json::{Value, json};
 
-use crate::{
-    cli::{expect_exit, run_json, stdout},
+use crate::support::{
+    commands::{expect_exit, run_json, stdout},
     contract::Api,
     server::{ADMIN_KEY, Server, run_dibs},
 };

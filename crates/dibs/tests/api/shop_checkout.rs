@@ -23,8 +23,8 @@ use rusqlite::Connection as Db;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{
-    cli::{stderr, stdout},
+use crate::support::{
+    commands::{stderr, stdout},
     contract::{Api, Coverage},
     http::Response,
     server::{ADMIN_KEY, Server, run_dibs, wait_until},
@@ -468,7 +468,7 @@ fn the_order_of_a_redemption_reaches_the_table_the_event_and_the_search_and_an_e
     api.post(&format!("{path}/unredeem"), &json!({ "order": 1001 })).expect_status(200);
     assert_eq!((shop.events("unredeemed", "c").len(), in_table()), (1, None));
     let erasure = api.post("/v1/erasures", &json!({ "user": "kim" }));
-    assert_eq!(crate::writes::erasure_result(&shop.server, &erasure)["state"], "done");
+    assert_eq!(crate::support::ledger::erasure_result(&shop.server, &erasure)["state"], "done");
     assert_eq!(shop.events("redeemed", "c")[0]["order"], "erased");
     assert_eq!(api.audit()["named"], json!([]));
 }

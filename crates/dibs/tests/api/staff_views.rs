@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::Api,
     links::{call, start},
     server::wait_until,
@@ -135,7 +135,7 @@ fn the_history_has_every_file_and_one_line_for_the_pages_of_a_list() {
 fn check_downloads([first_page, second_page]: [&str; 2]) {
     let server = start(&[]);
     let api = Api::new(&server.address);
-    crate::links::sheet(&api, "/v1/campaigns/c/codes", b"AB-1001\nAB-1002\nAB-1003\nAB-1004\n")
+    crate::support::links::sheet(&api, "/v1/campaigns/c/codes", b"AB-1001\nAB-1002\nAB-1003\nAB-1004\n")
         .expect_status(200);
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 4, "imported_codes": true})).expect_status(201);
     for user in ["kim", "lee"] {

@@ -20,7 +20,7 @@ fn named_in(text: &str) -> Vec<Hazard> {
 /// The line that a message suggests, with values for its placeholders.
 fn suggested_line(message: &str) -> Option<String> {
     let values = [
-        ("SECRET", crate::server::ADMIN_KEY),
+        ("SECRET", crate::support::server::ADMIN_KEY),
         ("FIELD", "policy"),
         ("NUMBER", "5"),
         ("TIME", "2099-01-01T00:00:00Z"),

@@ -7,20 +7,12 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::{
-    cli::{stderr, stdout},
+use crate::support::{
+    commands::{back_up, stderr, stdout, text},
     contract::{Api, Coverage},
+    ledger::wait_for_exact_ledger,
     server::{ADMIN_KEY, Server, dibs_command, files_with, run_dibs, wait_until},
 };
-
-fn text(path: &Path) -> &str {
-    path.to_str().unwrap()
-}
-
-pub(crate) fn back_up(server: &Server, to: &Path) {
-    fs::create_dir(to).unwrap();
-    assert!(run_dibs(&["backup", "--data", text(server.folder()), "--to", text(to)]).status.success());
-}
 
 /// Starts a server with a campaign `c`, in which `early` has won.
 fn start_first(args: &[&str], stock: u64) -> Server {
@@ -29,14 +21,6 @@ fn start_first(args: &[&str], stock: u64) -> Server {
     api.post("/v1/campaigns", &json!({ "id": "c", "stock": stock })).expect_status(201);
     api.claim("c", "early").expect_status(201);
     server
-}
-
-pub(crate) fn wait_for_exact_ledger(api: &Api<'_>) -> Value {
-    wait_until("all coupons are written", || {
-        let audit = api.post("/v1/audit", &Value::Null).expect_status(200);
-        assert_eq!(audit["exact"], true, "{audit}");
-        (audit["not_yet_issued"] == 0).then_some(audit)
-    })
 }
 
 /// The message of a server that refuses to start.

@@ -7,7 +7,7 @@ use std::{
 
 use serde_json::json;
 
-use crate::{
+use crate::support::{
     contract::Api,
     server::{ADMIN_KEY, Server, dibs_command, wait_until},
 };
@@ -35,7 +35,7 @@ fn the_status_shows_the_uses_that_only_the_shops_table_has() {
     let folder = tempfile::tempdir().unwrap();
     let [file, mapping] = ["shop.db", "table.toml"].map(|name| folder.path().join(name));
     let shop = rusqlite::Connection::open(&file).unwrap();
-    shop.busy_timeout(crate::http::TIMEOUT).unwrap();
+    shop.busy_timeout(crate::support::http::TIMEOUT).unwrap();
     shop.execute_batch("CREATE TABLE wallet (code TEXT, state TEXT)").unwrap();
     let columns = "columns = { code = 'code', state = { issued = 'NEW' } }";
     std::fs::write(&mapping, format!("table = 'wallet'\nkey = ['code']\n{columns}")).unwrap();

@@ -2,52 +2,23 @@
 
 use std::{fs, path::Path};
 
-use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use crate::{
-    cli::{expect_exit, run_json},
+use crate::support::{
+    commands::{back_up, erase, expect_exit, produce, refused_start, run_json},
     contract::{Api, Coverage},
-    erase::{erase, produce},
     server::{ADMIN_KEY, Server, fixture, run_dibs},
-    take_over::back_up,
-    users::{claim, hs256, token, valid_claims},
+    tokens::{claim, hs256, token, valid_claims},
 };
 
 const HOUR: i64 = 3_600;
 const DAY: i64 = 24 * HOUR;
-
-impl Api<'_> {
-    /// Moves the test clock.
-    #[track_caller]
-    pub(crate) fn advance(&self, seconds: i64) {
-        self.post("/v1/clock/advance", &json!({ "seconds": seconds })).expect_status(200);
-    }
-
-    /// The time of the server after some seconds, as the API writes it.
-    #[track_caller]
-    pub(crate) fn time_in(&self, seconds: i64) -> String {
-        format!("{:.3}", self.now() + SignedDuration::from_secs(seconds))
-    }
-
-    #[track_caller]
-    fn now(&self) -> Timestamp {
-        self.get("/v1/clock").expect_status(200)["now"].as_str().unwrap().parse().unwrap()
-    }
-}
 
 /// Reads the ledger at once, because these tests check that the clock has waited for it.
 fn select(server: &Server, sql: &str) -> Vec<String> {
     let ledger = rusqlite::Connection::open(server.folder().join("ledger.db")).unwrap();
     let mut statement = ledger.prepare(sql).unwrap();
     statement.query_map([], |row| row.get(0)).unwrap().map(Result::unwrap).collect()
-}
-
-/// Returns the message of a start that is refused.
-#[track_caller]
-pub(crate) fn refused_start(folder: &Path, args: &[&str]) -> String {
-    let serve = ["serve", "--data", folder.to_str().unwrap(), "--admin-key", ADMIN_KEY];
-    expect_exit(&run_dibs(&[&serve, args].concat()), 2)
 }
 
 pub(crate) fn check_answers(coverage: &Coverage) {

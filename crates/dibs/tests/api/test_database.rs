@@ -6,7 +6,7 @@ use rusqlite::Connection as Db;
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::{
+use crate::support::{
     contract::Api,
     server::{ADMIN_KEY, Server, run_dibs},
 };

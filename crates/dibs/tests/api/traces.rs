@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::Api,
     endpoint::{Endpoint, Tls, certificate},
     server::{Server, dibs_command, run_dibs, wait_until},

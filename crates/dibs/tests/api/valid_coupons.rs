@@ -5,12 +5,12 @@ use std::{collections::BTreeSet, fs, path::Path};
 use dibs_model::Setting;
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
+    commands::back_up,
     contract::Api,
     coupon_history::{Clock, History},
     links::{call, link},
     server::{Server, files_with, run_dibs},
-    take_over::back_up,
 };
 
 /// Copies the secret and the topics of Dibs, without ledger and snapshots.

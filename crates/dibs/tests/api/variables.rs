@@ -4,8 +4,8 @@ use std::{fs, process::Output};
 
 use dibs_log::folder::COPIED_TOPICS_FILE;
 
-use crate::{
-    cli::{expect_exit, stderr, stdout},
+use crate::support::{
+    commands::{expect_exit, stderr, stdout},
     server::{ADMIN_KEY, Server, dibs_command, fixture},
 };
 

@@ -20,10 +20,11 @@ use dibs_routes::{RouteKind, route_table};
 use serde_json::{Value, json};
 
 use self::samples::{Sample, USER, World};
-use crate::{
+use crate::support::{
     contract::{Api, Coverage, OPENAPI, resolve},
-    draws::write_log,
+    folders::write_log,
     http::{Connection, Response},
+    ledger::erasure_result,
     server::{ADMIN_KEY, Server, files_with, wait_until},
 };
 
@@ -538,21 +539,6 @@ fn a_failed_erasure_is_not_in_the_journal_as_done_and_its_retry_erases() {
     assert_eq!((erase(), latest()), (json!("failed"), json!("ask_erasure")));
     api.post("/v1/campaigns/soon/change", &json!({"opens_at": "2099-01-01T00:00:00Z"})).expect_status(200);
     assert_eq!((erase(), latest()), (json!("done"), json!("erase")));
-}
-
-/// Waits through the pause of the server.
-pub(crate) fn erasure_result(server: &Server, started: &Response) -> Value {
-    let id = started.expect_status(202)["id"].take();
-    let ask = format!(
-        "GET /v1/erasures/{} HTTP/1.1\r\nauthorization: Bearer {ADMIN_KEY}\r\n\r\n",
-        id.as_str().unwrap()
-    );
-    wait_until("the erasure ends", || {
-        let mut connection = Connection::open(&server.address);
-        connection.send(&ask);
-        Some(connection.read_response().expect("a pause drops no request").json())
-            .filter(|erasure| ["done", "failed"].map(Value::from).contains(&erasure["state"]))
-    })
 }
 
 #[test]

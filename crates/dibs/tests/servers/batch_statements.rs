@@ -14,9 +14,9 @@ use dibs_api::batch::BATCH_CLAIMS;
 use serde_json::{Value, json};
 
 use crate::{
-    contract::Api,
     database_log::{Installation, create},
     nodes::{claim, ready},
+    support::contract::Api,
 };
 
 /// Starts a proxy that counts the statements on the log. Returns the URL with its address.

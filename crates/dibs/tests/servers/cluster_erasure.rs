@@ -7,9 +7,11 @@ use dibs_sql::{Connection, DatabaseUrl};
 use serde_json::{Value, json};
 
 use crate::{
-    broker::{Kafka, expect_exit, run_with_input},
     nodes::{claim, erase, ready, wait_for_exact_ledger},
-    server::{Server, files_with, run_dibs, wait_until},
+    support::{
+        broker::{Kafka, expect_exit, run_with_input},
+        server::{Server, files_with, run_dibs, wait_until},
+    },
 };
 
 const GONE: &str = "김철수@example.com";

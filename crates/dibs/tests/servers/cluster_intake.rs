@@ -4,8 +4,10 @@ use serde_json::{Value, json};
 
 use crate::{
     cluster_limits::{Cluster, call},
-    producer::{Producer, message},
-    server::{Server, wait_until},
+    support::{
+        producer::{Producer, message},
+        server::{Server, wait_until},
+    },
 };
 
 fn wait_for_status(node: &Server, state: &str) -> Value {

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Barrier, thread};
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     broker::Kafka,
     http::{Connection, Response},
     server::{Server, wait_until},

@@ -6,11 +6,13 @@ use dibs_sql::{Connection, DatabaseUrl};
 use serde_json::{Value, json};
 
 use crate::{
-    broker::expect_exit,
-    contract::Api,
-    endpoint::{Endpoint, Tls},
     nodes::{claim, erase, ready, wait_for_exact_ledger},
-    server::{Server, files_with, run_dibs, wait_until},
+    support::{
+        broker::expect_exit,
+        contract::Api,
+        endpoint::{Endpoint, Tls},
+        server::{Server, files_with, run_dibs, wait_until},
+    },
 };
 
 const GONE: &str = "김철수@example.com";
@@ -277,7 +279,7 @@ fn one_node_is_normal_until_it_has_lost_another_one() {
         "{status:?}"
     );
 
-    std::fs::remove_file(cluster.path("first/other-nodes.seen")).unwrap();
+    fs::remove_file(cluster.path("first/other-nodes.seen")).unwrap();
     assert!(!warns_with(&first, 1));
 }
 

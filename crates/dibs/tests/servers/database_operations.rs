@@ -8,13 +8,15 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use crate::{
-    broker::{Kafka, expect_exit},
-    contract::Api,
     database_log::{Installation, SECRET, create},
-    endpoint::{Endpoint, Tls},
-    http::{Connection, Response},
     nodes::{claim, ready, wait_for_exact_ledger},
-    server::{Server, run_dibs, wait_until},
+    support::{
+        broker::{Kafka, expect_exit},
+        contract::Api,
+        endpoint::{Endpoint, Tls},
+        http::{Connection, Response},
+        server::{Server, run_dibs, wait_until},
+    },
 };
 
 /// A database server whose global settings a test may change.

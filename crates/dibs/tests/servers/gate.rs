@@ -6,7 +6,7 @@ use std::{
     thread,
 };
 
-use crate::{broker::Kafka, server::Server};
+use crate::support::{broker::Kafka, server::Server};
 
 #[test]
 fn a_wrong_password_is_logged_with_the_reason_of_redis() {

@@ -9,10 +9,12 @@ use dibs_health::TaskKind;
 use serde_json::{Value, json};
 
 use crate::{
-    contract::Api,
     nodes::{ready, wait_for_exact_ledger},
-    producer::Producer,
-    server::{ADMIN_KEY, Server, run_dibs, wait_until},
+    support::{
+        contract::Api,
+        producer::Producer,
+        server::{ADMIN_KEY, Server, run_dibs, wait_until},
+    },
 };
 
 const STOCK: usize = 5;

@@ -19,24 +19,6 @@ mod releases;
 mod runbooks;
 mod valid_coupons;
 
-#[expect(dead_code, reason = "shared with the tests of the Kafka tools")]
-#[path = "../api/kafka/broker.rs"]
-mod broker;
 #[expect(dead_code, reason = "shared with the tests of the API")]
-#[path = "../api/contract.rs"]
-mod contract;
-#[path = "../api/coupon_history/mod.rs"]
-mod coupon_history;
-#[expect(dead_code, reason = "shared with the tests of the API")]
-#[path = "../api/endpoint.rs"]
-mod endpoint;
-#[expect(dead_code, reason = "shared with the tests of the API")]
-#[path = "../api/http.rs"]
-mod http;
-#[path = "../api/producer.rs"]
-mod producer;
-#[path = "../api/released_answers.rs"]
-mod released_answers;
-#[expect(dead_code, reason = "shared with the tests of the API")]
-#[path = "../api/server.rs"]
-mod server;
+#[path = "../support/mod.rs"]
+mod support;

@@ -9,11 +9,13 @@ use dibs_log::batch::BatchBuilder;
 use dibs_model::RECORD_RULES;
 
 use crate::{
-    broker::expect_exit,
     cluster_limits::Cluster,
     database_log::{Installation, SECRET},
-    producer::{Message, Producer, message},
-    server::{Server, run_dibs},
+    support::{
+        broker::expect_exit,
+        producer::{Message, Producer, message},
+        server::{Server, run_dibs},
+    },
 };
 
 const ADVICE: &str = "Upgrade Dibs";

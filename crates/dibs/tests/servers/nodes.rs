@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::{
+use crate::support::{
     broker::expect_exit,
     contract::Api,
     server::{Server, run_dibs, wait_until},

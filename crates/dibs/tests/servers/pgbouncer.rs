@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 use dibs_sql::{Connection, DatabaseUrl, TextRow};
 use serde_json::json;
 
-use crate::{
+use crate::support::{
     contract::Api,
     server::{Server, run_dibs, wait_until},
 };

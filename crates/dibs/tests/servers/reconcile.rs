@@ -5,7 +5,7 @@ use std::fs;
 use dibs_sql::Connection;
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     broker::{Kafka, RunningCommand, dibs_command, expect_exit, wait_until},
     contract::Api,
     server::Server,

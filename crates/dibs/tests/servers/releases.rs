@@ -12,8 +12,10 @@ use serde_json::Value;
 use crate::{
     database_log::SECRET,
     nodes::{claim, wait_for_exact_ledger},
-    released_answers::expect_answers,
-    server::{ADMIN_KEY, Server},
+    support::{
+        released_answers::expect_answers,
+        server::{ADMIN_KEY, Server},
+    },
 };
 
 fn url_in(variable: &str) -> String {

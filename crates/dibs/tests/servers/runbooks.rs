@@ -5,10 +5,12 @@ use std::{fs, process::Command};
 use serde_json::json;
 
 use crate::{
-    broker::expect_exit,
     database_log::{Installation, SECRET, create},
     nodes::{claim, ready, wait_for_exact_ledger},
-    server::{Server, dibs_command},
+    support::{
+        broker::expect_exit,
+        server::{Server, dibs_command},
+    },
 };
 
 /// Not even root can create a file there.

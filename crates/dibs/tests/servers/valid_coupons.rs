@@ -3,9 +3,9 @@
 use serde_json::json;
 
 use crate::{
-    coupon_history::{Clock, History},
     database_log::Installation,
     nodes::ready,
+    support::coupon_history::{Clock, History},
 };
 
 #[test]

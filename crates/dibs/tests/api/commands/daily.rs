@@ -5,7 +5,7 @@ use std::process::Output;
 use jiff::{Timestamp, ToSpan, civil::Date, tz::TimeZone};
 use serde_json::{Value, json};
 
-use crate::{
+use crate::support::{
     contract::Api,
     server::{Server, dibs_command},
 };

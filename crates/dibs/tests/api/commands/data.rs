@@ -11,9 +11,9 @@ use std::{
 use rusqlite::Connection;
 
 use super::shell::Shell;
-use crate::{
-    console::serve_webhooks,
+use crate::support::{
     contract::Api,
+    events::serve_webhooks,
     server::{files_with, wait_until},
 };
 

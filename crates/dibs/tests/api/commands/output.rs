@@ -3,10 +3,10 @@
 use serde_json::{Value, json};
 
 use super::shell::Shell;
-use crate::{
-    alerts::expect_finding,
-    cli::{expect_exit, stderr, stdout},
-    coupon_table::shop,
+use crate::support::{
+    checks::expect_finding,
+    commands::{expect_exit, stderr, stdout},
+    ledger::shop,
     server::{ADMIN_KEY, Server, dibs_command, run_dibs, wait_until},
 };
 

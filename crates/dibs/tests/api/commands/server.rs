@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use super::shell::Shell;
-use crate::{
-    cli::stdout,
+use crate::support::{
+    commands::stdout,
     contract::Api,
     server::{ADMIN_KEY, run_dibs, wait_until},
 };

@@ -11,7 +11,7 @@ use std::{
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::{
+use crate::support::{
     contract::Api,
     server::{dibs_command, wait_until},
 };

@@ -4,7 +4,7 @@ use std::{io::Write, process::Stdio};
 
 use serde_json::{Value, json};
 
-use super::broker::{Kafka, RunningCommand, expect_exit, run_with_input, unique_name, wait_until};
+use crate::support::broker::{Kafka, RunningCommand, expect_exit, run_with_input, unique_name, wait_until};
 
 /// Returns the arguments for printing a topic from its first record.
 fn from_beginning<'a>(topic: &'a str, more: &[&'a str]) -> Vec<&'a str> {

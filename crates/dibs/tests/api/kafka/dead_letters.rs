@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::broker::{Kafka, RunningCommand, unique_name, wait_until};
+use crate::support::broker::{Kafka, RunningCommand, unique_name, wait_until};
 
 const TIMEOUT: &str = "kafka_dlt-exception-fqcn:java.net.SocketTimeoutException";
 const REFUSED: &str = "kafka_dlt-exception-fqcn:shop.RefusedException,kafka_dlt-exception-message:no balance";

@@ -2,7 +2,7 @@
 
 use std::{io::Read, net::TcpListener};
 
-use super::broker::{Kafka, dibs_command, expect_exit, run_with_input};
+use crate::support::broker::{Kafka, dibs_command, expect_exit, run_with_input};
 
 /// Commands that connect to a broker.
 const COMMANDS: &[&[&str]] = &[

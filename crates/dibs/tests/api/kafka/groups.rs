@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::broker::{Kafka, RunningCommand, expect_exit, unique_name, wait_until};
+use crate::support::broker::{Kafka, RunningCommand, expect_exit, unique_name, wait_until};
 
 /// Creates a topic with the records 0 to 4, and a group that has read the first `read` of them. Returns both
 /// names.

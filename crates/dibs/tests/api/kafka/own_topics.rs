@@ -1,6 +1,6 @@
 //! Tests of `dibs broker` with the data directory of `dibs serve`.
 
-use super::broker::{Kafka, dibs_command, expect_exit, run_with_input};
+use crate::support::broker::{Kafka, dibs_command, expect_exit, run_with_input};
 
 #[test]
 fn topics_of_dibs_serve_are_read_only() {

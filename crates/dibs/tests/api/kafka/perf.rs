@@ -1,6 +1,6 @@
 //! Tests of `dibs perf`: the format of the output, and the numbers of records in it.
 
-use super::broker::Kafka;
+use crate::support::broker::Kafka;
 
 #[test]
 fn output_has_the_format_of_kafkas_tools() {

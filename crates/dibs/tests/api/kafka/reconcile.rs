@@ -8,7 +8,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use super::broker::{Kafka, RunningCommand, dibs_command, expect_exit, wait_until};
+use crate::support::broker::{Kafka, RunningCommand, dibs_command, expect_exit, wait_until};
 
 /// Creates an SQLite file with a table `users`.
 fn create_users(rows: &str) -> (tempfile::TempDir, String) {

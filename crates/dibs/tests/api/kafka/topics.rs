@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::broker::{Kafka, unique_name, wait_until};
+use crate::support::broker::{Kafka, unique_name, wait_until};
 
 #[test]
 fn a_topic_can_be_created_shown_altered_and_deleted() {

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{Event, time, two_stores};
-use crate::http::Connection;
+use crate::support::http::Connection;
 
 impl Event {
     fn cancel(&self, win: &Value) {

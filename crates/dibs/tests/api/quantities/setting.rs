@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{Event, daily, time, two_stores};
-use crate::http::Response;
+use crate::support::http::Response;
 
 fn days(stock: u64, count: u64) -> Value {
     json!({"stock": stock, "rounds": daily(count), "choices": {"store": ["a"]}, "waitlist": 5,
@@ -127,7 +127,9 @@ fn concurrent_requests_never_add_up() {
         for _ in 0..8 {
             let address = &event.server.address;
             let body = json!({"per": {"round": 2}, "quantity": 15});
-            scope.spawn(move || crate::contract::Api::new(address).post("/v1/campaigns/e/quantity", &body));
+            scope.spawn(move || {
+                crate::support::contract::Api::new(address).post("/v1/campaigns/e/quantity", &body)
+            });
         }
     });
     assert_eq!(event.column("", "quantity"), json!([10, 15, 10, 35]));

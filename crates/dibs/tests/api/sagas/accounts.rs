@@ -13,9 +13,9 @@ use dibs_client::{
 use fastrand::Rng;
 use serde_json::{Value, json};
 
-use super::shop::{EVENTS, Shop, documented_definition, header, value};
-use crate::{
-    cli::{run_json, stdout},
+use crate::support::{
+    commands::{run_json, stdout},
+    saga_shop::{EVENTS, Shop, documented_definition, header, value},
     server::run_dibs,
 };
 

@@ -2,8 +2,12 @@
 
 use serde_json::json;
 
-use super::shop::{Shop, documented_definition};
-use crate::{alerts::expect_finding, cli::stdout, server::run_dibs};
+use crate::support::{
+    checks::expect_finding,
+    commands::stdout,
+    saga_shop::{Shop, documented_definition},
+    server::run_dibs,
+};
 
 const PAYMENTS: &str = "payments.commands";
 

@@ -6,12 +6,12 @@ use dibs_client::{
 };
 use serde_json::Value;
 
-use super::{
-    DEFINITIONS,
-    shop::{EVENTS, Shop, documented_definition, read_repository_file, value},
-    warnings,
+use super::{DEFINITIONS, warnings};
+use crate::support::{
+    commands::stdout,
+    saga_shop::{EVENTS, Shop, documented_definition, read_repository_file, value},
+    server::run_dibs,
 };
-use crate::{cli::stdout, server::run_dibs};
 
 /// The users whose coupons have started a saga, in alphabetical order.
 fn charged_users(shop: &Shop, saga: &str) -> Vec<String> {

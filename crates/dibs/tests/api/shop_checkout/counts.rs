@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{HEAD, ID, Shop, as_customer};
-use crate::{
-    cli::{stderr, stdout},
+use crate::support::{
+    commands::{stderr, stdout},
     server::run_dibs,
 };
 
@@ -189,7 +189,7 @@ fn an_erasure_keeps_the_results_or_says_first_that_it_will_not() {
         let erased = run_dibs(&["erase", "--user", "kim", "--data", shop.folder.path().to_str().unwrap()]);
         assert_eq!(stderr(&erased).contains("as unknown"), loses_uses, "{erased:?}");
 
-        crate::server::wait_until("the server is back", || {
+        crate::support::server::wait_until("the server is back", || {
             (shop.api().get("/readyz").status == 200).then_some(())
         });
         shop.api().advance(0);

@@ -3,10 +3,10 @@
 use serde_json::{Value, json};
 
 use super::{SHAPES, Shop, as_customer};
-use crate::{
+use crate::support::{
     contract::{Api, Coverage},
-    grants::grant,
     server::{ADMIN_KEY, run_dibs, wait_until},
+    staff::grant,
 };
 
 /// A shop that finds its rows by their code. `used` is a numeric member id, and `used_at` the expiry.
@@ -21,7 +21,7 @@ fn with_codes_as_key() -> Shop {
     shop
 }
 
-fn replace(api: &Api<'_>, rank: u32, user: &str) -> crate::http::Response {
+fn replace(api: &Api<'_>, rank: u32, user: &str) -> crate::support::http::Response {
     grant(api, "c", user, &json!({ "replaces_rank": rank }))
 }
 

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{HEAD, SHAPES, Shop};
-use crate::{
-    cli::stderr,
+use crate::support::{
+    commands::stderr,
     server::{ADMIN_KEY, run_dibs, wait_until},
 };
 
@@ -142,8 +142,12 @@ fn the_checks_foretell_whether_the_winner_of_another_campaign_gets_a_row() {
 fn a_code_that_a_user_wins_in_two_campaigns_does_not_count_as_written_twice() {
     let shop = with_policies(&["code"]);
     let refused = ["a", "b"].map(|id| {
-        crate::links::sheet(&shop.api(), &format!("/v1/campaigns/{id}/codes?allow_reuse=true"), b"GIFT-111")
-            .expect_status(200);
+        crate::support::links::sheet(
+            &shop.api(),
+            &format!("/v1/campaigns/{id}/codes?allow_reuse=true"),
+            b"GIFT-111",
+        )
+        .expect_status(200);
         let campaign = json!({ "id": id, "stock": 1, "imported_codes": true, "data": { "policy": id } });
         shop.api().post("/v1/campaigns", &campaign).expect_status(201);
         shop.win(id, "kim");

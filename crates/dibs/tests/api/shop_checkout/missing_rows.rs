@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use super::{HEAD, ID, Shop};
-use crate::{
-    cli::stderr,
+use crate::support::{
+    commands::stderr,
     contract::{Api, Coverage},
     server::run_dibs,
 };

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{HEAD, SHAPES, Shop};
-use crate::server::{ADMIN_KEY, run_dibs};
+use crate::support::server::{ADMIN_KEY, run_dibs};
 
 /// A campaign in which `kim` has used her coupon in the shop, and `lee` has not. Returns their paths.
 fn with_one_use(shop: &Shop) -> [String; 2] {
@@ -13,7 +13,7 @@ fn with_one_use(shop: &Shop) -> [String; 2] {
     paths
 }
 
-fn try_recall(shop: &Shop, query: &str) -> crate::http::Response {
+fn try_recall(shop: &Shop, query: &str) -> crate::support::http::Response {
     shop.api().post(&format!("/v1/campaigns/c/recall{query}"), &json!({ "recall_reason": "Wrong discount" }))
 }
 
@@ -53,7 +53,7 @@ fn results_and_the_export_cover_a_campaign_of_several_batches() {
     let shop = Shop::open(&format!("{}\nused_at = \"redeemed_at\"", SHAPES[0].settings));
     shop.run("CREATE INDEX by_member ON wallet (member)");
     shop.create(&json!({ "id": "c", "stock": 1_100 }));
-    let mut connection = crate::http::Connection::open(&shop.server.address);
+    let mut connection = crate::support::http::Connection::open(&shop.server.address);
     for user in 1..=1_100 {
         connection
             .request("POST", "/v1/campaigns/c/claims", &[("x-user", &user.to_string())], b"")

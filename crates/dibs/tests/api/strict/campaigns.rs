@@ -6,7 +6,7 @@ use dibs_api::hazards::{Hazard, Scope};
 use serde_json::{Value, json};
 
 use super::{MAPPING, STATUS, hazards_of, named_in, shop_folder, suggested_line};
-use crate::{
+use crate::support::{
     contract::{Api, Coverage},
     server::{ADMIN_KEY, Server, run_dibs, wait_until},
 };

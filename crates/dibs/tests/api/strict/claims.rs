@@ -7,7 +7,7 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use super::{hazards_of, named_in};
-use crate::{
+use crate::support::{
     contract::Api,
     intake::{KAFKA, Shop},
     producer::message,

@@ -9,13 +9,12 @@ use std::{
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{
-    console::serve_webhooks,
+use crate::support::{
+    commands::back_up,
     contract::Api,
-    dead_letters::create_letters,
+    events::{create_letters, serve_webhooks},
     http::Response,
     server::{ADMIN_KEY, Server, wait_until},
-    take_over::back_up,
 };
 
 /// The customer of all samples. The journal must not have this id.

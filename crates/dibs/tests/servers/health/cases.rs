@@ -17,11 +17,13 @@ use super::{
     valve::{Fault, Valve},
 };
 use crate::{
-    broker::Kafka,
     database_log::{Installation, SECRET},
-    endpoint::{Endpoint, OWN_BEACON, OWN_ROUND, Tls},
-    producer::{Producer, message},
-    server::{fixture, limit_file_size, wait_until},
+    support::{
+        broker::Kafka,
+        endpoint::{Endpoint, OWN_BEACON, OWN_ROUND, Tls},
+        producer::{Producer, message},
+        server::{fixture, limit_file_size, wait_until},
+    },
 };
 
 const BROKER: &str = "--kafka-listen 127.0.0.1:0";

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::{
+use super::{
     contract::Api,
     http::{Connection, Response},
     server::Server,

@@ -8,7 +8,7 @@ use std::{
 
 use serde_json::Value;
 
-use crate::server::wait_until;
+use super::server::wait_until;
 
 /// Maximum time for any response, even on a busy machine. After that, the test fails.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);

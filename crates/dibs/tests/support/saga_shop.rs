@@ -9,19 +9,19 @@ use dibs_client::{
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{
+use super::{
     contract::Api,
-    grants::grant,
     intake::KAFKA,
     producer::Producer,
     server::{Server, wait_until},
+    staff::grant,
 };
 
-pub(super) const EVENTS: &str = "dibs.coupons";
+pub(crate) const EVENTS: &str = "dibs.coupons";
 /// Cause of the records that the shop's consumers dead-letter.
 const CAUSE: &str = "shop.Failure";
 
-pub(super) fn read_repository_file(path: &str) -> String {
+pub(crate) fn read_repository_file(path: &str) -> String {
     std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)).unwrap()
 }
 
@@ -32,11 +32,11 @@ pub(crate) fn documented_definition(page: &str) -> String {
     blocks.find(|block| block.starts_with("[saga.")).unwrap().to_owned()
 }
 
-pub(super) fn header<'a>(record: &Record<'a>, name: &str) -> &'a [u8] {
+pub(crate) fn header<'a>(record: &Record<'a>, name: &str) -> &'a [u8] {
     record.headers.iter().find(|header| header.name == name).unwrap().value.unwrap()
 }
 
-pub(super) fn value(record: &Record<'_>) -> Value {
+pub(crate) fn value(record: &Record<'_>) -> Value {
     serde_json::from_slice(record.value.unwrap()).unwrap()
 }
 
@@ -63,7 +63,7 @@ impl Shop {
         Shop { producer: Producer::connect(&server.kafka_address()), server, api, folder }
     }
 
-    pub(super) fn crash_and_restart(mut self, definition: &str) -> Shop {
+    pub(crate) fn crash_and_restart(mut self, definition: &str) -> Shop {
         self.server.kill();
         Shop::start_in(self.folder, definition)
     }
@@ -84,28 +84,28 @@ impl Shop {
     }
 
     /// Issues a coupon to `visitor` in a new campaign without `data`.
-    pub(super) fn give_away(&self, id: &str) {
+    pub(crate) fn give_away(&self, id: &str) {
         self.api.post("/v1/campaigns", &json!({"id": id, "stock": 1})).expect_status(201);
         self.api.claim(id, "visitor").expect_status(201);
     }
 
     /// Grants a coupon to `guest`.
-    pub(super) fn grant(&self, campaign: &str) {
+    pub(crate) fn grant(&self, campaign: &str) {
         let settings = json!({"add_unit": true, "skip_waitlist": true});
         grant(&self.api, campaign, "guest", &settings).expect_status(200);
     }
 
     /// Replaces the first coupon with one for `friend`.
-    pub(super) fn replace(&self, campaign: &str) {
+    pub(crate) fn replace(&self, campaign: &str) {
         let settings = json!({"grant_reason": "transfer", "replaces_rank": 1});
         grant(&self.api, campaign, "friend", &settings).expect_status(200);
     }
 
-    pub(super) fn create_topic(&self, name: &str) {
+    pub(crate) fn create_topic(&self, name: &str) {
         self.producer.create_topic(name, 1);
     }
 
-    pub(super) fn read(&self, topic: &str, mut each: impl FnMut(&TopicPartition, &Record<'_>)) {
+    pub(crate) fn read(&self, topic: &str, mut each: impl FnMut(&TopicPartition, &Record<'_>)) {
         let Producer { cluster, runtime } = &self.producer;
         runtime.block_on(async {
             let topics = [cluster.topic(topic, false).await.unwrap()];
@@ -114,7 +114,7 @@ impl Shop {
         });
     }
 
-    pub(super) fn write(&self, target: &TopicPartition, batch: Vec<u8>) {
+    pub(crate) fn write(&self, target: &TopicPartition, batch: Vec<u8>) {
         self.producer.runtime.block_on(self.producer.cluster.write_batch(target, batch.into())).unwrap();
     }
 
@@ -137,7 +137,7 @@ impl Shop {
     }
 
     /// Dead-letters some records as a failing consumer does, and replays them as its operator does.
-    pub(super) fn replay(&self, topic: &str, mut is_selected: impl FnMut(&Record<'_>) -> bool) {
+    pub(crate) fn replay(&self, topic: &str, mut is_selected: impl FnMut(&Record<'_>) -> bool) {
         let mut batch = BatchBuilder::new();
         let mut time = None;
         self.read(topic, |&TopicPartition { partition, .. }, record| {

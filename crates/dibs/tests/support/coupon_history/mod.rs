@@ -11,7 +11,7 @@ use dibs_model::{Setting, Timestamp};
 use fastrand::Rng;
 use serde_json::{Value, json};
 
-use crate::{
+use super::{
     contract::{Api, OPENAPI},
     server::{Server, wait_until},
 };

@@ -6,7 +6,7 @@ use dibs_client::{
 };
 use tokio::runtime::Runtime;
 
-use crate::server::wait_until;
+use super::server::wait_until;
 
 #[derive(Clone, Default)]
 pub(crate) struct Message {

@@ -4,7 +4,7 @@ use dibs_model::Timestamp;
 use serde_json::{Value, json};
 
 use super::{History, USERS, campaigns, fill_route, time};
-use crate::{
+use crate::support::{
     contract::Api,
     server::{Server, wait_until},
 };

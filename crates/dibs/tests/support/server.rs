@@ -9,7 +9,7 @@ use std::{
 
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
 
-use crate::http::{Connection, TIMEOUT};
+use super::http::{Connection, TIMEOUT};
 
 pub(crate) const ADMIN_KEY: &str = "0123456789abcdef";
 

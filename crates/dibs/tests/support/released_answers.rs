@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::{
+use super::{
     http::Connection,
     server::{Server, wait_until},
 };
