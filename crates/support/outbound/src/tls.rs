@@ -3,11 +3,12 @@
 use std::{
     env, io,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use rustls::{
     ClientConfig, RootCertStore,
-    crypto::ring,
+    crypto::{CryptoProvider, ring},
     pki_types::{
         CertificateDer, PrivateKeyDer,
         pem::{self, PemObject},
@@ -58,8 +59,7 @@ pub fn tls_client() -> Result<ClientConfig, CallError> {
     let mut trusted = RootCertStore::empty();
     trusted.add_parsable_certificates(system_certificates()?);
     trusted.add_parsable_certificates(webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter().cloned());
-    #[expect(deprecated, reason = "Cargo.toml says why rustls uses ring")]
-    let builder = ClientConfig::builder_with_provider(ring::default_provider().into());
+    let builder = ClientConfig::builder_with_provider(provider());
     let builder = builder.with_safe_default_protocol_versions().expect("ring has the default versions");
     Ok(builder.with_root_certificates(trusted).with_no_client_auth())
 }
@@ -98,7 +98,13 @@ pub(crate) fn config(
     let own = authorities.map(read_certificates).transpose()?.unwrap_or_default();
     let trusted = system.iter().chain(&own).chain(webpki_root_certs::TLS_SERVER_ROOT_CERTS);
     let trusted = RootCerts::new_with_certs(&trusted.map(for_ureq).collect::<Vec<_>>());
-    Ok(TlsConfig::builder().root_certs(trusted).client_cert(identity.map(read_identity).transpose()?).build())
+    let config = TlsConfig::builder().unversioned_rustls_crypto_provider(provider()).root_certs(trusted);
+    Ok(config.client_cert(identity.map(read_identity).transpose()?).build())
+}
+
+#[expect(deprecated, reason = "Cargo.toml says why rustls uses ring")]
+fn provider() -> Arc<CryptoProvider> {
+    ring::default_provider().into()
 }
 
 impl Identity {
@@ -113,9 +119,7 @@ impl Identity {
     pub fn read(&self) -> Result<CertifiedKey, CallError> {
         let chain = read_certificates(&self.certificate)?;
         let key = PrivateKeyDer::from_pem_slice(&self.read_key()?).map_err(|_| no_key(&self.key))?;
-        #[expect(deprecated, reason = "Cargo.toml says why rustls uses ring")]
-        let provider = ring::default_provider();
-        CertifiedKey::from_der(chain, key, &provider).map_err(|error| {
+        CertifiedKey::from_der(chain, key, &provider()).map_err(|error| {
             let key = self.key.display();
             let certificate = self.certificate.display();
             let cause = match error {
