@@ -32,7 +32,7 @@ pub(crate) fn select(
     let Some((url, name)) = first(&own).or_else(|| first(&["all_proxy", "ALL_PROXY"])) else {
         return Ok(None);
     };
-    match Proxy::new(url.trim()) {
+    match Proxy::new(url.trim()).and_then(|proxy| with_tunnel(&proxy)) {
         Ok(proxy) if matches!(proxy.protocol(), ProxyProtocol::Http | ProxyProtocol::Https) => {
             Ok(Some((proxy, name)))
         }
@@ -42,6 +42,18 @@ pub(crate) fn select(
              http://USER:PASSWORD@HOST:PORT, or add {host} to NO_PROXY"
         ))),
     }
+}
+
+/// Makes the proxy tunnel `http://` URLs too. Otherwise its own responses would look like the server's.
+fn with_tunnel(proxy: &Proxy) -> Result<Proxy, ureq::Error> {
+    let mut builder = Proxy::builder(proxy.protocol()).host(proxy.host()).port(proxy.port());
+    if let Some(username) = proxy.username() {
+        builder = builder.username(username);
+    }
+    if let Some(password) = proxy.password() {
+        builder = builder.password(password);
+    }
+    builder.force_tunnel(true).build()
 }
 
 /// Lower case, without the brackets of IPv6 and without a dot at the end.
