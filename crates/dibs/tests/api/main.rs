@@ -1,7 +1,7 @@
 //! Tests of the HTTP API and the command line. They run the real binary on real files.
 //!
-//! Every response is validated with `openapi.json` of `dibs-http` ([`support::contract`]). The test in [`scenario`]
-//! fails if a documented response never occurs.
+//! Every response is validated with `openapi.json` of `dibs-http` ([`support::contract`]). The test in
+//! [`scenario`] fails if a documented response never occurs.
 
 #![allow(missing_docs, reason = "tests need no documentation for users")]
 
