@@ -83,7 +83,10 @@ fn add_uses(api: &ApiClient, campaign: &mut Campaign) {
     let Some(counts) = campaign.counts.as_mut().filter(|counts| counts.used.is_none()) else { return };
     let path = format!("/v1/campaigns/{}/results?lean=true", campaign.id);
     let results = api.get(&path).and_then(|response| response.into_body());
-    counts.used = results.ok().and_then(|results| results["quantities"]["total"]["used"].as_u64());
+    let Ok(results) = results else { return };
+    let total = &results["quantities"]["total"];
+    counts.used = total["used"].as_u64();
+    counts.may_be_used_elsewhere = total["may_be_used_elsewhere"].as_bool();
 }
 
 /// What the server says about itself.

@@ -6,7 +6,7 @@ import { Stopped } from './campaign-brakes.js';
 import { ActionButton, State, Thumbnail } from './campaign-state.js';
 import { linkTo, stateOf, stateWords, textOf } from './campaign-texts.js';
 import { count, flag, html, Icon } from './html.js';
-import { countsOf, leftText, nextRoundAt, nextText, rateOf } from './quantities-texts.js';
+import { countsOf, knownUses, leftText, nextRoundAt, nextText, rateOf } from './quantities-texts.js';
 import { quantityWords } from './quantities-words.js';
 import { opensAtOnce, periodText } from './rules-rounds.js';
 import { canOperate } from './ui.js';
@@ -30,7 +30,8 @@ const COLUMNS = {
   period: (campaign, summary) => Date.parse(startOf(campaign, summary) ?? '') || Number.MAX_VALUE,
   won: (campaign) => countsOf(campaign).won,
   rate(campaign) {
-    const { won, used } = countsOf(campaign);
+    const { won } = countsOf(campaign);
+    const used = knownUses(countsOf(campaign));
     return won && used !== undefined ? used / won : -1;
   },
 };
@@ -89,7 +90,8 @@ function Period(t, campaign, summary) {
 
 /** Only the event's page reads the uses from the shop's table. @param {Words} t @param {Campaign} campaign */
 function Rate(t, campaign) {
-  const { won, used } = countsOf(campaign);
+  const { won } = countsOf(campaign);
+  const used = knownUses(countsOf(campaign));
   if (!won) return '–';
   if (used !== undefined) return `${rateOf({ won, used })}%`;
   return campaign.imported_codes

@@ -42,12 +42,12 @@ impl RouteState {
     /// The total of a campaign's table. It reads neither the wins nor the shop's table, so lists can afford
     /// it.
     pub(crate) fn counts(&self, campaign: &Campaign, now: Timestamp) -> Counts {
-        let has_uses_in_log =
-            matches!(self.uses_in_log(campaign.spec()), Uses::InLog) && !row::is_used_at_partner(campaign);
+        let has_uses_in_log = matches!(self.uses_in_log(campaign.spec()), Uses::InLog);
         Counts {
             won: campaign.won_units(),
             pending: campaign.pending_units(),
             used: has_uses_in_log.then(|| campaign.redeemed()),
+            may_be_used_elsewhere: (has_uses_in_log && row::is_used_at_partner(campaign)).then_some(true),
             ..row::offered(&campaign.forecast(now), Part::default())
         }
     }

@@ -49,7 +49,7 @@ fn row_for_people(campaign: &Campaign) -> Option<Vec<String>> {
         campaign.state.name().into(),
         format_count(counts.quantity),
         counts.won.to_string(),
-        counts.used.map_or("unknown".into(), |used| used.to_string()),
+        counts.known_uses().map_or("unknown".into(), |used| used.to_string()),
         format_left(counts),
         next_opening.map_or("-".into(), local_time),
         title_of(campaign).into(),

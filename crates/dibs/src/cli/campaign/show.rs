@@ -45,7 +45,7 @@ pub(super) fn format_campaign(campaign: &Value) -> String {
     {
         fields.remove("remaining");
         fields.insert("won".into(), counts.won.into());
-        fields.extend(counts.used.map(|used| ("used".into(), used.into())));
+        fields.extend(counts.known_uses().map(|used| ("used".into(), used.into())));
         fields.insert("left".into(), format_left(&counts).into());
     }
 
