@@ -315,23 +315,13 @@ fn words_on_terminal(server: &Server, args: &str) -> String {
 }
 
 #[test]
-fn the_uses_of_imported_codes_are_unknown_until_one_is_redeemed_here() {
+fn a_list_shows_no_number_for_uses_that_only_a_partner_knows() {
     let server = Server::start(&[]);
     let api = Api::new(&server.address);
     api.call("POST", "/v1/campaigns/gift/codes", &[], b"GIFT-1001\nGIFT-1002\n").expect_status(200);
     api.post("/v1/campaigns", &json!({"id": "gift", "stock": 2, "imported_codes": true})).expect_status(201);
     api.claim("gift", "kim").expect_status(201);
-    let expect_uses = |expected: serde_json::Value, is_unknown: bool| {
-        let campaign = api.get("/v1/campaigns/gift").expect_status(200);
-        let results = api.get("/v1/campaigns/gift/results").expect_status(200);
-        for counts in [&campaign["counts"], &results["quantities"]["total"]] {
-            assert_eq!(json!([counts["used"], counts["may_be_used_elsewhere"]]), expected);
-        }
-        let list = words_on_terminal(&server, "campaign list");
-        assert_eq!(list.contains("unknown"), is_unknown, "{list}");
-    };
 
-    expect_uses(json!([0, true]), true);
-    api.post("/v1/coupons/GIFT-1001/redeem", &json!({"by": "till"})).expect_status(200);
-    expect_uses(json!([1, null]), false);
+    let list = words_on_terminal(&server, "campaign list");
+    assert!(list.contains("gift open 2 1 unknown 1"), "{list}");
 }

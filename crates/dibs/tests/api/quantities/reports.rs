@@ -97,11 +97,12 @@ fn the_uses_of_a_partners_codes_are_unknown_until_one_is_redeemed_here() {
     event.api().call("POST", "/v1/campaigns/e/codes", &[], b"GIFT-1\nGIFT-2\n").expect_status(200);
     event.post("publish", &json!({})).expect_status(200);
     event.post("claims", &json!({"user": "kim"})).expect_status(201);
-    let used = || [event.get("")["counts"]["used"].take(), event.table("")["total"]["used"].take()];
-    assert_eq!(used(), [Value::Null, Value::Null]);
+    let uses_of = |counts: &Value| json!([counts["used"], counts["may_be_used_elsewhere"]]);
+    let uses = || [uses_of(&event.get("")["counts"]), uses_of(&event.table("")["total"])];
+    assert_eq!(uses(), [json!([0, true]), json!([0, true])]);
 
     event.api().post("/v1/coupons/GIFT-1/redeem", &json!({"by": "pos"})).expect_status(200);
-    assert_eq!(used(), [1, 1]);
+    assert_eq!(uses(), [json!([1, null]), json!([1, null])]);
 }
 
 #[test]
