@@ -97,6 +97,32 @@ impl Campaign {
         self.add_up((round, at), combination, fixed, &self.axes_to_try(fixed), self.available(round))
     }
 
+    /// The number of a combination with a unit that can be won now. The search starts at `from`, and wraps
+    /// around. So a caller that passes its last result visits a sold-out combination once, and not each time.
+    pub(super) fn find_unit(&self, now: Timestamp, from: u64) -> Option<u64> {
+        let round = self.spec().round_at(now);
+        if self.available(round) == 0 {
+            return None;
+        }
+
+        let axes = self.axes_to_try(0);
+        let fixed = axes.iter().map(|axis| 1 << axis).sum();
+        let count = self.combinations(&axes);
+        (from..from + count).map(|number| number % count).find(|number| {
+            self.add_up((round, now), self.nth_combination(&axes, *number), fixed, &[], 1).all > 0
+        })
+    }
+
+    /// Counts through the values of some axes like an odometer.
+    fn nth_combination(&self, axes: &[usize], mut number: u64) -> u32 {
+        let mut combination = 0;
+        for axis in axes.iter().map(|axis| &self.spec().allotment.axes()[*axis]) {
+            combination += axis.nth_part((number % u64::from(axis.len())) as u32);
+            number /= u64::from(axis.len());
+        }
+        combination
+    }
+
     pub(super) fn axes_to_try(&self, fixed: u32) -> Vec<usize> {
         // The caller may ask for each value of an axis.
         if self.combinations(&self.open_axes(0)) > COMBINATIONS { Vec::new() } else { self.open_axes(fixed) }

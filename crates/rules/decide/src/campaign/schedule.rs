@@ -170,11 +170,10 @@ impl Campaign {
 
     /// Whether the campaign is sold out as a whole, or has closed with all units won.
     pub fn is_all_taken(&self, now: Timestamp) -> bool {
-        match self.display_phase_at(now) {
-            Phase::SoldOut => self.free() == 0 || self.spec().allotment.rounds().is_none(),
-            Phase::Closed => self.free() == 0,
-            _ => false,
+        if self.free() == 0 {
+            return matches!(self.display_phase_at(now), Phase::SoldOut | Phase::Closed);
         }
+        self.spec().allotment.rounds().is_none() && self.display_phase_at(now) == Phase::SoldOut
     }
 
     /// When the last free unit went. `None` unless [`Campaign::is_all_taken`].

@@ -24,9 +24,11 @@ pub(super) struct SellOuts {
     latest: Option<(Timestamp, u64)>,
     /// The same, as it was when a win first left the whole campaign without units.
     first: Option<(Timestamp, u64)>,
+    /// Where the [search for a unit](Campaign::find_unit) goes on. No result depends on it.
+    searched_to: u64,
 }
 
-encode_fields!(SellOuts { emptied_by, latest, first });
+encode_fields!(SellOuts { emptied_by, latest, first, searched_to });
 
 impl Campaign {
     /// Whether a win took a unit that came back or was added after a sell-out in its round.
@@ -73,8 +75,12 @@ impl Campaign {
             }
         }
 
-        if has_emptied {
-            self.sell_outs.first = self.first_sell_out(now);
+        // `first_sell_out` adds up all combinations. With seats, each win would pay for that.
+        if has_emptied && self.sell_outs.first.is_none() {
+            match self.find_unit(now, self.sell_outs.searched_to) {
+                Some(found) => self.sell_outs.searched_to = found,
+                None => self.sell_outs.first = self.first_sell_out(now),
+            }
         }
     }
 

@@ -288,3 +288,25 @@ fn a_reduction_of_one_store_never_takes_from_another_after_a_lower_limit() {
     assert_eq!([log.apply(1, reduce), log.apply(1, &change)], [Verdict::Done; 2]);
     assert_eq!((log.campaign().available(2), log.campaign().left(Timestamp(0), 2).all), (3, 3));
 }
+
+/// The hall is large, so that work for each seat at each win would exceed the time limit of the stage.
+#[test]
+fn a_hall_with_a_closed_row_sells_out_with_its_last_open_seat() {
+    const SIDE: u64 = 500;
+    let names = serde_json::json!(Vec::from_iter((0..SIDE).map(|number| number.to_string())));
+    let choices = format!(r#""campaign_choices":{{"row":{names},"seat":{names}}}"#);
+    let limits = r#""campaign_limits":[{"per":["row","seat"],"max":1}]"#;
+    let mut log = Log::new(&format!(r#""rules":10,"stock":{},{choices},{limits}"#, SIDE * SIDE));
+    assert_eq!(log.apply(1, r#"{"type":"brake","brake":"close_part","per":{"row":"0"}}"#), Verdict::Done);
+
+    for number in SIDE..SIDE * SIDE {
+        let choice = format!(r#"{{"row":"{}","seat":"{}"}}"#, number / SIDE, number % SIDE);
+        let claim = format!(r#"{{"type":"claim","user":"{number}","claim_wish":{{"choice":{choice}}}}}"#);
+        assert!(matches!(log.apply(number as i64, &claim), Verdict::Won { .. }));
+    }
+    let last = (SIDE * SIDE - 1) as i64;
+    assert_eq!(log.apply(last + 1, &format!(r#"{{"type":"cancel","user":"{SIDE}"}}"#)), Verdict::Cancelled);
+
+    let sell_out = log.campaign().first_sell_out(Timestamp(last + 1));
+    assert_eq!(sell_out, Some((Timestamp(last), SIDE * (SIDE - 1))));
+}

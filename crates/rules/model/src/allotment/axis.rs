@@ -65,6 +65,11 @@ impl Axis {
         (0..).zip(&self.values).map(|(index, value)| (&**value, index * self.stride))
     }
 
+    /// What the value with this index adds to a combination.
+    pub fn nth_part(&self, index: u32) -> u32 {
+        index * self.stride
+    }
+
     /// What a value adds to a combination.
     pub fn part(&self, value: Option<&str>) -> Result<u32, String> {
         match value.and_then(|value| self.index_of(value)) {
