@@ -1,5 +1,7 @@
 //! Paced winners: the race ends at once, and wins are admitted at a rate.
 
+use std::collections::HashSet;
+
 use serde_json::{Value, json};
 
 use crate::support::{
@@ -20,6 +22,20 @@ fn wait_for_turn(api: &Api<'_>, user: &str) -> Value {
         let win = api.get(&format!("/v1/campaigns/summer/claims/{user}")).expect_status(200);
         (win["state"] != "queued").then_some(win)
     })
+}
+
+/// A crash can repeat the events that were just sent. They keep their ids.
+fn read_distinct_events(kafka: &str, count: usize) -> Vec<Value> {
+    let mut records = count;
+    loop {
+        let mut events = read_events(kafka, records);
+        let mut ids = HashSet::new();
+        events.retain(|event| ids.insert(header(event, "ce_id").to_string()));
+        if events.len() == count {
+            return events;
+        }
+        records += count - events.len();
+    }
 }
 
 /// A queued win cannot be paid, and its deadline starts with its turn.
@@ -68,7 +84,7 @@ fn a_queued_win_survives_a_crash_and_gets_code_row_and_event_at_its_turn() {
     assert!(run_dibs(&change).status.success());
     assert!(wait_for_turn(&api, "eve")["code"].is_string());
     assert_eq!(wait_for_exact_ledger(&api)["rows"], 2);
-    let events = read_events(&kafka, 7);
+    let events = read_distinct_events(&kafka, 7);
     let kinds = Vec::from_iter(events.iter().map(|event| header(event, "ce_type")));
     assert_eq!(kinds, ["created", "opened", "sold_out", "changed", "promoted", "issued", "issued"]);
 }
