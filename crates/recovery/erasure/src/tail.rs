@@ -14,7 +14,7 @@ use anyhow::{Context, ensure};
 use dibs_backup::Conversion;
 use dibs_flow::{
     CLAIMS_TOPIC, USER_MEMBERS, places,
-    tail::{Tail, erasures_track, last_piece, track_of},
+    tail::{Tail, erasures_track, last_piece, track_of, vital_logs},
 };
 use dibs_ledger::{AnyLedger, Ledger, Piece, Pieces, TailChange, Track};
 use dibs_log::{
@@ -77,10 +77,8 @@ impl Converted {
 pub(crate) async fn check(store: &Store, ledger: &AnyLedger) -> anyhow::Result<()> {
     let Some(tail) = Tail::load(store, u64::MAX)? else { return Ok(()) };
     for log in places(store).filter_map(|place| store.partition(CLAIMS_TOPIC, place.number)) {
-        let last = last_piece(ledger, &track_of(&log)).await?;
-        let is_own = last.map_or(Ok(true), |last| tail.is_in(&log, &last))?;
         ensure!(
-            is_own,
+            is_own(&tail, &log, ledger).await?,
             "the ledger has records that this folder lacks. Stop its servers, and use their latest log"
         );
     }
@@ -96,6 +94,16 @@ pub(crate) async fn update(store: &Store, conversion: &Conversion, ledger: &AnyL
         return Ok(());
     }
 
+    // The converted claims can be ahead of the issuer. Without its codes, a standby would have a claims log
+    // that reports an import, and no such codes.
+    for log in vital_logs(store).iter().filter(|log| log.topic() != CLAIMS_TOPIC) {
+        // A further piece would hide from the issuer that the ledger has records of another log.
+        if is_own(&tail, log, ledger).await? {
+            let end = log.high_watermark();
+            replace(&tail, log, ledger, end..end).await?;
+        }
+    }
+
     let Converted { summary, claims } = serde_json::from_str(&text)?;
     for (partition, ranges) in claims {
         let log = store.partition(CLAIMS_TOPIC, partition).context("a converted partition is missing")?;
@@ -108,8 +116,15 @@ pub(crate) async fn update(store: &Store, conversion: &Conversion, ledger: &AnyL
     Ok(ledger.change_tail(erasures_track(), vec![TailChange::Put(summary)]).await?)
 }
 
+/// Whether the ledger has only records of this log.
+async fn is_own(tail: &Tail, log: &PartitionLog, ledger: &AnyLedger) -> anyhow::Result<bool> {
+    let last = last_piece(ledger, &track_of(log)).await?;
+    Ok(last.map_or(Ok(true), |last| tail.is_in(log, &last))?)
+}
+
 /// Writes the converted records with these offsets into the ledger's copy of the log. That copy consists of
-/// *pieces*, which are runs of records. Existing pieces are replaced, and missing ones are added.
+/// *pieces*, which are runs of records. Existing pieces are replaced, and missing ones are added, also those
+/// between its end and these offsets.
 async fn replace(
     tail: &Tail,
     log: &PartitionLog,
@@ -119,7 +134,7 @@ async fn replace(
     let track = track_of(log);
     // The issuer continues after the last piece, so there must be no gap before it.
     let last = last_piece(ledger, &track).await?;
-    let mut next = last.map_or(offsets.start, |last| offsets.start.min(last.offsets.end));
+    let mut next = last.map_or(log.log_start_offset(), |last| offsets.start.min(last.offsets.end));
 
     while next < offsets.end {
         let page = ledger.pieces(&track, Pieces::After { offset: next, min_erasures: 0 }).await?;

@@ -448,6 +448,33 @@ async fn a_standby_equals_the_original_up_to_the_position_of_the_ledger() {
 }
 
 #[tokio::test]
+async fn an_erasure_gives_the_ledger_the_settings_and_codes_before_its_claims() {
+    let mut world = World::new(0, true);
+    world.clock.set(dibs_flow::now());
+    let flow = world.start().await;
+    world.issue(&flow).await;
+    world.copy();
+
+    // The issuer sees none of this. Every customer claims, because the erasure picks one at random.
+    let id = CampaignId::new("a").unwrap();
+    flow.import_codes(&id, ["GIFT-1"].into_iter()).unwrap();
+    flow.settings().set_page("a", b"[]", None).unwrap();
+    for number in 0..12 {
+        let claim = Command::claim(format!("customer-{number}"), "");
+        flow.partition("a").command("a", &claim, "").await.unwrap();
+    }
+    let settings_and_codes = |flow: &Flow| Vec::from_iter(vital_logs(flow.store())[..2].iter().map(records));
+    let original = settings_and_codes(&flow);
+    world.erase(flow).await.stop().await;
+
+    let copy = world.copies[0].0.clone();
+    world.folder = world.try_copy(&copy, &mut Reached::default()).await.unwrap();
+    let standby = world.start().await;
+    assert_eq!(settings_and_codes(&standby), original);
+    standby.stop().await;
+}
+
+#[tokio::test]
 async fn a_ledger_without_the_end_of_the_log_is_found_out() {
     for seed in 0..10 {
         if history(seed, false, &mut Reached::default()).await.is_err() {
