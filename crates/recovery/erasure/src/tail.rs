@@ -14,7 +14,7 @@ use anyhow::{Context, ensure};
 use dibs_backup::Conversion;
 use dibs_flow::{
     CLAIMS_TOPIC, USER_MEMBERS, places,
-    tail::{Tail, erasures_track, last_piece, track_of, vital_logs},
+    tail::{Tail, erasures_track, last_piece, settings_and_codes, track_of},
 };
 use dibs_ledger::{AnyLedger, Ledger, Piece, Pieces, TailChange, Track};
 use dibs_log::{
@@ -78,7 +78,7 @@ pub(crate) async fn check(store: &Store, ledger: &AnyLedger) -> anyhow::Result<(
     let Some(tail) = Tail::load(store, u64::MAX)? else { return Ok(()) };
     for log in places(store).filter_map(|place| store.partition(CLAIMS_TOPIC, place.number)) {
         ensure!(
-            is_own(&tail, &log, ledger).await?,
+            !tail.has_foreign_records(&log, ledger).await?,
             "the ledger has records that this folder lacks. Stop its servers, and use their latest log"
         );
     }
@@ -94,14 +94,16 @@ pub(crate) async fn update(store: &Store, conversion: &Conversion, ledger: &AnyL
         return Ok(());
     }
 
-    // The converted claims can be ahead of the issuer. Without its codes, a standby would have a claims log
-    // that reports an import, and no such codes.
-    for log in vital_logs(store).iter().filter(|log| log.topic() != CLAIMS_TOPIC) {
-        // A further piece would hide from the issuer that the ledger has records of another log.
-        if is_own(&tail, log, ledger).await? {
-            let end = log.high_watermark();
-            replace(&tail, log, ledger, end..end).await?;
+    // The converted claims can be ahead of the issuer, and refer to settings and codes that the ledger lacks.
+    // A standby needs those too.
+    for log in settings_and_codes(store) {
+        // The issuer detects foreign records by the last piece. A new piece would hide them.
+        if tail.has_foreign_records(&log, ledger).await? {
+            continue;
         }
+        // An empty range replaces nothing, and only adds the missing pieces before it.
+        let end = log.high_watermark();
+        replace(&tail, &log, ledger, end..end).await?;
     }
 
     let Converted { summary, claims } = serde_json::from_str(&text)?;
@@ -116,15 +118,9 @@ pub(crate) async fn update(store: &Store, conversion: &Conversion, ledger: &AnyL
     Ok(ledger.change_tail(erasures_track(), vec![TailChange::Put(summary)]).await?)
 }
 
-/// Whether the ledger has only records of this log.
-async fn is_own(tail: &Tail, log: &PartitionLog, ledger: &AnyLedger) -> anyhow::Result<bool> {
-    let last = last_piece(ledger, &track_of(log)).await?;
-    Ok(last.map_or(Ok(true), |last| tail.is_in(log, &last))?)
-}
-
 /// Writes the converted records with these offsets into the ledger's copy of the log. That copy consists of
-/// *pieces*, which are runs of records. Existing pieces are replaced, and missing ones are added, also those
-/// between its end and these offsets.
+/// *pieces*, which are runs of records. Existing pieces are replaced, and missing ones are added. If the
+/// last piece ends before these offsets, that gap is filled too.
 async fn replace(
     tail: &Tail,
     log: &PartitionLog,

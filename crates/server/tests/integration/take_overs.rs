@@ -15,7 +15,7 @@ use dibs_backup::{Conversion, Known, Source, Target};
 use dibs_erasure::Request;
 use dibs_flow::{
     CLAIMS_TOPIC, Clock, Flow, FlowConfig, Heartbeat, Publish,
-    tail::{Tail, vital_logs},
+    tail::{Tail, settings_and_codes, vital_logs},
 };
 use dibs_keys::{Role, Secret};
 use dibs_ledger::{AnyLedger, Ledger, ServerOptions};
@@ -455,22 +455,24 @@ async fn an_erasure_gives_the_ledger_the_settings_and_codes_before_its_claims() 
     world.issue(&flow).await;
     world.copy();
 
-    // The issuer sees none of this. Every customer claims, because the erasure picks one at random.
+    // The issuer does not run, so the ledger lacks these records.
     let id = CampaignId::new("a").unwrap();
     flow.import_codes(&id, ["GIFT-1"].into_iter()).unwrap();
     flow.settings().set_page("a", b"[]", None).unwrap();
+    // Every customer claims, because the erasure picks one at random.
     for number in 0..12 {
         let claim = Command::claim(format!("customer-{number}"), "");
         flow.partition("a").command("a", &claim, "").await.unwrap();
     }
-    let settings_and_codes = |flow: &Flow| Vec::from_iter(vital_logs(flow.store())[..2].iter().map(records));
-    let original = settings_and_codes(&flow);
+
+    let stored = |flow: &Flow| Vec::from_iter(settings_and_codes(flow.store()).iter().map(records));
+    let original = stored(&flow);
     world.erase(flow).await.stop().await;
 
     let copy = world.copies[0].0.clone();
     world.folder = world.try_copy(&copy, &mut Reached::default()).await.unwrap();
     let standby = world.start().await;
-    assert_eq!(settings_and_codes(&standby), original);
+    assert_eq!(stored(&standby), original);
     standby.stop().await;
 }
 

@@ -14,6 +14,7 @@ use dibs_log::{
 };
 use dibs_model::Offset;
 
+use super::identity::CompareError;
 use crate::{
     clock::real_now,
     storage::topics::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC},
@@ -34,6 +35,11 @@ pub struct Tail {
 pub fn vital_logs(store: &Store) -> Vec<Arc<PartitionLog>> {
     let topics = [SETTINGS_TOPIC, CODES_TOPIC, CLAIMS_TOPIC].into_iter().filter_map(|name| store.topic(name));
     topics.flat_map(|topic| topic.partitions().to_vec()).collect()
+}
+
+/// The logs that claims refer to. A ledger must get their records before those claims.
+pub fn settings_and_codes(store: &Store) -> Vec<Arc<PartitionLog>> {
+    vital_logs(store).into_iter().filter(|log| log.topic() != CLAIMS_TOPIC).collect()
 }
 
 /// The track with the records of a log.
@@ -117,6 +123,16 @@ impl Tail {
             covered.end = read(log, covered.end..offsets.end, CHUNK_BYTES, &mut bytes)?.end;
         }
         Ok(self.seal(&track_of(log), covered, &bytes))
+    }
+
+    /// Whether the ledger's track of a log has records that the log lacks.
+    pub async fn has_foreign_records<L: Ledger>(
+        &self,
+        log: &PartitionLog,
+        ledger: &L,
+    ) -> Result<bool, CompareError> {
+        let Some(last) = last_piece(ledger, &track_of(log)).await? else { return Ok(false) };
+        Ok(!self.is_in(log, &last)?)
     }
 
     /// Whether a log has the last batch of a piece, and so everything before it.

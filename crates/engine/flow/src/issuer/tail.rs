@@ -27,7 +27,7 @@ use crate::{
     continuity::{
         heartbeat::Heartbeat,
         identity::{CompareError, Mismatch},
-        tail::{KEPT_DAYS, Tail, erasures_track, last_piece, track_of, vital_logs},
+        tail::{KEPT_DAYS, Tail, erasures_track, last_piece, settings_and_codes, track_of, vital_logs},
     },
     storage::topics::{CLAIMS_TOPIC, CODES_TOPIC, SETTINGS_TOPIC},
 };
@@ -44,7 +44,6 @@ pub(crate) struct SharedLedger {
     /// records.
     guarded: Vec<Arc<PartitionLog>>,
     /// Settings and codes, each with the offset up to which the ledger has them.
-    /// Settings and codes, each with the offset up to which the ledger has them.
     others: Vec<(Arc<PartitionLog>, AtomicU64)>,
     /// Held by the issuer that writes those.
     turn: Mutex<()>,
@@ -58,8 +57,7 @@ impl SharedLedger {
         may_discard: bool,
     ) -> SharedLedger {
         let guarded = if may_discard { Vec::new() } else { vital_logs(store) };
-        let others = vital_logs(store).into_iter().filter(|log| log.topic() != CLAIMS_TOPIC);
-        let others = others.map(|log| (log, AtomicU64::new(0))).collect();
+        let others = settings_and_codes(store).into_iter().map(|log| (log, AtomicU64::new(0))).collect();
         SharedLedger { tail, heartbeat, guarded, others, turn: Mutex::new(()) }
     }
 
@@ -77,9 +75,7 @@ impl SharedLedger {
             log.topic() != CLAIMS_TOPIC || partition.is_none_or(|own| own == log.partition())
         };
         for log in self.guarded.iter().filter(is_meant) {
-            if let Some(last) = last_piece(ledger, &track_of(log)).await?
-                && !self.tail.is_in(log, &last)?
-            {
+            if self.tail.has_foreign_records(log, ledger).await? {
                 return Ok(Some(Mismatch::Records(log.topic().into())));
             }
         }
