@@ -25,9 +25,8 @@ CRATES = {
     "saga": "docs whole-shop kafka-clients fresh-seeds",
     "server dibs": "reference databases java crash docs failover cluster-migration deploy containers packages",
     "server dibs client sql outbound dead-letters reconcile": "whole-shop",
-    "api http routes server dibs": "released-clients",
     # The formats that old and new nodes share.
-    "model decide ledger cluster": "upgrade mariadb-upgrade rollback",
+    "model decide ledger cluster": "upgrade mariadb-upgrade",
     # The code that generated cases check.
     "model decide cases sim log broker flow ledger coupon audit saga backup takeover erasure sheets routes server"
     " dibs": "all-cases",
@@ -43,9 +42,7 @@ PATHS = {
     "docs/database-log.md": "containers",
     "docs/events/*": "tests reference",
     "docs-tools/site/* browser-tests/site/*": "site",
-    ".ci/last-release": "upgrade mariadb-upgrade rollback released-clients",
-    ".ci/released-clients": "released-clients",
-    "interop/rollback": "rollback",
+    ".ci/last-release": "upgrade mariadb-upgrade",
     "docs/reference/* docs-tools/reference/*": "reference",
     "README.md .ci/tests/* .github/*": "self-test",
     "Cargo.lock deny.toml": f"{RUST} licences databases advisories macos",

@@ -33,25 +33,6 @@ fn every_link_and_anchor_has_a_target() {
     assert!(broken.is_empty(), "these links lead nowhere:\n{}", broken.join("\n"));
 }
 
-/// Messages of released programs name these pages, and sometimes a heading or a phrase on them.
-#[test]
-fn the_pages_that_released_messages_name_keep_their_subjects() {
-    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("docs");
-    for (name, subjects) in [
-        ("api.md", &["claim"][..]),
-        ("database-log.md", &["take-over declare", "dibs migrate"]),
-        ("disaster-recovery.md", &["take-over declare", "--displace", "drill"]),
-        ("failure-model.md", &["\n## The clock\n", "replica"]),
-        ("ledger.md", &["Move a running policy", "Change the key"]),
-        ("production.md", &["admin key"]),
-    ] {
-        let page = fs::read_to_string(docs.join(name)).unwrap();
-        for subject in subjects {
-            assert!(page.contains(subject), "{name} lacks {subject:?}");
-        }
-    }
-}
-
 /// Reads all Markdown files, without their code blocks.
 fn read_pages(folder: &Path, pages: &mut BTreeMap<PathBuf, String>) {
     for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {

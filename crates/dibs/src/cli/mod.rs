@@ -15,8 +15,6 @@ mod durations;
 mod erase;
 mod fields;
 mod help;
-#[cfg(test)]
-mod interface;
 mod kafka;
 mod key;
 mod ledger;

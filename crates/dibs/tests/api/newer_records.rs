@@ -1,4 +1,4 @@
-//! A log with a record of a newer Dibs. `interop/rollback` tests the real last release.
+//! A log with a record of a newer Dibs.
 
 use dibs_flow::{CLAIMS_TOPIC, OWN_RECORD};
 use dibs_model::{RECORD_RULES, RULES};

@@ -251,15 +251,19 @@ fn a_variable_can_replace_each_file_of_a_server() {
     }
 }
 
-/// Walks the variables of the stable interface, so it covers a new secret too.
+/// Walks the variables of the reference, so it covers a new secret too.
 #[test]
 fn no_variable_of_a_server_prints_a_secret_in_place_of_its_file() {
-    let interface = fs::read_to_string(fixture("interface.txt")).unwrap();
-    let names =
-        interface.lines().filter_map(|line| line.strip_prefix("variable ")?.strip_suffix(" of dibs serve"));
-    let names =
-        Vec::from_iter(names.filter(|name| name.ends_with("_FILE") && *name != "DIBS_WEBHOOK_CA_FILE"));
-    assert!(names.contains(&"DIBS_ADMIN_KEY_FILE"));
+    let is_read = |name: &str| {
+        let output = dibs_command(&["serve", "--print-config"]).env(name, MARKER).output().unwrap();
+        !output.status.success()
+    };
+    let names = crate::support::commands::documented_variables(&["server"]);
+    let names = names.iter().map(String::as_str);
+    let names = Vec::from_iter(
+        names.filter(|name| name.ends_with("_FILE") && *name != "DIBS_WEBHOOK_CA_FILE" && is_read(name)),
+    );
+    assert!(names.contains(&"DIBS_ADMIN_KEY_FILE") && names.contains(&"DIBS_WEBHOOK_SECRET_FILE"));
     for name in names {
         let stderr = |name: &str, value: &str| {
             let mut command = dibs_command(&["serve", "--print-config"]);

@@ -5,8 +5,8 @@ use std::{fs, process::Output};
 use dibs_log::folder::COPIED_TOPICS_FILE;
 
 use crate::support::{
-    commands::{expect_exit, stderr, stdout},
-    server::{ADMIN_KEY, Server, dibs_command, fixture},
+    commands::{documented_variables, expect_exit, stderr, stdout},
+    server::{ADMIN_KEY, Server, dibs_command},
 };
 
 /// Runs a command in an empty directory. `line` has its arguments, with spaces between them.
@@ -24,9 +24,8 @@ fn expect_refusal(line: &str, name: &str) {
 
 #[test]
 fn every_empty_variable_counts_as_not_set() {
-    let interface = fs::read_to_string(fixture("interface.txt")).unwrap();
-    let names = interface.lines().filter_map(|line| line.strip_prefix("variable ")?.split(' ').next());
-    let names: Vec<&str> = names.collect();
+    let names = documented_variables(&["server", "campaigns", "operations", "kafka"]);
+    let names = Vec::from_iter(names.iter().map(String::as_str));
     assert!(names.contains(&"DIBS_LEDGER"));
     let line = format!("serve --print-config --data d --admin-key {ADMIN_KEY} --backend-only");
     let output = run(&line, &names);

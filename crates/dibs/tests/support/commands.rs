@@ -1,6 +1,7 @@
 //! Runs commands of `dibs`, and reads their output.
 
 use std::{
+    collections::BTreeSet,
     fs,
     io::Write,
     path::Path,
@@ -80,4 +81,20 @@ pub(crate) fn text(path: &Path) -> &str {
 pub(crate) fn back_up(server: &Server, to: &Path) {
     fs::create_dir(to).unwrap();
     assert!(run_dibs(&["backup", "--data", text(server.folder()), "--to", text(to)]).status.success());
+}
+
+/// The variables on these pages of the generated command reference. Each comes with and without `_FILE`, as a
+/// secret does.
+pub(crate) fn documented_variables(pages: &[&str]) -> BTreeSet<String> {
+    let reference = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference");
+    let mut variables = BTreeSet::new();
+    for page in pages {
+        let text = fs::read_to_string(reference.join(format!("commands-{page}.md"))).unwrap();
+        let last_cells = text.lines().filter_map(|row| row.strip_suffix("` |")?.rsplit('`').next());
+        for name in last_cells.filter(|name| name.starts_with("DIBS_")) {
+            let name = name.trim_end_matches("_FILE");
+            variables.extend([name.to_owned(), format!("{name}_FILE")]);
+        }
+    }
+    variables
 }
