@@ -22,8 +22,6 @@ x-dibs: &dibs
     DIBS_ISSUE_RATE: 2000/s
     DIBS_GATE: redis://redis:6379
     DIBS_ADMIN_KEY: ${DIBS_ADMIN_KEY:?deploy/README.md explains how to create it}
-    # For production, with a login or DIBS_BACKEND_ONLY: rejects dangerous settings and campaigns.
-    # DIBS_STRICT: 2
   secrets: [dibs-secret, ledger-password]
   depends_on:
     topics:

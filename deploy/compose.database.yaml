@@ -9,8 +9,6 @@ x-dibs: &dibs
     DIBS_LEDGER_PASSWORD_FILE: /run/secrets/ledger-password
     DIBS_SECRET_FILE: /run/secrets/dibs-secret
     DIBS_ADMIN_KEY: ${DIBS_ADMIN_KEY:?deploy/README.md explains how to create it}
-    # For production, with a login or DIBS_BACKEND_ONLY: rejects dangerous settings and campaigns.
-    # DIBS_STRICT: 2
   secrets: [dibs-secret, ledger-password]
   depends_on:
     postgres:

@@ -8,8 +8,6 @@ services:
       dockerfile: deploy/Dockerfile
     environment:
       DIBS_ADMIN_KEY: ${DIBS_ADMIN_KEY:?deploy/README.md explains how to create it}
-      # For production, with a login or DIBS_BACKEND_ONLY: rejects dangerous settings and campaigns.
-      # DIBS_STRICT: 2
     ports:
       - 127.0.0.1:8080:8080
     volumes:

@@ -10,7 +10,7 @@ groups:
         expr: >-
           max by (job, kind, severity) (dibs_findings{
           kind!~"certificate|check_warning|clock|dead_letters|disk|draw|intake|login|not_ready|old_backup",
-          kind!~"overdue_sagas|protections|refused_coupons|refused_events|restore|saga_timeouts|standby|stuck_sagas|table_rows|task"}) > 0
+          kind!~"overdue_sagas|refused_coupons|refused_events|restore|saga_timeouts|standby|stuck_sagas|table_rows|task|unpaid_coupons"}) > 0
         for: 90s
         annotations:
           summary: "`dibs status` reports a finding of the kind {{ $labels.kind }}, and names its cause."
@@ -254,12 +254,6 @@ groups:
           severity: warning
         annotations:
           summary: "The certificate of {{ $labels.instance }} ends within a week, or has ended. Replace the files of --tls-cert and --tls-key."
-      - alert: DibsProtectionLost
-        expr: dibs_findings{kind="protections"} > 0
-        labels:
-          severity: critical
-        annotations:
-          summary: "{{ $labels.instance }} lacks a protection of an earlier start. The file protections.lost in its data directory names it."
       - alert: DibsLoginsRefused
         expr: dibs_findings{kind="login"} > 0
         for: 1m

@@ -41,8 +41,6 @@ tests:
         values: 0x60
       - series: dibs_findings{job="dibs", instance="a", kind="certificate", severity="warning"}
         values: 0x60
-      - series: dibs_findings{job="dibs", instance="a", kind="protections", severity="critical"}
-        values: 0x60
       - series: dibs_findings{job="dibs", instance="a", kind="login", severity="critical"}
         values: 0x60
       - series: dibs_jwt_accepted_total{job="dibs", instance="a"}
@@ -184,8 +182,6 @@ tests:
         values: 1x60
       - series: dibs_findings{job="dibs", instance="a", kind="certificate", severity="warning"}
         values: 1x60
-      - series: dibs_findings{job="dibs", instance="a", kind="protections", severity="critical"}
-        values: 1x60
       - series: dibs_findings{job="dibs", instance="a", kind="login", severity="critical"}
         values: 1x60
     promql_expr_test:
@@ -203,8 +199,6 @@ tests:
           - labels: '{alertname="DibsDiskLow", instance="a"}'
             value: 1
           - labels: '{alertname="DibsCertificateExpires", instance="a"}'
-            value: 1
-          - labels: '{alertname="DibsProtectionLost", instance="a"}'
             value: 1
           - labels: '{alertname="DibsLoginsRefused", instance="a"}'
             value: 1

@@ -35,7 +35,7 @@ pub(crate) struct Head {
 /// Returns the bytes of a request, for [`Connection::send`].
 pub(crate) fn request(method: &str, path: &str, content_type: &str, body: &str) -> String {
     format!(
-        "{method} {path} HTTP/1.1\r\nhost: dibs\r\ncontent-type: {content_type}\r\ncontent-length: {}\r\n\r\n{body}",
+        "{method} {path} HTTP/1.1\r\nhost: localhost\r\ncontent-type: {content_type}\r\ncontent-length: {}\r\n\r\n{body}",
         body.len()
     )
 }
@@ -71,7 +71,7 @@ impl Connection {
         let body = body.map(Value::to_string).unwrap_or_default();
         let key = if key.is_empty() { String::new() } else { format!("idempotency-key: {key}\r\n") };
         let request = format!(
-            "{method} {path} HTTP/1.1\r\nhost: dibs\r\ncontent-type: application/json\r\n{key}content-length: \
+            "{method} {path} HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n{key}content-length: \
              {}\r\n\r\n{body}",
             body.len()
         );
@@ -82,7 +82,9 @@ impl Connection {
 
     /// Returns the body of a GET request as text.
     pub(crate) fn text(&mut self, path: &str) -> io::Result<String> {
-        self.stream.get_mut().write_all(format!("GET {path} HTTP/1.1\r\nhost: dibs\r\n\r\n").as_bytes())?;
+        self.stream
+            .get_mut()
+            .write_all(format!("GET {path} HTTP/1.1\r\nhost: localhost\r\n\r\n").as_bytes())?;
         let (_, _, body) = self.read_response()?;
         String::from_utf8(body).map_err(|_| io::ErrorKind::InvalidData.into())
     }

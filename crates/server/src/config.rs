@@ -8,7 +8,6 @@ mod commands;
 mod coupon_table;
 mod events;
 mod file;
-mod hazards;
 mod kafka_client;
 mod log;
 mod ports;
@@ -26,8 +25,8 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context, anyhow, bail};
-use dibs_api::hazards::{FoundHazard, Strictness};
+use anyhow::{Context, anyhow, bail, ensure};
+use dibs_api::hazards::Hazard;
 use dibs_broker::BrokerConfig;
 use dibs_client::Properties;
 use dibs_cluster::SharedGate;
@@ -45,13 +44,12 @@ pub use commands::shared_flags;
 pub use coupon_table::read_coupon_table;
 pub(crate) use events::EventsConfig;
 pub use events::{is_webhook, webhook};
-pub use hazards::saga_hazards;
 pub use kafka_client::read_properties;
 pub use log::{LOG_LEVEL_ADVICE, LogPlace, LogSetting};
 use redacted::is_secret_name;
 pub use redacted::{KafkaSetting, LedgerSetting, Redacted};
 pub(crate) use retention::Retention;
-pub use saga_start::check_saga_starts;
+pub use saga_start::{check_saga_starts, saga_hazards};
 pub use settings::{EVENTS_TOPIC, ServerSettings};
 use spelling::suggest_field;
 
@@ -197,9 +195,8 @@ pub(crate) struct ServerConfig {
     pub(crate) sagas: Vec<Definition>,
     /// How the shop presents its event pages.
     pub(crate) shop: Shop,
-    pub(crate) strictness: Strictness,
-    /// The hazards that are not accepted.
-    pub(crate) hazards: Vec<FoundHazard>,
+    /// The setting `accept`.
+    pub(crate) accepted: Vec<Hazard>,
     /// Valid settings that are probably mistakes.
     warnings: Vec<String>,
 }
@@ -222,6 +219,7 @@ impl ServerConfig {
         if settings.test_clock {
             test_clock::check(&settings, &addresses, &kafka)?;
         }
+        check_admin_key(&settings, &addresses, &kafka)?;
         let kafka_users = settings.kafka_add_scram.clone();
         if !kafka_users.is_empty() && kafka.listeners.is_empty() {
             bail!("--kafka-add-scram needs an address where Kafka clients log in: see --kafka-config");
@@ -249,6 +247,7 @@ impl ServerConfig {
         let ledger = settings.ledger.as_ref().expect("has a default").url()?;
         let ledger_name =
             dibs_sql::without_password(settings.ledger.as_ref().expect("has a default").reveal());
+        check_password_is_used(&settings, &ledger)?;
         let events = events::config(&settings)?;
         let ledger_server = ledger_options(&settings, events.is_some())?;
         let table_file = settings.coupon_table.as_deref().filter(|file| file.as_os_str() != "off");
@@ -260,23 +259,23 @@ impl ServerConfig {
             warnings.push(format!("--erase-after-days: {warning}"));
         }
 
-        if settings.backend_only && users.is_login() {
-            warnings.push(dibs_http::READ_ONLY_LOGIN.to_owned());
-        }
+        warnings.extend(users::warnings(&settings, &users, &addresses));
 
         let flow = flow_config(&settings, &ledger, coupon_table.as_ref())?;
         let origins: Result<Vec<WebOrigin>, _> =
             settings.allow_origin.iter().map(|text| text.parse()).collect();
         let allowed_origins = origins.map_err(|error| anyhow!("--allow-origin: {error}"))?;
         let secret = secret(settings.secret.as_ref().map(Redacted::reveal), settings.secret_file.as_deref())?;
-        let cluster = cluster::config(&settings, &ledger, ledger_server.password.as_ref(), secret.as_ref())?;
+        let accepted = accepted_hazards(&settings.accept)?;
+        let cluster =
+            cluster::config(&settings, &ledger, ledger_server.password.as_ref(), secret.as_ref(), &accepted)?;
         let gate = cluster::gate(&settings)?;
 
         let sagas = settings.sagas.as_deref().map(read_sagas).transpose()?.unwrap_or_default();
         warnings.extend(check_saga_starts(&sagas, settings.events.as_deref().expect("has a default"))?);
-        let strictness = hazards::strictness(&settings)?;
-        let mut hazards = hazards::find(&settings, &users, &ledger, coupon_table.as_ref(), &sagas);
-        hazards.retain(|found| !strictness.accepts(found.hazard));
+        let events_setting = settings.events.as_deref().expect("has a default");
+        warnings.extend(sagas.iter().flat_map(|saga| saga_hazards(saga, events_setting)));
+        let trusted_proxies = users::trusted_proxies(&settings)?;
 
         Ok(ServerConfig {
             shop: shop(&settings)?,
@@ -297,6 +296,7 @@ impl ServerConfig {
             events,
             api: ApiConfig {
                 users,
+                trusted_proxies,
                 is_backend_only: settings.backend_only,
                 admin_key: settings.admin_key.map(|key| key.reveal().to_owned()),
                 timeouts,
@@ -312,11 +312,31 @@ impl ServerConfig {
             gate,
             secret,
             sagas,
-            strictness,
-            hazards,
+            accepted,
             warnings,
         })
     }
+}
+
+/// Reads the names of `accept`.
+pub fn accepted_hazards(names: &[String]) -> anyhow::Result<Vec<Hazard>> {
+    let names = names.iter().filter(|name| !name.trim().is_empty());
+    names.map(|name| name.parse().map_err(anyhow::Error::msg)).collect()
+}
+
+/// A password without its database means that the setting of the database was lost.
+fn check_password_is_used(settings: &ServerSettings, ledger: &LedgerUrl) -> anyhow::Result<()> {
+    let has_password = settings.ledger_password.is_some() || settings.ledger_password_file.is_some();
+    // A log in a database implies a ledger in one, unless the settings name a file.
+    let has_database = !matches!(ledger, LedgerUrl::Sqlite(_))
+        || settings.log.as_ref().is_some_and(|log| log.as_ledger().is_some());
+    ensure!(
+        has_database || !has_password,
+        "the settings have the password of a database, but no database. A node that should share its log would decide alone, \
+         and oversell. Check the spelling of the settings log and ledger (DIBS_LOG, DIBS_LEDGER). If this server needs no \
+         database, remove the password"
+    );
+    Ok(())
 }
 
 fn milliseconds(value: Option<u64>) -> Duration {
@@ -417,9 +437,10 @@ pub fn secret(secret: Option<&str>, file: Option<&Path>) -> anyhow::Result<Optio
     })
 }
 
-/// Returns the addresses of the HTTP API. The public one has no routes for staff, so it needs no admin key.
+/// Returns the addresses of the HTTP API.
 fn listen_addresses(settings: &ServerSettings) -> anyhow::Result<Vec<(Port, SocketAddr)>> {
-    let mut addresses = vec![(Port::Main, main_address(settings)?)];
+    let main = parse_address("--listen", settings.listen.as_deref().expect("has a default"))?;
+    let mut addresses = vec![(Port::Main, main)];
     if let Some(public) = &settings.public_listen {
         addresses.push((Port::Public, parse_address("--public-listen", public)?));
     }
@@ -439,19 +460,30 @@ pub fn listen_address(text: &str) -> Result<SocketAddr, &'static str> {
     parsed.or(Err("is not an IP address and a port, such as 127.0.0.1:8080, localhost:8080 or [::1]:8080"))
 }
 
-/// Returns the main address of the HTTP API. Every address except loopback requires an admin key.
-fn main_address(settings: &ServerSettings) -> anyhow::Result<SocketAddr> {
-    let listen = parse_address("--listen", settings.listen.as_deref().expect("has a default"))?;
-    match settings.admin_key.as_ref().map(Redacted::reveal) {
-        Some(key) if key.len() < 16 || !key.bytes().all(|b| b.is_ascii_graphic()) => bail!(
+/// Only a server that listens on nothing but loopback can do without an admin key.
+fn check_admin_key(
+    settings: &ServerSettings,
+    addresses: &[(Port, SocketAddr)],
+    kafka: &BrokerConfig,
+) -> anyhow::Result<()> {
+    if let Some(key) = settings.admin_key.as_ref().map(Redacted::reveal) {
+        ensure!(
+            key.len() >= 16 && key.bytes().all(|b| b.is_ascii_graphic()),
             "--admin-key must have at least 16 characters. Clients send it in a header, so only ASCII letters, digits \
              and punctuation are allowed"
+        );
+        return Ok(());
+    }
+
+    let of_http = addresses.iter().filter(|(_, address)| !address.ip().is_loopback());
+    let of_kafka = kafka.listeners.iter().filter(|listener| !listener.is_loopback());
+    let mut open = of_http.map(|(_, address)| address.to_string()).chain(of_kafka.map(ToString::to_string));
+    match open.next() {
+        Some(address) => bail!(
+            "other machines can reach {address}, and without an admin key every caller is an admin: set --admin-key (or \
+             DIBS_ADMIN_KEY) to the output of `openssl rand -hex 16`, or listen on 127.0.0.1"
         ),
-        None if !listen.ip().is_loopback() => bail!(
-            "without an admin key, anyone who can reach {listen} could create campaigns: set --admin-key (or \
-             DIBS_ADMIN_KEY), or listen on 127.0.0.1"
-        ),
-        _ => Ok(listen),
+        None => Ok(()),
     }
 }
 
@@ -571,7 +603,10 @@ mod tests {
 
     #[test]
     fn a_public_address_needs_users_that_cannot_name_themselves() {
-        let public = ServerSettings { public_listen: Some("0.0.0.0:8081".into()), ..Default::default() };
+        let keyless = ServerSettings { public_listen: Some("0.0.0.0:8081".into()), ..Default::default() };
+        assert!(error_of(ServerSettings { links_only: true, ..keyless.clone() }).contains("set --admin-key"));
+
+        let public = ServerSettings { admin_key: Some("0123456789abcdef".to_owned().into()), ..keyless };
         assert!(error_of(public.clone()).contains("--user-header"));
         assert!(
             error_of(ServerSettings { demo_users: true, ..public.clone() }).contains("Listen on 127.0.0.1")

@@ -2,11 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use dibs_api::live::CheckName;
+use dibs_api::{hazards::Hazard, live::CheckName};
 use dibs_cluster::Database;
 use dibs_flow::Flow;
 use dibs_health::{Activity, Report, TaskKind};
 use dibs_ledger::{AnyLedger, Ledger, outbox::record_of};
+use dibs_routes::DatabaseRisk;
 use tokio::time::timeout;
 
 use crate::config::ServerConfig;
@@ -24,29 +25,41 @@ pub(crate) struct DatabaseRisks {
     ledger: Arc<AnyLedger>,
     /// Whether this server leaves its events in the outbox.
     leaves_events: bool,
+    accepts_unsynced_commits: bool,
 }
 
 impl DatabaseRisks {
     pub(crate) fn new(config: &ServerConfig, ledger: &Arc<AnyLedger>) -> DatabaseRisks {
         let leaves_events = config.events.is_none() && config.flow.stores_events;
-        DatabaseRisks { log: config.log_database().cloned(), ledger: ledger.clone(), leaves_events }
+        let accepts_unsynced_commits = config.accepted.contains(&Hazard::UnsyncedCommits);
+        DatabaseRisks {
+            log: config.log_database().cloned(),
+            ledger: ledger.clone(),
+            leaves_events,
+            accepts_unsynced_commits,
+        }
     }
 
-    /// Returns the checks that warn, each with its message.
-    pub(crate) async fn find(self, flow: Arc<Flow>) -> Vec<(CheckName, String)> {
+    /// Returns the risks of the log's commit settings and of the outbox.
+    pub(crate) async fn find(self, flow: Arc<Flow>) -> Vec<DatabaseRisk> {
         let (settings, unread) =
             tokio::join!(self.check_durability(), timeout(TIMEOUT, self.check_outbox(&flow)));
-        let outbox = unread.ok().flatten().map(|risk| (CheckName::Outbox, risk.to_owned()));
-        settings.map(|risk| (CheckName::Durability, risk)).into_iter().chain(outbox).collect()
+        let outbox = unread.ok().flatten().map(|message| DatabaseRisk {
+            check: CheckName::Outbox,
+            message: message.to_owned(),
+            is_critical: false,
+        });
+        settings.into_iter().chain(outbox).collect()
     }
 
-    async fn check_durability(&self) -> Option<String> {
+    async fn check_durability(&self) -> Option<DatabaseRisk> {
+        let risk = |message, is_critical| DatabaseRisk { check: CheckName::Durability, message, is_critical };
         let cause = match timeout(TIMEOUT, self.log.as_ref()?.find_unsafe_settings()).await {
-            Ok(Ok(risk)) => return risk,
+            Ok(Ok(found)) => return found.map(|message| risk(message, !self.accepts_unsynced_commits)),
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("no response within {} s", TIMEOUT.as_secs()),
         };
-        Some(format!("The commit settings of the database are unknown: {cause}"))
+        Some(risk(format!("The commit settings of the database are unknown: {cause}"), false))
     }
 
     /// Looks at the outbox unless a relay of this Dibs has it, which reports its own failures.

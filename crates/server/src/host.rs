@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, io, path::PathBuf, sync::Arc};
 
-use dibs_api::live::{CheckName, RehearsalResult};
+use dibs_api::live::RehearsalResult;
 use dibs_audit::{Audit, AuditError};
 use dibs_broker::{Broker, LagMetrics};
 use dibs_cluster::DatabaseLog;
@@ -15,7 +15,7 @@ use dibs_log::folder::OTHER_NODES_FILE;
 use dibs_model::{Offset, Rank, Timestamp};
 use dibs_relay::RefusedEvents;
 use dibs_routes::{
-    BeaconProbe, CheckFailed, ErasureQueue, Host, LedgerProbe, Machine, RowError, ShopTable,
+    BeaconProbe, CheckFailed, DatabaseRisk, ErasureQueue, Host, LedgerProbe, Machine, RowError, ShopTable,
     SimulatedOpening, Unavailable,
 };
 
@@ -24,7 +24,7 @@ use crate::{
     config::{ServerConfig, ServerSettings},
     database_risks::DatabaseRisks,
     ledger::outbox_of,
-    own_page, protections,
+    own_page,
     rehearsal::Rehearser,
 };
 
@@ -61,8 +61,7 @@ pub(crate) fn build_host(
         sagas: None,
         saga_names: saga_names.to_vec(),
         erasures,
-        strictness: config.strictness.clone(),
-        hazards: config.hazards.clone(),
+        accepted: config.accepted.clone(),
         has_retention: config.retention.is_some(),
         test_clock: None,
     }
@@ -84,7 +83,7 @@ impl LedgerProbe for ServerLedger {
         Box::pin(async move { self.ledger.next_offset(0).await.map(drop).map_err(Unavailable::new) })
     }
 
-    fn find_risks(&self) -> BoxFuture<'_, Vec<(CheckName, String)>> {
+    fn find_risks(&self) -> BoxFuture<'_, Vec<DatabaseRisk>> {
         Box::pin(self.risks.clone().find(self.flow.clone()))
     }
 
@@ -209,14 +208,6 @@ impl Machine for LocalMachine {
 
     fn last_followed(&self) -> Option<Timestamp> {
         dibs_backup::last_followed_copy(&self.data).map(|copy| Timestamp(copy.time))
-    }
-
-    fn lost_protections(&self) -> Vec<String> {
-        protections::read_lost(&self.data)
-    }
-
-    fn lost_protections_file(&self) -> String {
-        protections::lost_file(&self.data).display().to_string()
     }
 
     fn running_nodes(&self) -> Option<u64> {

@@ -1,22 +1,18 @@
-//! Reports a start or a reload that lacks a protection of an earlier one, such as TLS or the admin key.
+//! Rejects a start or a reload that lacks a protection of an earlier one, such as TLS or the admin key.
 //!
-//! Both files have one protection in each line: its name, and perhaps a value that is no secret. Copies of
-//! the folder have them too.
+//! The data directory and the log remember one protection in each line: its name, and perhaps a value that is
+//! no secret. Backups have them too.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
-    path::{Path, PathBuf},
 };
 
-use dibs_api::hazards::Hazard;
+use anyhow::ensure;
 use dibs_broker::BrokerConfig;
-use dibs_log::{
-    Store,
-    folder::{LOST_PROTECTIONS_FILE, PROTECTIONS_FILE},
-};
+use dibs_log::{Store, folder::PROTECTIONS_FILE};
 
-use crate::config::{ServerSettings, is_webhook};
+use crate::config::{Config, ServerSettings, is_webhook};
 
 /// The values of `ledger_tls`, from the weakest.
 const TLS_MODES: [&str; 3] = ["require", "verify-ca", "verify-full"];
@@ -53,9 +49,9 @@ impl KafkaAccess {
 }
 
 struct Protection {
-    /// Begins its lines in the files. It is a format.
+    /// Begins its lines in the file. It is a format.
     name: &'static str,
-    /// What the log says about its loss.
+    /// What its loss means.
     effect: &'static str,
     /// One value for each line. Empty if the setup lacks the protection.
     read: fn(&Setup<'_>) -> Vec<String>,
@@ -63,15 +59,7 @@ struct Protection {
     is_replaced: fn(&str, &Setup<'_>) -> bool,
 }
 
-const STRICT: Protection = Protection {
-    name: "strict",
-    effect: "without that level of --strict, dangerous settings and campaigns cause only warnings",
-    read: |setup| setup.settings.strict.iter().filter(|level| **level > 0).map(u8::to_string).collect(),
-    is_replaced: |earlier, setup| setup.settings.strict >= earlier.parse().ok(),
-};
-
-const PROTECTIONS: [Protection; 21] = [
-    STRICT,
+const PROTECTIONS: [Protection; 19] = [
     Protection {
         name: "tls",
         effect: "without --tls-cert, keys, tokens and codes travel unencrypted",
@@ -110,17 +98,9 @@ const PROTECTIONS: [Protection; 21] = [
     },
     Protection {
         name: "backend_only",
-        effect: "without --backend-only, a claim needs no API key",
+        effect: "without --backend-only, customers can claim without your backend",
         read: |setup| line_if(setup.settings.backend_only),
-        is_replaced: never,
-    },
-    Protection {
-        name: "links_only",
-        effect: "without --links-only, a claim needs no personal link",
-        read: |setup| line_if(setup.settings.links_only),
-        is_replaced: |_, setup| {
-            has_jwts(setup) || setup.settings.user_header.is_some() || setup.settings.backend_only
-        },
+        is_replaced: |_, setup| !identifies_customers(setup),
     },
     Protection {
         name: "jwt_require",
@@ -224,6 +204,12 @@ fn has_jwts(Setup { settings, .. }: &Setup<'_>) -> bool {
     settings.jwt_key.is_some() || settings.jwt_hmac_secret_file.is_some() || settings.jwt_issuer.is_some()
 }
 
+/// Without such a setting, a claim needs an API key anyway.
+fn identifies_customers(setup: &Setup<'_>) -> bool {
+    let settings = setup.settings;
+    has_jwts(setup) || settings.user_header.is_some() || settings.links_only || settings.demo_users
+}
+
 fn issuers<'a>(setup: &Setup<'a>) -> impl Iterator<Item = &'a str> {
     list(setup.settings.jwt_issuer.as_deref().unwrap_or_default())
 }
@@ -251,115 +237,72 @@ impl Protection {
         (self.read)(setup).into_iter().map(line).collect()
     }
 
-    /// Its lines in a file, each with its value.
-    fn find_in<'t>(&self, file: &'t str) -> impl Iterator<Item = (&'t str, &'t str)> {
-        file.lines().filter_map(|line| {
-            let (name, value) = line.split_once(' ').unwrap_or((line, ""));
-            (name == self.name).then_some((line, value))
-        })
-    }
-
-    /// Returns the lines of both files that the setup lacks.
-    fn find_lost<'t>(&self, setup: &Setup<'_>, latest: &'t str, lost: &'t str) -> BTreeSet<&'t str> {
+    /// Returns its lines in `remembered` that the setup lacks.
+    fn find_lost<'t>(&self, setup: &Setup<'_>, remembered: &'t str) -> Vec<&'t str> {
         let present = self.lines(setup);
-        let is_present = |line: &str| present.iter().any(|own| own == line);
-        // Whoever corrects a value drops the wrong one, which is no further loss. Claims are independent of
-        // each other.
-        let subject = |line: &'t str| line.split_once('=').map_or(self.name, |(claim, _)| claim);
-        let is_corrected =
-            |line| self.find_in(lost).any(|(back, _)| is_present(back) && subject(back) == subject(line));
-        let earlier = self.find_in(lost).chain(self.find_in(latest));
-        let lacking = earlier.filter(|(line, value)| !is_present(line) && !(self.is_replaced)(value, setup));
-        lacking.map(|(line, _)| line).filter(|line| !is_corrected(*line)).collect()
+        let is_lost = |line: &&str| {
+            let (name, value) = line.split_once(' ').unwrap_or((line, ""));
+            name == self.name && !present.iter().any(|own| own == line) && !(self.is_replaced)(value, setup)
+        };
+        remembered.lines().filter(is_lost).collect()
     }
-}
-
-fn join<'t>(lines: impl Iterator<Item = &'t str>) -> String {
-    lines.flat_map(|line| [line, "\n"]).collect()
 }
 
 /// The content of [`PROTECTIONS_FILE`].
 fn describe(setup: &Setup<'_>) -> String {
-    let lines = Vec::from_iter(PROTECTIONS.iter().flat_map(|protection| protection.lines(setup)));
-    join(lines.iter().map(String::as_str))
+    let lines = PROTECTIONS.iter().flat_map(|protection| protection.lines(setup));
+    lines.map(|line| line + "\n").collect()
 }
 
-/// Compares the setup with both files. Returns each lost line with its effect.
-fn compare<'t>(setup: &Setup<'_>, latest: &'t str, lost: &'t str) -> Vec<(&'t str, &'static str)> {
-    let of = |protection: &Protection| {
-        let effect = protection.effect;
-        protection.find_lost(setup, latest, lost).into_iter().map(move |line| (line, effect))
-    };
-    PROTECTIONS.iter().flat_map(of).collect()
-}
-
-/// Describes the protections in `theirs` that the setup lacks. `theirs` is the [`PROTECTIONS_FILE`] of
-/// another node.
-pub(crate) fn describe_lacking(setup: &Setup<'_>, theirs: &str) -> Vec<String> {
-    describe_losses(setup, theirs, "")
-}
-
-fn describe_losses(setup: &Setup<'_>, latest: &str, lost: &str) -> Vec<String> {
-    compare(setup, latest, lost).iter().map(|(line, effect)| format!("{line} ({effect})")).collect()
-}
-
-/// Describes the protections of the data directory that the setup lacks. Also returns the level of `strict`
-/// that it remembers.
-pub(crate) fn compare_with_folder(setup: &Setup<'_>) -> (Vec<String>, u8) {
-    let folder = setup.settings.data.as_ref().expect("has a default");
-    let [latest, lost] = [PROTECTIONS_FILE, LOST_PROTECTIONS_FILE]
-        .map(|name| fs::read_to_string(folder.join(name)).unwrap_or_default());
-    let levels =
-        STRICT.find_in(&latest).chain(STRICT.find_in(&lost)).filter_map(|(_, level)| level.parse().ok());
-    let level = levels.max().unwrap_or(0);
-    (describe_losses(setup, &latest, &lost), level)
-}
-
-/// Logs the lost protections, and records them with the present ones. A full disk must not stop the server,
-/// so errors are only logged.
-pub(crate) fn record(store: &Store, folder: &Path, setup: &Setup<'_>) {
-    if let Err(error) = try_record(store, folder, setup) {
-        tracing::warn!(%error, "cannot note the protections in the data directory");
+/// Fails if the setup lacks a protection in `remembered`, which is the content of a [`PROTECTIONS_FILE`].
+pub(crate) fn check(setup: &Setup<'_>, remembered: &str) -> anyhow::Result<()> {
+    let mut lost = Vec::new();
+    for protection in &PROTECTIONS {
+        let lines = protection.find_lost(setup, remembered);
+        lost.extend(lines.into_iter().map(|line| format!("\n  - {line}: {}", protection.effect)));
     }
-}
-
-/// Logs each protection that an earlier start had and `setup` lacks. Then updates two files: the list of lost
-/// protections, and the list of present ones.
-fn try_record(store: &Store, folder: &Path, setup: &Setup<'_>) -> io::Result<()> {
-    let read =
-        |name| io::Result::Ok(String::from_utf8_lossy(&store.get(name)?.unwrap_or_default()).into_owned());
-
-    let latest = read(PROTECTIONS_FILE)?;
-    let lost_before = read(LOST_PROTECTIONS_FILE)?;
-    let lost = compare(setup, &latest, &lost_before);
-    for (line, effect) in &lost {
-        tracing::error!(
-            "PROTECTION LOST since an earlier start ({line}): {effect}. Correct the settings. If you intend this, delete {} [{}]",
-            lost_file(folder).display(),
-            Hazard::LostProtection.info().name
-        );
-    }
-
-    // Write the lost protections first. In the other order, a crash between the writes would drop a lost
-    // protection from both files. Each entry has the file's name, its old content and its new content.
-    let files = [
-        (LOST_PROTECTIONS_FILE, &lost_before, join(lost.iter().map(|(line, _)| *line))),
-        (PROTECTIONS_FILE, &latest, describe(setup)),
-    ];
-    for (name, _, new) in files.iter().filter(|(_, old, new)| *old != new) {
-        if new.is_empty() { store.remove(name)? } else { store.put_file(name, new.as_bytes())? }
-    }
+    ensure!(
+        lost.is_empty(),
+        "the settings lack a protection that an earlier start or another node had:{}\nRestore the setting. If you intend this, \
+         start once with --drop-protections",
+        lost.concat()
+    );
     Ok(())
 }
 
-/// The file that an operator deletes to accept the losses.
-pub(crate) fn lost_file(folder: &Path) -> PathBuf {
-    folder.join(LOST_PROTECTIONS_FILE)
+/// Checks a configuration against its data directory, before the start changes anything.
+pub fn check_start(config: &Config) -> anyhow::Result<()> {
+    // A log in a database has the list that counts, and it is not open yet.
+    if config.settings.drop_protections || config.validated.log_database().is_some() {
+        return Ok(());
+    }
+    check_against_folder(config)
 }
 
-/// Reads the lost protections. Deleting the file takes effect without a restart.
-pub(crate) fn read_lost(folder: &Path) -> Vec<String> {
-    fs::read_to_string(lost_file(folder)).unwrap_or_default().lines().map(str::to_owned).collect()
+/// Fails if a configuration lacks a protection that its data directory remembers.
+pub(crate) fn check_against_folder(Config { settings, validated, .. }: &Config) -> anyhow::Result<()> {
+    let kafka = KafkaAccess::new(&validated.kafka, &validated.kafka_settings.iter().cloned().collect());
+    let shares_users = settings.jwt_issuer_users.as_deref() == Some("shared");
+    let remembered = fs::read_to_string(validated.data.join(PROTECTIONS_FILE)).unwrap_or_default();
+    check(&Setup { settings, kafka, shares_users }, &remembered)
+}
+
+/// Reads what the data directory remembers.
+pub(crate) fn read(store: &Store) -> io::Result<String> {
+    Ok(String::from_utf8_lossy(&store.get(PROTECTIONS_FILE)?.unwrap_or_default()).into_owned())
+}
+
+/// Lets the data directory remember the protections of the setup, and no others. A full disk must not stop
+/// the server, so an error is only logged.
+pub(crate) fn record(store: &Store, setup: &Setup<'_>) {
+    let written = read(store).and_then(|old| match describe(setup) {
+        new if new == old => Ok(()),
+        new if new.is_empty() => store.remove(PROTECTIONS_FILE),
+        new => store.put_file(PROTECTIONS_FILE, new.as_bytes()),
+    });
+    if let Err(error) = written {
+        tracing::warn!(%error, "cannot note the protections in the data directory");
+    }
 }
 
 #[cfg(test)]
@@ -367,16 +310,14 @@ mod tests {
     use super::*;
 
     /// For each protection: settings that have it, settings that lose it, and other settings that keep it.
-    const CASES: [(&str, &str, &str, &str); 21] = [
-        ("strict", "strict = 1", "strict = 0", "strict = 2"),
+    const CASES: [(&str, &str, &str, &str); 19] = [
         ("tls", "tls_cert = 'a.pem'", "public_tls_cert = 'a.pem'", "tls_cert = 'b.pem'"),
         ("public_tls", "public_tls_cert = 'a.pem'", "", "tls_cert = 'a.pem'"),
         ("admin_key", "admin_key = 'SECRET-1'", "", "admin_key = 'SECRET-2'"),
         ("public_listen", "public_listen = '[::1]:1'", "", "public_listen = '[::1]:2'"),
         ("jwt", "jwt_key = 'https://SECRET@keys'", "user_header = 'x'", "jwt_hmac_secret_file = 'a'"),
         ("user_header", "user_header = 'X-User'", "user_header = 'X-Id'", "jwt_key = 'a'"),
-        ("backend_only", "backend_only = true", "", "backend_only = true\njwt_key = 'a'"),
-        ("links_only", "links_only = true", "", "jwt_key = 'a'"),
+        ("backend_only", "backend_only = true", "jwt_key = 'a'", ""),
         (
             "jwt_require",
             "jwt_require = ['a=1,a=2', 'b=1']",
@@ -406,54 +347,35 @@ mod tests {
         ("kafka_authorizer", "kafka_listen = 'authorizer'", "kafka_listen = 'loopback'", ""),
     ];
 
-    /// The files of a data directory.
-    #[derive(Default)]
-    struct Folder {
-        latest: String,
-        lost: String,
-    }
-
-    impl Folder {
-        /// Returns the lost lines. `kafka_listen` names the kind of the listener, because a real one needs
-        /// certificates.
-        fn start(&mut self, settings: &str) -> &str {
-            let settings: ServerSettings = toml::from_str(settings).unwrap();
-            let listener = settings.kafka_listen.as_deref();
-            let kafka = KafkaAccess {
-                has_listener: listener.is_some(),
-                has_authorizer: listener == Some("authorizer"),
-                has_remote_tls: listener == Some("tls"),
-                has_remote_plaintext: listener == Some("plaintext"),
-            };
-            let shares_users = settings.jwt_issuer_users.as_deref() == Some("shared");
-            let setup = Setup { settings: &settings, kafka, shares_users };
-            self.lost = join(compare(&setup, &self.latest, &self.lost).into_iter().map(|(line, _)| line));
-            self.latest = describe(&setup);
-            &self.lost
-        }
+    /// `kafka_listen` names the kind of the listener, because a real one needs certificates.
+    fn with_setup<T>(settings: &str, read: impl FnOnce(&Setup<'_>) -> T) -> T {
+        let settings: ServerSettings = toml::from_str(settings).unwrap();
+        let listener = settings.kafka_listen.as_deref();
+        let kafka = KafkaAccess {
+            has_listener: listener.is_some(),
+            has_authorizer: listener == Some("authorizer"),
+            has_remote_tls: listener == Some("tls"),
+            has_remote_plaintext: listener == Some("plaintext"),
+        };
+        let shares_users = settings.jwt_issuer_users.as_deref() == Some("shared");
+        read(&Setup { settings: &settings, kafka, shares_users })
     }
 
     #[test]
-    fn each_protection_is_reported_from_its_loss_until_it_is_back() {
+    fn each_protection_is_lost_unless_it_is_kept_or_replaced() {
         assert_eq!(CASES.map(|(name, ..)| name), PROTECTIONS.map(|protection| protection.name));
-        for ((name, having, losing, keeping), protection) in CASES.into_iter().zip(&PROTECTIONS) {
-            let mut folder = Folder::default();
-            assert_eq!(folder.start(having), "", "{name}");
-            assert!(!folder.latest.contains("SECRET"), "{}", folder.latest);
-            for _ in 0..2 {
-                assert_eq!(protection.find_in(folder.start(losing)).count(), 1, "{name}");
-            }
-            assert_eq!(protection.find_in(folder.start(having)).count(), 0, "{name}");
-            folder.lost.clear();
-            assert_eq!(folder.start(keeping), "", "{name}");
+        for (name, having, losing, keeping) in CASES {
+            let remembered = with_setup(having, describe);
+            assert!(!remembered.contains("SECRET"), "{remembered}");
+
+            let start = |settings| with_setup(settings, |setup| check(setup, &remembered));
+            assert!(start(losing).unwrap_err().to_string().contains(&format!("- {name}")), "{name}");
+            assert!(start(having).is_ok() && start(keeping).is_ok(), "{name}");
         }
     }
 
     #[test]
-    fn a_claim_that_is_back_hides_no_other_lost_claim() {
-        let mut folder = Folder::default();
-        folder.start("jwt_require = ['a=1,b=1']");
-        assert_eq!(folder.start("jwt_require = ['b=1']"), "jwt_require a=1\n");
-        assert_eq!(folder.start("jwt_require = ['a=1']"), "jwt_require b=1\n");
+    fn a_remembered_name_that_is_no_protection_is_not_lost() {
+        with_setup("", |setup| check(setup, "strict 2\n")).unwrap();
     }
 }

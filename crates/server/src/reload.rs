@@ -5,16 +5,14 @@ use std::{
     sync::Arc,
 };
 
-use dibs_api::hazards::Strictness;
 use dibs_flow::Flow;
 use dibs_http::{App, UserSource, Verifier};
-use dibs_log::folder::{LOST_PROTECTIONS_FILE, PROTECTIONS_FILE};
+use dibs_log::folder::PROTECTIONS_FILE;
 
 use crate::{
     config::{Config, ConfigSource, ServerConfig, ServerSettings},
     memory,
     protections::{self, KafkaAccess, Setup},
-    strict,
 };
 
 /// Settings that a reload applies. All others need a restart.
@@ -60,46 +58,33 @@ impl ConfigReloader {
         Setup { settings: &self.in_effect, kafka: self.kafka_access, shares_users }
     }
 
-    /// Rejects a node that lacks a protection recorded in the log. Behind a load balancer, one such node
-    /// exposes the whole cluster.
-    pub(crate) fn check_against_other_nodes(&self, flow: &Flow) -> anyhow::Result<()> {
-        let lacking = protections::describe_lacking(
-            &self.setup(),
-            &flow.settings().shared_value(PROTECTIONS_FILE).unwrap_or_default(),
-        );
-        anyhow::ensure!(
-            lacking.is_empty() || self.in_effect.drop_protections,
-            "the other nodes have protections that this one lacks: {}. Correct the settings. If you intend this, start with --drop-protections",
-            lacking.join(", ")
-        );
-        // The list in the log is authoritative. This folder's list may name protections that were dropped
-        // since.
-        forget_protections(flow)
-    }
-
-    /// Applies `--drop-protections`, or else strict mode, to what the data directory remembers.
-    pub(crate) fn check_against_folder(&self, flow: &Flow, strictness: &Strictness) -> anyhow::Result<()> {
+    /// Rejects a start that lacks a protection of an earlier one, or of the other nodes. Behind a load
+    /// balancer, one such node exposes the whole cluster.
+    pub(crate) fn check_protections(&self, flow: &Flow, is_log_in_database: bool) -> anyhow::Result<()> {
         if self.in_effect.drop_protections {
-            forget_protections(flow)
-        } else {
-            strict::check_protections(&self.setup(), strictness)
+            return Ok(());
         }
+
+        // The folder of a node may name protections that the others have dropped since.
+        let remembered = if is_log_in_database {
+            flow.settings().shared_value(PROTECTIONS_FILE).unwrap_or_default()
+        } else {
+            protections::read(flow.store())?
+        };
+        protections::check(&self.setup(), &remembered)
     }
 
-    /// Compares the settings in effect with the protections that the data directory remembers.
+    /// Lets the data directory and the log remember the protections that are in effect.
     pub(crate) fn record_protections(&self, flow: &Flow) {
-        protections::record(
-            flow.store(),
-            self.in_effect.data.as_ref().expect("has a default"),
-            &self.setup(),
-        );
+        protections::record(flow.store(), &self.setup());
         memory::share(flow);
     }
 
     /// Applies the reloadable settings, and logs which changes need a restart. An invalid configuration
     /// changes nothing.
     pub(crate) fn reload(&mut self, app: &App, flow: &Flow) {
-        let loaded = self.source.load().and_then(|config| strict::check_reload(&config).map(|()| config));
+        let loaded =
+            self.source.load().and_then(|config| protections::check_against_folder(&config).map(|()| config));
         let Config { settings, validated: config, .. } = match loaded {
             Ok(loaded) => loaded,
             Err(error) => {
@@ -155,8 +140,4 @@ impl ConfigReloader {
         let differs = |name: &&String| self.initial_kafka.get(*name) != new.get(*name);
         names.into_iter().filter(differs).cloned().collect()
     }
-}
-
-fn forget_protections(flow: &Flow) -> anyhow::Result<()> {
-    Ok([PROTECTIONS_FILE, LOST_PROTECTIONS_FILE].iter().try_for_each(|name| flow.store().remove(name))?)
 }

@@ -21,10 +21,10 @@ use crate::{
     data,
     erasures::{Erasures, Pause},
     error::{InvalidConfig, message},
+    protections,
     reload::ConfigReloader,
     services::Services,
     standby::LedgerAway,
-    strict,
     take_over::{RETRY, save_receipts},
 };
 
@@ -70,7 +70,7 @@ impl Control {
 impl Server {
     /// Opens the data directory, starts the services, and opens the sockets. The API shows `metrics`.
     pub fn start(config: Config, metrics: Metrics) -> anyhow::Result<Server> {
-        strict::check_start(&config).context(InvalidConfig)?;
+        protections::check_start(&config).context(InvalidConfig)?;
         let Config { source, settings, validated: config } = config;
         warn_of_few_files(&settings);
 
@@ -235,7 +235,6 @@ impl Lasting {
         let (stop, stopped) = watch::channel(false);
         let reloader = ConfigReloader::new(self.source.clone(), self.settings.clone(), &config);
         let is_log_in_database = config.log_database().is_some();
-        let strictness = config.strictness.clone();
 
         let erasures = self.erasures.queue.clone();
         let services = Services::start(
@@ -248,10 +247,8 @@ impl Lasting {
         )
         .await?;
 
-        if self.is_first && is_log_in_database {
-            reloader.check_against_other_nodes(&services.flow).context(InvalidConfig)?;
-        } else if self.is_first {
-            reloader.check_against_folder(&services.flow, &strictness).context(InvalidConfig)?;
+        if self.is_first {
+            reloader.check_protections(&services.flow, is_log_in_database).context(InvalidConfig)?;
         }
         reloader.record_protections(&services.flow);
 

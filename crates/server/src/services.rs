@@ -3,7 +3,6 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, anyhow, bail};
-use dibs_api::hazards::Hazard;
 use dibs_backup::Conversion;
 use dibs_broker::Broker;
 use dibs_client::ClientConfig;
@@ -342,9 +341,7 @@ async fn start_issuing(
     config: &ServerConfig,
     stopped: watch::Receiver<bool>,
 ) -> anyhow::Result<Option<JoinHandle<()>>> {
-    if let Some(table) = &config.coupon_table
-        && config.strictness.rejects(Hazard::UserIdRejected)
-    {
+    if let Some(table) = &config.coupon_table {
         flow.check_users_against(ledger.clone(), table.clone());
     }
 

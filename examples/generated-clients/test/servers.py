@@ -38,7 +38,6 @@ def serve_dibs() -> Iterator[str]:
     """Starts an empty Dibs, and yields its URL. Each recipe needs its own, because a test clock never goes back."""
     with tempfile.TemporaryDirectory(prefix="dibs-recipe-") as data, tempfile.TemporaryFile("w+") as log:
         command = [os.environ["DIBS"], "serve", "--test-clock", "--data", data, "--listen", "127.0.0.1:0"]
-        command += ["--strict=2", "--backend-only"]
         environment = {**os.environ, "DIBS_ADMIN_KEY": ADMIN_KEY}
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, text=True, env=environment) as server:
             try:

@@ -205,7 +205,7 @@ fn watch(server: SocketAddr, count: u32) -> anyhow::Result<Runtime> {
     runtime.block_on(async {
         for _ in 0..count {
             let mut stream = TcpStream::connect(server).await?;
-            stream.write_all(b"GET /v1/campaigns/large/events HTTP/1.1\r\nHost: x\r\n\r\n").await?;
+            stream.write_all(b"GET /v1/campaigns/large/events HTTP/1.1\r\nHost: localhost\r\n\r\n").await?;
             let mut buffer = [0; 1_024];
             let size = stream.read(&mut buffer).await?;
             ensure!(

@@ -86,7 +86,7 @@ function request()
   n = n + 1
   local campaign, user, headers, fields = choose(({run} * 16 + tid) * 1e9 + n)
   fields = fields or ""
-  return string.format("POST /v1/campaigns/%s/claims HTTP/1.1\r\nHost: x\r\n%sContent-Length: %d\r\n\r\n" ..
+  return string.format("POST /v1/campaigns/%s/claims HTTP/1.1\r\nHost: localhost\r\n%sContent-Length: %d\r\n\r\n" ..
     "{{\"user\":\"u%016.0f\"%s}}", campaign, headers or "", 28 + #fields, user, fields)
 end
 "#

@@ -63,13 +63,13 @@ pub(crate) fn run(command: &ServeCommand) -> anyhow::Result<()> {
     server.run()
 }
 
-/// Prints the settings with their defaults. Then fails if one is invalid, or strict mode rejects it.
+/// Prints the settings with their defaults. Then fails if one is invalid, or a protection is lost.
 fn print_config(command: &ServeCommand) -> anyhow::Result<()> {
     let settings = command.source.read().context(InvalidConfig)?;
     print!("{}", settings.clone().with_defaults().to_toml()?);
 
     let config = Config::new(settings).context(InvalidConfig)?;
-    dibs_server::strict::check_start(&config).context(InvalidConfig)?;
+    dibs_server::protections::check_start(&config).context(InvalidConfig)?;
     Ok(())
 }
 

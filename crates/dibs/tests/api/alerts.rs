@@ -70,11 +70,10 @@ fn is_positive(value: f64) -> bool {
     value > 0.0
 }
 
-/// A server with an expired certificate, a wrong audience, a lost protection, a forgotten draw and no backup.
+/// A server with an expired certificate, a wrong audience, a forgotten draw and no backup.
 fn ruin_an_opening(served: &mut Served) {
     let folder = tempfile::tempdir().unwrap();
     write_log(folder.path(), &[("c", json!({}))], &["ann"]);
-    Server::start_in(folder.path(), &["--backend-only"]).stop();
     let (chain, key, secret) = (fixture("p256.expired.pem"), fixture("p256.pem"), fixture("hs256.txt"));
     let tls = ["--tls-cert", &chain, "--tls-key", &key, "--public-listen", "127.0.0.1:0"];
     let login = ["--jwt-hmac-secret-file", &secret, "--jwt-audience", "app", "--admin-key", ADMIN_KEY];
@@ -88,12 +87,11 @@ fn ruin_an_opening(served: &mut Served) {
     served.expect(&server, "dibs_jwt_accepted_total", is_zero);
     served.expect(&server, "dibs_jwt_logins_refused", is_positive);
     served.expect(&server, "dibs_certificate_valid_seconds", |seconds| seconds < 0.0);
-    served.expect(&server, "dibs_protections_lost", is_positive);
     served.expect(&server, "dibs_draw_overdue_seconds", |seconds| seconds > 120.0);
     served.expect(&server, "dibs_backup_missing", is_positive);
     // A scrape starts the survey, without `dibs status`.
     served.expect(&server, "dibs_findings{kind=\"draw\"", is_positive);
-    for kind in ["login", "certificate", "protections", "draw"] {
+    for kind in ["login", "certificate", "draw"] {
         expect_finding(&server, kind, true);
     }
     api.get_as_admin("/v1/coupons/UNKNOWN").expect_status(404);
@@ -145,7 +143,7 @@ fn fill_the_disk(served: &mut Served) {
     served.expect(&server, "dibs_standby_age_seconds", |seconds| seconds >= 0.0);
     follower.kill().unwrap();
     follower.wait().unwrap();
-    for healthy in ["dibs_backup_missing", "dibs_log_damaged", "dibs_log_broken", "dibs_protections_lost"] {
+    for healthy in ["dibs_backup_missing", "dibs_log_damaged", "dibs_log_broken"] {
         served.expect(&server, healthy, is_zero);
     }
     served.expect(&server, "dibs_ready", is_positive);

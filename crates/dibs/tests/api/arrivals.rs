@@ -110,13 +110,13 @@ fn run_sql(folder: &TempDir, statement: &str) {
     rusqlite::Connection::open(folder.path().join("ledger.db")).unwrap().execute_batch(statement).unwrap();
 }
 
-/// Starts a strict server with a login, and the campaign `c`.
+/// Starts a server with a login, and the campaign `c`.
 fn start(folder: &TempDir, flags: &[&str]) -> Server {
     let (mapping, key) = (folder.path().join("table.toml"), fixture("hs256.txt"));
-    let strict = ["--strict=2", "--test-clock", "--admin-key", ADMIN_KEY, "--jwt-hmac-secret-file", &key];
+    let usual = ["--test-clock", "--admin-key", ADMIN_KEY, "--jwt-hmac-secret-file", &key];
     let server = Server::start_in(
         folder.path(),
-        &[&strict[..], &["--coupon-table", mapping.to_str().unwrap()], flags].concat(),
+        &[&usual[..], &["--coupon-table", mapping.to_str().unwrap()], flags].concat(),
     );
     server.wait_for_ledger();
     let created = Api::new(&server.address).post("/v1/campaigns", &json!({"id": "c", "stock": 100}));

@@ -213,10 +213,10 @@ fn stop_signals_let_open_requests_finish() {
         let mut idle = Connection::open(&server.address);
         assert_eq!(idle.request("GET", "/healthz", &[], b"").status, 200);
         let mut stream = Connection::open(&server.address);
-        stream.send("GET /v1/campaigns/c/events HTTP/1.1\r\nhost: x\r\n\r\n");
+        stream.send("GET /v1/campaigns/c/events HTTP/1.1\r\nhost: localhost\r\n\r\n");
         assert_eq!(stream.read_head().unwrap().status, 200);
         let mut open = Connection::open(&server.address);
-        let head = "POST /v1/campaigns/c/claims HTTP/1.1\r\nhost: x\r\nexpect: 100-continue\r\ncontent-length: 17\r\n\r\n";
+        let head = "POST /v1/campaigns/c/claims HTTP/1.1\r\nhost: localhost\r\nexpect: 100-continue\r\ncontent-length: 17\r\n\r\n";
         open.send(head);
         assert_eq!(open.read_head().unwrap().status, 100);
         kill_process(server.pid(), signal).unwrap();
@@ -254,7 +254,7 @@ fn acknowledged_wins_survive_sigkill() {
                 for i in 0.. {
                     let body = format!(r#"{{"user":"{thread}-{i}"}}"#);
                     let head = format!(
-                        "POST /v1/campaigns/c/claims HTTP/1.1\r\nhost: x\r\ncontent-length: {}",
+                        "POST /v1/campaigns/c/claims HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}",
                         body.len()
                     );
                     connection.send(format!("{head}\r\n\r\n{body}"));

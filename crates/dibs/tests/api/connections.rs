@@ -19,9 +19,12 @@ fn pipelined_requests_are_answered_in_order() {
     let mut all = String::new();
     for i in 0..200 {
         let body = json!({"user": format!("p-{i}")}).to_string();
-        all += &format!("POST {CLAIM} HTTP/1.1\r\nhost: x\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-        all += &format!("GET /v1/campaigns/c/claims/p-{i} HTTP/1.1\r\nhost: x\r\n\r\n");
-        all += "GET /nowhere HTTP/1.1\r\nhost: x\r\n\r\n";
+        all += &format!(
+            "POST {CLAIM} HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        all += &format!("GET /v1/campaigns/c/claims/p-{i} HTTP/1.1\r\nhost: localhost\r\n\r\n");
+        all += "GET /nowhere HTTP/1.1\r\nhost: localhost\r\n\r\n";
     }
     connection.send(all);
     for i in 0..200 {
@@ -39,7 +42,8 @@ fn a_response_does_not_wait_for_the_next_request() {
     let target = Target::new(&[]);
     let mut connection = target.connect();
     let body = r#"{"user":"early"}"#;
-    let claim = format!("POST {CLAIM} HTTP/1.1\r\nhost: x\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    let claim =
+        format!("POST {CLAIM} HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n\r\n{body}", body.len());
     connection.send(format!("{claim}GET /hea"));
     assert_eq!(connection.read_response().unwrap().expect_status(201)["user"], "early");
     connection.send("lthz HTTP/1.1\r\n\r\n");
@@ -57,7 +61,7 @@ fn a_response_does_not_wait_for_the_next_request() {
 fn responses_that_are_not_read_use_bounded_memory() {
     let target = Target::new(&["--idle-ms", "50"]);
     let mut connection = target.connect();
-    let requests = "GET /v1/openapi.json HTTP/1.1\r\nhost: x\r\n\r\n".repeat(1_000);
+    let requests = "GET /v1/openapi.json HTTP/1.1\r\nhost: localhost\r\n\r\n".repeat(1_000);
     while connection.try_send(&requests) {
         target.expect_healthy(MEMORY_TOLERANCE);
     }
@@ -69,7 +73,7 @@ fn responses_that_are_not_read_use_bounded_memory() {
 fn slow_requests_time_out() {
     let target = Target::new(&["--idle-ms", "50", "--body-ms", "50", "--import-ms", "50"]);
     let mut headers = target.connect();
-    headers.send("GET /healthz HTTP/1.1\r\nhost: x\r\n");
+    headers.send("GET /healthz HTTP/1.1\r\nhost: localhost\r\n");
     headers.send_until_answered("a: b\r\n");
     assert!(headers.read_response().is_none());
     let mut line = target.connect();
@@ -83,7 +87,7 @@ fn slow_requests_time_out() {
     for path in [CLAIM, "/v1/campaigns", "/v1/campaigns/c/codes"] {
         for length in ["content-length: 1000000", "transfer-encoding: chunked"] {
             let mut body = target.connect();
-            body.send(format!("POST {path} HTTP/1.1\r\nhost: x\r\n{length}\r\n\r\n"));
+            body.send(format!("POST {path} HTTP/1.1\r\nhost: localhost\r\n{length}\r\n\r\n"));
             let piece = if length.starts_with('t') { "1\r\n \r\n" } else { " " };
             body.send_until_answered(piece);
             let late = body.read_response().expect("a response");
@@ -100,11 +104,11 @@ fn busy_connections_are_not_closed_as_idle() {
     let target = Target::new(&["--idle-ms", "50", "--body-ms", "60000"]);
     let mut slow = target.connect();
     slow.send(format!(
-        "POST {CLAIM} HTTP/1.1\r\nhost: x\r\nexpect: 100-continue\r\ncontent-length: 15\r\n\r\n"
+        "POST {CLAIM} HTTP/1.1\r\nhost: localhost\r\nexpect: 100-continue\r\ncontent-length: 15\r\n\r\n"
     ));
     assert_eq!(slow.read_head().unwrap().status, 100);
     let mut stream = target.connect();
-    stream.send("GET /v1/campaigns/c/events HTTP/1.1\r\nhost: x\r\n\r\n");
+    stream.send("GET /v1/campaigns/c/events HTTP/1.1\r\nhost: localhost\r\n\r\n");
     assert_eq!(stream.read_head().unwrap().status, 200);
     // The idle timeout expires several times.
     for _ in 0..4 {
@@ -137,8 +141,8 @@ fn ten_thousand_incomplete_requests_use_bounded_memory() {
         let mut connection = target.connect();
         connection.send(match i % 3 {
             0 => "",
-            1 => "POST /v1/campaigns/c/claims HTTP/1.1\r\nhost: x\r\nx-",
-            _ => "POST /v1/campaigns/c/claims HTTP/1.1\r\nhost: x\r\ncontent-length: 12\r\n\r\n{\"us",
+            1 => "POST /v1/campaigns/c/claims HTTP/1.1\r\nhost: localhost\r\nx-",
+            _ => "POST /v1/campaigns/c/claims HTTP/1.1\r\nhost: localhost\r\ncontent-length: 12\r\n\r\n{\"us",
         });
         open.push(connection);
     }
@@ -159,7 +163,7 @@ fn a_thousand_incomplete_bodies_use_bounded_memory() {
     let mut open = Vec::new();
     for _ in 0..1_000 {
         let mut connection = target.connect();
-        connection.send(format!("POST {CLAIM} HTTP/1.1\r\nhost: x\r\ncontent-length: 65536\r\n\r\n"));
+        connection.send(format!("POST {CLAIM} HTTP/1.1\r\nhost: localhost\r\ncontent-length: 65536\r\n\r\n"));
         connection.send(&most);
         open.push(connection);
     }
@@ -176,7 +180,7 @@ fn a_thousand_incomplete_bodies_use_bounded_memory() {
 #[test]
 fn connections_above_the_limit_wait_but_probes_are_answered() {
     let server = Server::start(&["--connections", "2", "--idle-ms", "600000"]);
-    let request = "GET /v1/campaigns HTTP/1.1\r\nhost: x\r\n\r\n";
+    let request = "GET /v1/campaigns HTTP/1.1\r\nhost: localhost\r\n\r\n";
     let [mut first, second] = [(); 2].map(|()| {
         let mut connection = Connection::open(&server.address);
         assert_eq!(connection.request("GET", "/v1/campaigns", &[], b"").status, 200);
@@ -190,7 +194,7 @@ fn connections_above_the_limit_wait_but_probes_are_answered() {
         // Sent in two parts, because the server must recognize a probe even if its first packet is
         // incomplete.
         probe.send(format!("GET {}", &path[..4]));
-        probe.send(format!("{} HTTP/1.1\r\nhost: x\r\n\r\n", &path[4..]));
+        probe.send(format!("{} HTTP/1.1\r\nhost: localhost\r\n\r\n", &path[4..]));
         assert_eq!(probe.read_response().unwrap().status, 200);
         assert!(probe.closes_without_response());
     }
@@ -203,7 +207,7 @@ fn connections_above_the_limit_wait_but_probes_are_answered() {
 /// A connection on the short path, and one that `HEAD` has moved to hyper.
 fn on_both_paths(server: &Server) -> [Connection; 2] {
     let [short, mut long] = [(); 2].map(|()| Connection::open(&server.address));
-    long.send("HEAD /healthz HTTP/1.1\r\nhost: x\r\n\r\n");
+    long.send("HEAD /healthz HTTP/1.1\r\nhost: localhost\r\n\r\n");
     assert_eq!(long.read_head().unwrap().status, 200);
     [short, long]
 }
@@ -223,7 +227,7 @@ fn the_requests_of_a_page_get_the_same_responses_with_and_without_hyper() {
         ("PUT /v1/campaigns/c/claims", "", 405),
     ] {
         let [ours, theirs] = connections.each_mut().map(|connection| {
-            connection.send(format!("{line} HTTP/1.1\r\nhost: x\r\n{headers}\r\n"));
+            connection.send(format!("{line} HTTP/1.1\r\nhost: localhost\r\n{headers}\r\n"));
             let has_body = ![204, 304].contains(&status);
             let mut response = if has_body { connection.read_response() } else { connection.read_head() }
                 .unwrap()
@@ -263,7 +267,7 @@ fn a_claim_gets_the_same_response_with_and_without_hyper() {
             let [mut short, mut long] = on_both_paths(&server);
             let [ours, theirs] = [&mut short, &mut long].map(|connection| {
                 connection.send(format!(
-                    "POST {CLAIM} HTTP/1.1\r\nhost: x\r\norigin: {origin}\r\ncontent-length: {}\r\n\r\n",
+                    "POST {CLAIM} HTTP/1.1\r\nhost: localhost\r\norigin: {origin}\r\ncontent-length: {}\r\n\r\n",
                     body.len()
                 ));
                 connection.send(body);
@@ -282,7 +286,8 @@ fn a_claim_gets_the_same_response_with_and_without_hyper() {
 fn a_client_that_claims_and_never_reads_is_cut_off() {
     let target = Target::new(&["--idle-ms", "50"]);
     let mut connection = target.connect();
-    let claim = format!("POST {CLAIM} HTTP/1.1\r\nhost: x\r\ncontent-length: 12\r\n\r\n{{\"user\":\"a\"}}");
+    let claim =
+        format!("POST {CLAIM} HTTP/1.1\r\nhost: localhost\r\ncontent-length: 12\r\n\r\n{{\"user\":\"a\"}}");
     while connection.try_send(&claim) {}
     target.expect_healthy(MEMORY_TOLERANCE);
 }

@@ -51,10 +51,10 @@ fn presses_keep_their_order_of_arrival_under_overload() {
     }
     let mut slow = open_page(&server);
     kill_process(server.pid(), Signal::STOP).unwrap();
-    slow.send("POST /v1/campaigns/c/claims HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n{");
+    slow.send("POST /v1/campaigns/c/claims HTTP/1.1\r\nhost: localhost\r\ncontent-length: 2\r\n\r\n{");
     for (page, token) in pages.iter_mut().zip(&tokens) {
         page.send(format!(
-            "POST /v1/campaigns/c/claims HTTP/1.1\r\nhost: x\r\nauthorization: Bearer {token}\r\n\r\n"
+            "POST /v1/campaigns/c/claims HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer {token}\r\n\r\n"
         ));
     }
     kill_process(server.pid(), Signal::CONT).unwrap();
@@ -87,7 +87,7 @@ fn at_the_limit_of_files_the_longest_idle_connection_gives_way() {
     let api = Api::new(&server.address);
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
     let mut stream = Connection::open(&server.address);
-    stream.send("GET /v1/campaigns/c/events HTTP/1.1\r\nhost: x\r\n\r\n");
+    stream.send("GET /v1/campaigns/c/events HTTP/1.1\r\nhost: localhost\r\n\r\n");
     assert_eq!(stream.read_head().unwrap().status, 200);
     let (mut active, mut pages) = (open_page(&server), Vec::new());
     for _ in 0..400 {
@@ -119,7 +119,7 @@ fn stalled_connections_give_way_like_idle_ones() {
     Api::new(&server.address).post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
     let [mut half_sent, mut never_reads] = [(); 2].map(|()| open_page(&server));
     half_sent.send("POST /v1/campaigns/c/claims HTTP/1.1\r\nexpect: 100-continue\r\n");
-    never_reads.send("GET /v1/openapi.json HTTP/1.1\r\nhost: x\r\n\r\n".repeat(100));
+    never_reads.send("GET /v1/openapi.json HTTP/1.1\r\nhost: localhost\r\n\r\n".repeat(100));
     // More than the limit, so that each of them ends.
     let _pages: Vec<_> = (0..400).map(|_| open_page(&server)).collect();
     assert!(half_sent.closes_without_response());

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use crate::support::{
     checks::check,
+    commands::refused_start,
     contract::Api,
     endpoint::certificate,
     http::{Connection, TIMEOUT},
@@ -58,7 +59,7 @@ fn beside_a_public_port_the_staff_on_this_machine_need_no_certificate() {
 }
 
 #[test]
-fn a_certificate_for_the_public_port_serves_customers_and_its_loss_is_reported() {
+fn a_certificate_for_the_public_port_serves_customers_and_its_loss_stops_the_start() {
     let folder = tempfile::tempdir().unwrap();
     let (chain, key) = (certificate("localhost.pem"), certificate("localhost.key.pem"));
     let without_tls = ["--public-listen", "127.0.0.1:0", "--user-header", "x-user"];
@@ -69,8 +70,7 @@ fn a_certificate_for_the_public_port_serves_customers_and_its_loss_is_reported()
     assert!(response.starts_with("HTTP/1.1 200"), "{response}");
 
     server.stop();
-    Server::start_in(folder.path(), &without_tls)
-        .wait_for_log("PROTECTION LOST since an earlier start (public_tls)");
+    assert!(refused_start(folder.path(), &without_tls).contains("- public_tls"));
 }
 
 #[test]

@@ -34,7 +34,8 @@ fn bodies_of_ten_megabytes_get_413() {
         target.api().call("POST", path, &[], &large).expect_problem(413, "too_large");
         // A chunked body has no length that could be refused in advance.
         let mut connection = target.connect();
-        connection.send(format!("POST {path} HTTP/1.1\r\nhost: dibs\r\ntransfer-encoding: chunked\r\n\r\n"));
+        connection
+            .send(format!("POST {path} HTTP/1.1\r\nhost: localhost\r\ntransfer-encoding: chunked\r\n\r\n"));
         connection.send(format!("{:x}\r\n", large.len()));
         connection.send(&large);
         connection.read_response().expect("a response").expect_problem(413, "too_large");
@@ -54,7 +55,7 @@ fn imports_without_an_api_key_are_refused_before_the_body_is_read() {
         let mut connection = Connection::open(&server.address);
         let length = 60 * MIB;
         connection.send(format!(
-            "POST /v1/campaigns/c/codes HTTP/1.1\r\nhost: dibs\r\ncontent-length: {length}\r\n\r\n"
+            "POST /v1/campaigns/c/codes HTTP/1.1\r\nhost: localhost\r\ncontent-length: {length}\r\n\r\n"
         ));
         connection.send(vec![b'\n'; length as usize]);
         connections.push(connection);
@@ -147,7 +148,7 @@ fn invalid_campaign_ids_are_refused() {
     }
     // A slash separates path segments. An encoded slash is part of the ID, and no campaign has such an ID.
     expect_undocumented_problem(
-        &target.send_raw("GET /v1/campaigns/a/b HTTP/1.1\r\nhost: x\r\n\r\n").unwrap(),
+        &target.send_raw("GET /v1/campaigns/a/b HTTP/1.1\r\nhost: localhost\r\n\r\n").unwrap(),
         404,
         "no_such_route",
     );
@@ -178,13 +179,14 @@ fn unknown_paths_get_404_and_wrong_methods_405() {
         "/V1/campaigns",
         "/",
     ] {
-        let response = target.send_raw(format!("GET {path} HTTP/1.1\r\nhost: x\r\n\r\n")).unwrap();
+        let response = target.send_raw(format!("GET {path} HTTP/1.1\r\nhost: localhost\r\n\r\n")).unwrap();
         expect_undocumented_problem(&response, 404, "no_such_route");
     }
     for (method, path) in
         [("PATCH", "/v1/campaigns/c"), ("PUT", "/v1/campaigns"), ("PURGE", "/healthz"), ("GET", CLAIM)]
     {
-        let response = target.send_raw(format!("{method} {path} HTTP/1.1\r\nhost: x\r\n\r\n")).unwrap();
+        let response =
+            target.send_raw(format!("{method} {path} HTTP/1.1\r\nhost: localhost\r\n\r\n")).unwrap();
         assert!([404, 405].contains(&response.status), "{method} {path}");
         expect_undocumented_problem(&response, 405, "method_not_allowed");
     }
@@ -282,7 +284,9 @@ fn invalid_json_gets_422() {
 #[test]
 fn malformed_http_gets_4xx() {
     let target = Target::new(&[]);
-    let post = |headers: &str, body: &str| format!("POST {CLAIM} HTTP/1.1\r\nhost: x\r\n{headers}\r\n{body}");
+    let post = |headers: &str, body: &str| {
+        format!("POST {CLAIM} HTTP/1.1\r\nhost: localhost\r\n{headers}\r\n{body}")
+    };
     let body = r#"{"user":"smuggled"}"#;
     let length = body.len();
     let flood: String = (0..10_000).map(|i| format!("x-{i}: y\r\n")).collect();
@@ -297,7 +301,7 @@ fn malformed_http_gets_4xx() {
         "GET /healthz\r\n\r\n".into(),
         "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".into(),
         "\u{16}\u{3}\u{1}\u{2}\0\u{1}\0\u{1}\u{fc}\u{3}\u{3}\r\n\r\n".into(),
-        format!("GET /{} HTTP/1.1\r\nhost: x\r\n\r\n", "a".repeat(100_000)),
+        format!("GET /{} HTTP/1.1\r\nhost: localhost\r\n\r\n", "a".repeat(100_000)),
         format!("GET /healthz HTTP/1.1\r\nx: {}\r\n\r\n", "y".repeat(MIB as usize)),
         format!("GET /healthz HTTP/1.1\r\n{flood}\r\n"),
         post("content-length: -1\r\n", body),
@@ -334,7 +338,8 @@ fn malformed_http_gets_4xx() {
 fn a_body_without_content_length_is_ignored() {
     let target = Target::new(&[]);
     let mut connection = target.connect();
-    connection.send(format!("POST {CLAIM} HTTP/1.1\r\nhost: x\r\n\r\n{{\"user\":\"nolength\"}}\r\n\r\n"));
+    connection
+        .send(format!("POST {CLAIM} HTTP/1.1\r\nhost: localhost\r\n\r\n{{\"user\":\"nolength\"}}\r\n\r\n"));
     connection.read_response().unwrap().expect_problem(422, "invalid_request");
     assert!(connection.read_response().is_none_or(|r| r.status == 400));
     assert!(connection.closes_without_response());
@@ -347,14 +352,16 @@ fn a_body_without_content_length_is_ignored() {
 #[test]
 fn content_length_with_chunked_encoding_cannot_smuggle_requests() {
     let target = Target::new(&[]);
-    let hidden =
-        format!("POST {CLAIM} HTTP/1.1\r\nhost: x\r\ncontent-length: 20\r\n\r\n{{\"user\":\"smuggled\"}}\n");
+    let hidden = format!(
+        "POST {CLAIM} HTTP/1.1\r\nhost: localhost\r\ncontent-length: 20\r\n\r\n{{\"user\":\"smuggled\"}}\n"
+    );
     for headers in [
         format!("content-length: {}\r\ntransfer-encoding: chunked\r\n", 5 + hidden.len()),
         format!("transfer-encoding: chunked\r\ncontent-length: {}\r\n", 5 + hidden.len()),
     ] {
         let mut connection = target.connect();
-        connection.send(format!("POST {CLAIM} HTTP/1.1\r\nhost: x\r\n{headers}\r\n0\r\n\r\n{hidden}"));
+        connection
+            .send(format!("POST {CLAIM} HTTP/1.1\r\nhost: localhost\r\n{headers}\r\n0\r\n\r\n{hidden}"));
         let first = connection.read_response().expect("a response");
         assert!([400, 422].contains(&first.status), "{}", first.status);
         assert!(
@@ -371,7 +378,7 @@ fn chunked_bodies_are_accepted() {
     let target = Target::new(&[]);
     let body = r#"{"user":"chunked"}"#;
     let chunks: String = body.chars().map(|c| format!("1;x=y\r\n{c}\r\n")).collect();
-    let head = format!("POST {CLAIM} HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n");
+    let head = format!("POST {CLAIM} HTTP/1.1\r\nhost: localhost\r\ntransfer-encoding: chunked\r\n\r\n");
     let win = target.send_raw(format!("{head}{chunks}0\r\ntrailer: x\r\n\r\n")).unwrap();
     target.api().check_documented("POST", CLAIM, &win);
     assert_eq!(win.expect_status(201)["user"], "chunked");

@@ -33,7 +33,7 @@ struct Kind {
 }
 
 fn head(line: &str, user: &str, headers: &str) -> String {
-    format!("{line} HTTP/1.1\r\nhost: x\r\nx-user: {user}\r\n{headers}\r\n")
+    format!("{line} HTTP/1.1\r\nhost: localhost\r\nx-user: {user}\r\n{headers}\r\n")
 }
 
 fn kinds(user: &str) -> Vec<Kind> {
@@ -202,7 +202,7 @@ fn a_request_that_waits_holds_up_nobody() {
     let unread = head("GET /v1/openapi.json", "slow", "").repeat(100);
     let mut waiting = Vec::new();
     for request in halves.chain([stream + "GET /", unread]) {
-        for earlier in ["", "HEAD /healthz HTTP/1.1\r\nhost: x\r\n\r\n"] {
+        for earlier in ["", "HEAD /healthz HTTP/1.1\r\nhost: localhost\r\n\r\n"] {
             let mut connection = open();
             connection.send(earlier);
             // The last byte arrives while the server waits for it.

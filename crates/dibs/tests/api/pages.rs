@@ -52,8 +52,9 @@ fn an_allowed_page_can_claim() {
     let ask = |origin: &str| {
         let mut connection = Connection::open(&server.address);
         let ask = "access-control-request-method: POST\r\naccess-control-request-headers: authorization";
-        connection
-            .send(format!("OPTIONS {claims} HTTP/1.1\r\nhost: dibs\r\norigin: {origin}\r\n{ask}\r\n\r\n"));
+        connection.send(format!(
+            "OPTIONS {claims} HTTP/1.1\r\nhost: localhost\r\norigin: {origin}\r\n{ask}\r\n\r\n"
+        ));
         connection.read_head().unwrap()
     };
     let permission = ask(SHOP);

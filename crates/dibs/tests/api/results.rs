@@ -88,7 +88,7 @@ pub(crate) fn check_erasure(coverage: &Coverage) {
         wait_until("the erasure ends", || {
             let mut connection = Connection::open(&server.address);
             connection.try_send(format!(
-                "GET {path} HTTP/1.1\r\nhost: dibs\r\nauthorization: Bearer {ADMIN_KEY}\r\n\r\n"
+                "GET {path} HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer {ADMIN_KEY}\r\n\r\n"
             ));
             let response = connection.read_response()?;
             api.check_documented("GET", &path, &response);

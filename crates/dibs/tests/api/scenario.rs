@@ -85,7 +85,7 @@ fn call_special_servers(coverage: &Coverage) {
     draws::check_fixed_result(coverage);
     draws::check_ended_coupons(coverage);
     results::check_erasure(coverage);
-    crate::strict::check_answers(coverage);
+    crate::safety::check_answers(coverage);
     crate::shop_checkout::check_answers(coverage);
     call_with_user_header(coverage);
     roles::check_roles_of_every_operation(coverage);
@@ -157,13 +157,13 @@ fn call_with_too_many_streams(coverage: &Coverage) {
     api.post("/v1/campaigns", &json!({"id": "x", "stock": 1})).expect_status(201);
     let events = "/v1/campaigns/x/events";
     let mut first = Connection::open(&api.address);
-    first.send(format!("GET {events} HTTP/1.1\r\nhost: dibs\r\n\r\n"));
+    first.send(format!("GET {events} HTTP/1.1\r\nhost: localhost\r\n\r\n"));
     assert_eq!(first.read_head().unwrap().status, 200);
     api.get(events).expect_problem(503, "too_many_streams");
     drop(first);
     wait_until("another stream can be opened after the first one has ended", || {
         let mut next = Connection::open(&api.address);
-        next.send(format!("GET {events} HTTP/1.1\r\nhost: dibs\r\n\r\n"));
+        next.send(format!("GET {events} HTTP/1.1\r\nhost: localhost\r\n\r\n"));
         (next.read_head().unwrap().status == 200).then_some(())
     });
 }
@@ -189,7 +189,8 @@ fn call_with_incomplete_bodies(coverage: &Coverage) {
     for (method, path) in writes::with_body() {
         let (method, path) = (method.as_str(), &path);
         let mut connection = Connection::open(&api.address);
-        connection.send(format!("{method} {path} HTTP/1.1\r\nhost: dibs\r\ncontent-length: 10\r\n\r\n{{"));
+        connection
+            .send(format!("{method} {path} HTTP/1.1\r\nhost: localhost\r\ncontent-length: 10\r\n\r\n{{"));
         let response = connection.read_response().expect("a response");
         api.check_documented(method, path, &response);
         response.expect_problem(408, "timeout");
@@ -560,7 +561,7 @@ fn watch_a_campaign(api: &Api<'_>) {
     api.post("/v1/campaigns", &json!({"id": "watched", "stock": 2})).expect_status(201);
     let path = "/v1/campaigns/watched/events";
     let mut stream = Connection::open(&api.address);
-    stream.send(format!("GET {path} HTTP/1.1\r\nhost: dibs\r\n\r\n"));
+    stream.send(format!("GET {path} HTTP/1.1\r\nhost: localhost\r\n\r\n"));
     let head = stream.read_head().unwrap();
     api.check_documented("GET", path, &head);
     assert_eq!(head.status, 200);

@@ -44,7 +44,10 @@ fn an_older_release_neither_serves_nor_seals_a_log_in_a_database() {
     let secret = Secret::from_hex(SECRET).unwrap();
     let database = Database { url: cluster.log.parse().unwrap(), password: None, secret };
     let store = dibs_server::data::open(cluster.path("newer").as_ref(), BTreeMap::new()).unwrap();
-    let connect = DatabaseLog::connect(store, DatabaseLogConfig { database, partitions: 2, presses: None });
+    let connect = DatabaseLog::connect(
+        store,
+        DatabaseLogConfig { database, partitions: 2, presses: None, accepts_unsynced_commits: false },
+    );
     let newer = tokio::runtime::Runtime::new().unwrap().block_on(connect).unwrap();
     let mut batch = BatchBuilder::new();
     batch.push_with(Some(b"c"), Some(newer_command().as_bytes()), &[OWN_RECORD]);

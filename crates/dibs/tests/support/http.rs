@@ -114,7 +114,7 @@ impl<S: Read + Write> Connection<S> {
         body: &[u8],
     ) -> Response {
         let mut head =
-            format!("{method} {path} HTTP/1.1\r\nhost: dibs\r\ncontent-length: {}\r\n", body.len());
+            format!("{method} {path} HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n", body.len());
         for (name, value) in headers {
             head.push_str(&format!("{name}: {value}\r\n"));
         }

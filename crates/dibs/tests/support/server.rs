@@ -160,7 +160,7 @@ impl Server {
     pub(crate) fn wait_until_ready(&self) {
         wait_until("the server is ready", || {
             let mut connection = Connection::open(&self.address);
-            connection.try_send("GET /readyz HTTP/1.1\r\nhost: dibs\r\n\r\n");
+            connection.try_send("GET /readyz HTTP/1.1\r\nhost: localhost\r\n\r\n");
             (connection.read_response()?.status == 200).then_some(())
         });
     }

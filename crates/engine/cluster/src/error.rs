@@ -79,6 +79,12 @@ pub enum ClusterError {
     /// The tables of the log cannot be created.
     #[error("the tables of the log cannot be created (`dibs schema` prints them for an administrator): {0}")]
     Tables(SqlError),
+    /// A new log would be in a database that can lose commits.
+    #[error(
+        "{0}. After a crash, Dibs would give a code to a second person. To keep these settings on purpose, start with \
+         --accept unsynced_commits"
+    )]
+    UnsyncedCommits(String),
     /// The database has no tables of a log.
     #[error(
         "{0} has no log of Dibs. Check the URL; `dibs migrate` copies a log from a data directory to a database"

@@ -81,8 +81,6 @@ pub const REPLACED_FILE: &str = "replaced";
 pub const MOVED_FILE: &str = "moved";
 /// The protections of the latest start or reload.
 pub const PROTECTIONS_FILE: &str = "protections";
-/// The protections that were lost, and are not back. An operator deletes it to accept the loss.
-pub const LOST_PROTECTIONS_FILE: &str = "protections.lost";
 
 // Erasures
 

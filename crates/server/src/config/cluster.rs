@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context, anyhow, bail, ensure};
+use dibs_api::hazards::Hazard;
 use dibs_client::ClientConfig;
 use dibs_cluster::{Database, DatabaseLogConfig, KafkaLogConfig, SharedGate};
 use dibs_keys::Secret;
@@ -39,6 +40,7 @@ pub(super) fn config(
     ledger: &LedgerUrl,
     ledger_password: Option<&Password>,
     secret: Option<&Secret>,
+    accepted: &[Hazard],
 ) -> anyhow::Result<Option<ClusterConfig>> {
     let partitions = settings.partitions.expect("has a default");
 
@@ -57,7 +59,9 @@ pub(super) fn config(
                 if url.to_string() == ledger.to_string() { ledger_password.cloned() } else { None };
             let database = Database { url, password, secret };
             let presses = press_limits(settings)?;
-            Ok(Some(ClusterConfig::Database(Box::new(DatabaseLogConfig { database, partitions, presses }))))
+            let accepts_unsynced_commits = accepted.contains(&Hazard::UnsyncedCommits);
+            let config = DatabaseLogConfig { database, partitions, presses, accepts_unsynced_commits };
+            Ok(Some(ClusterConfig::Database(Box::new(config))))
         }
         Some(LogPlace::Folder(log)) if settings.data.as_deref().is_some_and(|data| data != log) => {
             bail!(

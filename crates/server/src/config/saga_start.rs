@@ -3,6 +3,7 @@
 //! This applies only to the file of `--sagas`. Definitions in the log must replay as they are.
 
 use anyhow::bail;
+use dibs_api::hazards::Hazard;
 use dibs_client::{batch::DEAD_LETTER_SUFFIX, similar::closest};
 use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC};
 use dibs_ledger::outbox::EventKind;
@@ -76,4 +77,39 @@ fn check_topic(topic: &str, event_topics: &[String]) -> Option<Finding> {
         Some(meant) => Finding::Doubt(format!("{why}. Did you mean {OWN_PREFIX}{meant}?")),
         None => Finding::Doubt(why),
     })
+}
+
+/// What a saga leaves undeclared. `events` is the value of `--events`.
+pub fn saga_hazards(saga: &Definition, events: &str) -> Vec<String> {
+    let has_coupons = |topic: &str| {
+        topic == EVENTS_TOPIC || Destination::of(events).topics().iter().any(|name| name == topic)
+    };
+    let name = &saga.name;
+    let mut found = Vec::new();
+
+    let steps = saga.steps_without_success().join(", ");
+    if !steps.is_empty() {
+        found.push(format!(
+            "The saga {name} declares no success for {steps}, so an unknown reply such as {{\"success\":false}} completes it. Give \
+             the step a line such as `reply.success = {{ field = \"status\", equals = \"OK\" }}`, and increase the saga's version."
+        ));
+    }
+
+    let start = saga.start.as_ref().filter(|start| has_coupons(&start.topic));
+    let entries = start.map(StartEvent::missing_entries).unwrap_or_default().join(", ");
+    if !entries.is_empty() {
+        found.push(format!(
+            "The saga {name} lacks {entries}, so it also runs for other campaigns, grants or replaced codes. Add the missing entries \
+             of `campaigns = {{ field = \"data.saga\", equals = \"NAME\" }}, grants = false, replacements = false` to its start, and \
+             increase its version. Give its campaigns that data."
+        ));
+    }
+
+    let steps = saga.steps_without_compensation().join(", ");
+    if !steps.is_empty() {
+        found.push(
+            Hazard::SagaCompensationUndeclared.at(format!("The saga {name} cannot undo {steps}")).to_string(),
+        );
+    }
+    found
 }

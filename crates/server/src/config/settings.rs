@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeSet, path::PathBuf};
 
-use dibs_api::hazards::LATEST_LEVEL;
 use dibs_flow::FlowConfig;
 use dibs_http::Timeouts;
 use dibs_ledger::ServerOptions;
@@ -195,6 +194,18 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_USER_HEADER", value_name = "NAME", help_heading = "Logins")]
     pub user_header: Option<String>,
 
+    /// Addresses of the reverse proxies that may set --user-header, such as 10.0.1.5 or 10.0.0.0/16. Separate
+    /// several with commas [default: only loopback]
+    #[arg(
+        long,
+        env = "DIBS_TRUSTED_PROXIES",
+        value_name = "ADDRESS",
+        value_delimiter = ',',
+        help_heading = "Logins"
+    )]
+    #[serde(default)]
+    pub trusted_proxies: Vec<String>,
+
     /// Treat each browser as a user, for local testing. Uses a cookie, and needs a loopback address
     #[arg(long, env = "DIBS_DEMO_USERS", help_heading = "Logins")]
     #[serde(default)]
@@ -211,7 +222,8 @@ pub struct ServerSettings {
     #[serde(default)]
     pub test_clock: bool,
 
-    /// Let only the shop's backend claim, confirm and cancel, with an API key of the role service
+    /// Let only the shop's backend claim, confirm and cancel, with an API key of the role service. Without a login
+    /// setting, that is the default once a key exists
     #[arg(long, env = "DIBS_BACKEND_ONLY", help_heading = "Logins")]
     #[serde(default)]
     pub backend_only: bool,
@@ -320,19 +332,13 @@ pub struct ServerSettings {
     #[serde(skip)]
     pub displace: bool,
 
-    /// Reject dangerous settings and campaigns. 0 only warns, and each higher level rejects more. Use 2 in
-    /// production. The data directory remembers it [default: 0]
-    #[arg(long, env = "DIBS_STRICT", value_name = "LEVEL", value_parser = parse_level, help_heading = "Safety")]
-    #[serde(default, deserialize_with = "deserialize_level")]
-    pub strict: Option<u8>,
-
-    /// Allow these hazards, for the server and all campaigns. Each warning ends with the name of its hazard
+    /// Allow these hazards, for the server and all campaigns. Each rejection ends with the name of its hazard
     #[arg(long, env = "DIBS_ACCEPT", value_name = "HAZARD", value_delimiter = ',', help_heading = "Safety")]
     #[serde(default)]
     pub accept: Vec<String>,
 
     /// Start although a protection of an earlier start or of the other nodes is missing, such as
-    /// --backend-only, and forget it
+    /// --tls-cert, and forget it
     #[arg(long, env = "DIBS_DROP_PROTECTIONS", help_heading = "Safety")]
     #[serde(skip)]
     pub drop_protections: bool,
@@ -449,6 +455,11 @@ impl ServerSettings {
             event_page: self.event_page.or(fallback.event_page),
             admin_key: self.admin_key.or(fallback.admin_key),
             user_header: self.user_header.or(fallback.user_header),
+            trusted_proxies: if self.trusted_proxies.is_empty() {
+                fallback.trusted_proxies
+            } else {
+                self.trusted_proxies
+            },
             demo_users: self.demo_users || fallback.demo_users,
             links_only: self.links_only || fallback.links_only,
             test_clock: self.test_clock || fallback.test_clock,
@@ -475,7 +486,6 @@ impl ServerSettings {
             confirm_time: self.confirm_time.or(fallback.confirm_time),
             missing_wins: self.missing_wins.or(fallback.missing_wins),
             displace: self.displace,
-            strict: self.strict.or(fallback.strict),
             accept: if self.accept.is_empty() { fallback.accept } else { self.accept },
             drop_protections: self.drop_protections,
             connections: self.connections.or(fallback.connections),
@@ -567,15 +577,4 @@ impl ServerSettings {
             .extend(secrets.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name.to_owned()));
         different
     }
-}
-
-/// Reads the level of `strict`. A switch such as `true` would mean more after each upgrade, so it is
-/// rejected.
-fn parse_level(text: &str) -> Result<u8, String> {
-    text.parse().map_err(|_| format!("strict needs a number. Write strict = {LATEST_LEVEL} (--strict {LATEST_LEVEL}), or 0 to turn it off"))
-}
-
-fn deserialize_level<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<u8>, D::Error> {
-    let given = serde_json::Value::deserialize(deserializer)?;
-    parse_level(&given.to_string()).map(Some).map_err(serde::de::Error::custom)
 }

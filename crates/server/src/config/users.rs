@@ -1,10 +1,14 @@
 //! Settings that say who the user of a request is.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+};
 
 use anyhow::{Context, bail, ensure};
 use dibs_http::{JwtConfig, KeySource, KeyUrl, Port, UserSource, Verifier};
 use dibs_log::folder::JWT_KEYS_FILE;
+use ipnet::IpNet;
 
 use super::settings::ServerSettings;
 
@@ -66,6 +70,48 @@ pub(super) fn source(settings: &ServerSettings, listen: &[(Port, SocketAddr)]) -
         ),
         (None, None) => Ok(UserSource::Body),
     }
+}
+
+/// Returns the addresses from which `--user-header` is believed, apart from loopback.
+pub(super) fn trusted_proxies(settings: &ServerSettings) -> anyhow::Result<Vec<IpNet>> {
+    let texts = settings.trusted_proxies.iter().flat_map(|text| text.split(',')).map(str::trim);
+    let proxies = texts.map(parse_network).collect::<anyhow::Result<Vec<_>>>()?;
+    ensure!(proxies.is_empty() || settings.user_header.is_some(), "--trusted-proxies needs --user-header");
+    Ok(proxies)
+}
+
+fn parse_network(text: &str) -> anyhow::Result<IpNet> {
+    if let Ok(address) = text.parse::<IpAddr>() {
+        return Ok(address.to_canonical().into());
+    }
+    text.parse().ok().with_context(|| {
+        format!(
+            "--trusted-proxies {text:?} is not an IP address or a network, such as 10.0.1.5 or 10.0.0.0/16"
+        )
+    })
+}
+
+/// Returns the settings that are valid, but keep some callers out or let all in.
+pub(super) fn warnings(
+    settings: &ServerSettings,
+    users: &UserSource,
+    listen: &[(Port, SocketAddr)],
+) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if settings.admin_key.is_none() {
+        warnings.push("no admin key: fine for trying Dibs. Before a real event, see docs/production.md");
+    }
+    if settings.backend_only && users.is_login() {
+        warnings.push(dibs_http::READ_ONLY_LOGIN);
+    }
+
+    let is_local = listen.iter().all(|(_, address)| address.ip().is_loopback());
+    if settings.user_header.is_some() && settings.trusted_proxies.is_empty() && !is_local {
+        warnings.push(
+            "only this machine can send --user-header. If your reverse proxy runs elsewhere, set --trusted-proxies",
+        );
+    }
+    warnings.into_iter().map(str::to_owned).collect()
 }
 
 fn required_claim(text: &str) -> anyhow::Result<(String, String)> {

@@ -1,4 +1,4 @@
-//! The names of the pre-launch checks, which their results and the hazards share.
+//! The names of the pre-launch checks.
 
 names! {
     /// What is checked.
@@ -6,8 +6,8 @@ names! {
         Opening = "opening", Codes = "codes", Clock = "clock", Disk = "disk", Database = "database", Claimers = "claimers",
         Log = "log", Events = "events", Page = "page", Certificate = "certificate", CouponTable = "coupon_table",
         Cancellation = "cancellation", Login = "login", Beacon = "beacon", Issuing = "issuing", Backup = "backup",
-        Protections = "protections", Link = "link", SignIn = "sign_in", Confirmation = "confirmation", Intake = "intake",
+        Link = "link", SignIn = "sign_in", Confirmation = "confirmation", Intake = "intake",
         Withheld = "withheld", Nodes = "nodes", Pace = "pace", TokenLifetime = "token_lifetime", Tasks = "tasks",
-        Durability = "durability", Outbox = "outbox", Sagas = "sagas",
+        Durability = "durability", Outbox = "outbox",
     }
 }

@@ -101,16 +101,10 @@ pub struct CheckValue {
     pub draws_by_itself: Option<bool>,
     /// `backup`: time of the latest one. Absent if there was none.
     pub backed_up_at: Option<Time>,
-    /// `protections`: those that an earlier start had and this one lacks, such as `tls` or
-    /// `jwt_require type=access`.
-    pub lost: Option<Vec<String>>,
-    /// `protections`: the file to delete if the loss is intended.
-    pub file: Option<String>,
     /// `intake`: what the campaign has read from its topic.
     pub intake: Option<IntakeStatus>,
-    /// Any check: the names of the hazards that `error` explains.
-    #[schemars(with = "Option<Vec<String>>")]
-    pub hazards: Option<Vec<crate::hazards::Hazard>>,
+    /// Any check: the kinds of the plan's mistakes that `error` explains.
+    pub mistakes: Option<Vec<crate::plan::StatementKind>>,
     /// Any check: why nothing was found, or what is wrong. `coupon_table`: what the table would reject.
     pub error: Option<String>,
 }

@@ -27,10 +27,7 @@ pub struct PlanStatement {
     pub text: String,
     /// The values in the sentence.
     pub value: StatementValue,
-    /// True for a mistake with which winners can get no row in the shop's table. Do not open such a campaign.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub is_error: bool,
-    /// The name for `accept`, if strict mode rejects this mistake.
+    /// The name for `accept`, if a write can keep this mistake on purpose.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub hazard: Option<Hazard>,
@@ -43,7 +40,7 @@ names! {
         Limit = "limit", Adjusted = "adjusted", Audience = "audience", PerPerson = "per_person", Hold = "hold", AfterCancel = "after_cancel",
         CouponEnd = "coupon_end", Redemptions = "redemptions", Extension = "extension",
         OpeningPassed = "opening_passed", EndPassed = "end_passed", CouponsEndEarly = "coupons_end_early",
-        StockUnreachable = "stock_unreachable", LimitUnreachable = "limit_unreachable", CancelledWinsAgain = "cancelled_wins_again",
+        StockUnreachable = "stock_unreachable", LimitUnreachable = "limit_unreachable",
         NothingToConfirm = "nothing_to_confirm", UnitsShareCode = "units_share_code", NotEnforced = "not_enforced",
         DataMissing = "data_missing", KeyRepeats = "key_repeats", RowsExist = "rows_exist", RowsUnknown = "rows_unknown",
         CannotReturn = "cannot_return", StayExpired = "stay_expired", StockBelowLimits = "stock_below_limits", StockDiffers = "stock_differs",
@@ -90,7 +87,7 @@ pub struct StatementValue {
     /// `end_passed`: the setting with the end. `not_enforced`: the setting that a checkout in the shop's
     /// table ignores.
     pub field: Option<&'static str>,
-    /// `audience`: the facts in `require`. `cancelled_wins_again`: the facts that identify a person.
+    /// `audience`: the facts in `require`.
     pub facts: Option<Vec<String>>,
     /// `data_missing`: the fields of `data` that the shop's table needs.
     pub data_fields: Option<Vec<String>>,

@@ -88,7 +88,7 @@ problem_types! {
     UnknownCampaign("unknown_campaign", 404, "No such campaign")
     /// The campaign exists with other content, or `field` can never change.
     CampaignConflict("campaign_conflict", 409, "A campaign with this id and other content exists")
-    /// Strict mode rejects what `hazards` names. Correct the campaign as `detail` says, or name them in
+    /// The write introduces what `hazards` names. Correct the campaign as `detail` says, or name them in
     /// `accept`.
     Hazardous("hazardous", 422, "The campaign has hazards")
     /// The stock needs more codes than were imported. `imported` is their number.
@@ -287,6 +287,9 @@ pub struct Problem {
     pub imported: Option<u64>,
     /// With `hazardous`: the names for `accept`.
     pub hazards: Option<Vec<String>>,
+    /// With `invalid_request`: the mistake of the campaign's plan that `field` causes.
+    #[schemars(with = "Option<crate::plan::PlanStatement>")]
+    pub mistake: Option<serde_json::Value>,
     /// With a rejected change: why `field` cannot get its value.
     pub obstacle: Option<ChangeObstacle>,
     /// With the obstacle `taken`: what the existing wins take from the stock or the limit.

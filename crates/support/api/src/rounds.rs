@@ -117,10 +117,19 @@ impl RoundsSetting {
 
     /// The `closes_at` that these rounds imply: the end of the last day, unless each round ends by itself.
     pub fn default_closing(&self) -> Option<Timestamp> {
-        if self.midnight_zone.is_some() || self.model_fields.contains_key("open_seconds") {
+        if self.has_own_end() {
             return None;
         }
         Some(self.daily.as_ref()?.times().ok()?.end)
+    }
+
+    /// Whether only some weekdays have rounds, and nothing ends a round before the next one.
+    pub fn lasts_through_days_off(&self) -> bool {
+        self.daily.as_ref().is_some_and(|schedule| schedule.weekdays.is_some()) && !self.has_own_end()
+    }
+
+    fn has_own_end(&self) -> bool {
+        self.midnight_zone.is_some() || self.model_fields.contains_key("open_seconds")
     }
 
     /// Whether both have the same starts or the same schedule, and agree in everything else.

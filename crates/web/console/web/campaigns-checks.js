@@ -14,17 +14,17 @@ const REHEARSAL_USERS = 100_000;
 const REHEARSAL_SCRIPTS = 1_000;
 
 // The server's text names the settings, and any other problem of the check.
-const Hazards = ({ hazards, error }) =>
-  html`${hazards.map((name) => hazardText(name)).join(' ')}<br><small class="soft" lang="en">${error}</small>`;
+const Mistakes = ({ mistakes, error }) =>
+  html`${mistakes.map((kind) => hazardText(kind)).join(' ')}<br><small class="soft" lang="en">${error}</small>`;
 
 // The problems, including the plan's mistakes, stand at the top of the page.
 export function Checks(t, data) {
   const { checks, plan } = data.checks;
-  const details = checks.filter(({ name, value }) => value.hazards || t.check[name]);
+  const details = checks.filter(({ name, value }) => value.mistakes || t.check[name]);
   const isBad = ({ ok, warning }) => Number(!ok || Boolean(warning));
   const Check = (check) => html`
     <li class="${!check.ok && 'bad'}">
-      ${Icon(isBad(check) ? 'alert' : 'check')}<span>${t.checkNames[check.name]}</span><span>${check.value.hazards ? Hazards(check.value) : t.check[check.name](check.value)}</span>
+      ${Icon(isBad(check) ? 'alert' : 'check')}<span>${t.checkNames[check.name]}</span><span>${check.value.mistakes ? Mistakes(check.value) : t.check[check.name](check.value)}</span>
     </li>`;
   const Details = html`
     <details>

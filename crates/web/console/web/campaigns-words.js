@@ -116,7 +116,6 @@ const ko = {
     log: '신청 기록',
     events: '외부 연동',
     coupon_table: '쇼핑몰 쿠폰 테이블',
-    sagas: '사가',
     confirmation: '결제 확정',
     cancellation: '고객의 직접 취소',
     login: '고객 로그인',
@@ -128,7 +127,6 @@ const ko = {
     outbox: '읽지 않은 이벤트 메시지',
     backup: '백업',
     nodes: '서버',
-    protections: '빠진 보호 설정',
   },
   check: {
     coupon_table: ({ error }) => error ?? '정상',
@@ -147,7 +145,6 @@ const ko = {
     issuing: ({ refused, error }) => (error ? '데이터베이스에 저장되지 않음' : `${count(refused)}장 거부됨`),
     backup: ({ backed_up_at: at }) => (at ? `${timeWords(at)}에 마지막 백업` : '백업한 적 없음'),
     nodes: ({ nodes, error }) => (error ? '여러 대 중 한 대만 실행 중, 개발팀에 전달' : `${nodes}대 실행 중`),
-    protections: ({ lost, file }) => `${lost.join(', ')}. 의도한 변경이면 ${file} 삭제`,
     link: ({ url, error }) => error ?? (url ? '정상' : '주소 없음 (--public-url)'),
     page: ({ has_button: hasButton }) =>
       hasButton ? '버튼 있음' : '버튼 없음, 로그인 연동 필요. 개인 링크만 쓴다면 --links-only',
@@ -358,7 +355,6 @@ const en = {
     log: 'Log',
     events: 'Integrations',
     coupon_table: 'Your coupon table',
-    sagas: 'Sagas',
     confirmation: 'Payment confirmation',
     cancellation: 'Cancellation by customers',
     login: 'Customer sign-in',
@@ -370,7 +366,6 @@ const en = {
     outbox: 'Unread event messages',
     backup: 'Backup',
     nodes: 'Servers',
-    protections: 'Disabled protections',
   },
   check: {
     coupon_table: ({ error }) => error ?? 'OK',
@@ -385,7 +380,6 @@ const en = {
     issuing: ({ refused, error }) => error ?? `${count(refused)} rejected by the database`,
     backup: ({ backed_up_at: at }) => (at ? `latest: ${timeWords(at)}` : 'no backup yet'),
     nodes: ({ nodes, error }) => (error ? 'only one of several still runs; tell your developers' : `${nodes} running`),
-    protections: ({ lost, file }) => `${lost.join(', ')}. If this is intended, delete ${file}`,
     link: ({ url, error }) => error ?? (url ? 'OK' : 'no address (--public-url)'),
     page: ({ has_button: hasButton }) =>
       hasButton ? 'claim button is shown' : 'no claim button; connect a login, or use --links-only for personal links',

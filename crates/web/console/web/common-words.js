@@ -1,4 +1,5 @@
 // Texts of all pages.
+import { hazardText } from './hazard-words.js';
 
 const words = {
   ko: {
@@ -48,9 +49,6 @@ const words = {
       busy: '서버가 지금은 처리할 수 없습니다. 잠시 뒤에 다시 시도해 주세요.',
     },
     refused: (detail) => `요청을 처리하지 못했습니다. 개발팀에 이 내용을 전달해 주세요: ${detail}`,
-    local: 'API 키가 필요합니다',
-    localHint:
-      'API 키가 없으면 콘솔은 서버가 있는 컴퓨터에서만 열립니다. 그 컴퓨터에서 다음 명령을 실행해 키를 만들어 주세요.',
   },
   en: {
     live: 'Live',
@@ -99,18 +97,16 @@ const words = {
       busy: 'The server cannot do this now. Try again in a moment.',
     },
     refused: (detail) => detail,
-    local: 'An API key is necessary',
-    localHint:
-      'Without API keys, the console opens only on the machine of the server. Create a key there with this command.',
   },
 };
 
 export const common = () => words[document.documentElement.lang];
 
 // A refusal of the server in the language of the page. A page words those of its own forms itself.
-export function problemText({ status, name, message }) {
+export function problemText({ status, name, message, more }) {
   const { problems, refused } = common();
   if (status === 0) return problems.lost;
-  if (['table_misfit', 'hazardous'].includes(name)) return message;
+  if (name === 'hazardous') return message;
+  if (more?.mistake) return hazardText(more.mistake.kind, more.mistake.value) ?? message;
   return problems[name] ?? (status >= 500 ? problems.busy : refused(message));
 }

@@ -55,10 +55,14 @@ const dayCount = ({ start, end }) => Math.max(0, daysBetween(start, end) + 1 || 
 export const midnightZone = ({ repeat, midnight, zone }) =>
   midnight.zone ?? (repeat === 'daily' ? (zone ?? browserZone()) : undefined);
 
+// With days off, the server ends rounds at midnight, unless the stored event has days off and stays open through them.
+export const canLastUntilNext = ({ repeat, weekdays, midnight }) =>
+  repeat !== 'daily' || weekdays.length === WEEKDAYS.length || Boolean(midnight.isSkipped);
+
 // A length replaces midnight, unless the stored event has both.
 function roundEndOf(answers) {
   const { openFor, midnight, untilNext } = answers;
-  if (!seconds(openFor)) return untilNext ? {} : { midnight_zone: midnightZone(answers) };
+  if (!seconds(openFor)) return untilNext && canLastUntilNext(answers) ? {} : { midnight_zone: midnightZone(answers) };
   return { open_seconds: seconds(openFor), midnight_zone: midnight.hasLength ? midnight.zone : undefined };
 }
 

@@ -36,7 +36,7 @@ export function explain(t, work, problem) {
   if (!(problem instanceof Problem)) throw problem;
   const { name, more } = problem;
   const field = ['codes_missing', 'codes_in_use'].includes(name) ? 'file' : (more.field ?? '');
-  const isInvalid = name.startsWith('invalid') && !more.obstacle;
+  const isInvalid = name.startsWith('invalid') && !more.obstacle && !more.mistake;
   const misfit =
     isInvalid && field === 'choice_times' ? findMisfit(timeTargets(work.answers), work.preliminary) : undefined;
   const text = (words) => {

@@ -21,7 +21,7 @@ import { correctedLimits } from './editor-limits.js';
 import { isCommitted } from './editor-locks.js';
 import { sumOf } from './editor-total.js';
 import { acceptingSender, dryRun } from './hazards.js';
-import { readPlan, rejectErrors } from './plan.js';
+import { readPlan } from './plan.js';
 import { adjusted, numbersOf } from './rules-limits.js';
 import { description, isSame } from './rules.js';
 
@@ -310,7 +310,6 @@ export class Work {
     await this.save();
     // An earlier attempt may have succeeded without a response.
     if (this.isPublished) return;
-    rejectErrors(await readPlan(/** @type {Campaign} */ (this.campaign)));
     const unchangedSince = this.campaign;
     const send = acceptingSender(this.hazards);
     await this.#write(async (key) => {
@@ -408,6 +407,12 @@ export class Work {
     // The server would derive this one from the others. After the first win, it keeps it.
     const isDerived = 'limits' in changes || 'max_quantity' in changes;
     if (isDerived && this.canChange.per_user_limit === 'freely') changes.per_user_limit = definition.per_user_limit;
+    // The server would derive these from a time to pay, too.
+    if ('hold_seconds' in changes || 'cancel_until' in changes) {
+      for (const flag of ['service_confirms', 'service_cancels']) {
+        if (this.canChange[flag] === 'freely') changes[flag] = definition[flag];
+      }
+    }
     // An empty field means the default pattern, but an absent setting would stay.
     if ('code_pattern' in changes && !definition.imported_codes)
       changes.code_pattern ??= (await planDraft()).code_pattern;

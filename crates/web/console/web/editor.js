@@ -123,7 +123,8 @@ function change(t, work, apply) {
   const neededPayment = needsPayment(answers);
   apply(answers);
   answers.factTimes = factTimesOf(answers);
-  if (!work.campaign && needsPayment(answers) !== neededPayment) answers.service_confirms = !neededPayment;
+  if (needsPayment(answers) !== neededPayment) answers.service_confirms = !neededPayment;
+  if (needsPayment(answers) && !neededPayment && !answers.cancel_until) answers.service_cancels = true;
   if (isDivided(answers) && !before.isDivided) Object.assign(answers, { share: answers.stock, stock: '' });
   if (!isDivided(answers) && before.isDivided) answers.stock ||= answers.share || String(before.total);
   if (isDrawn(answers) && work.canChange.opens_at === 'freely') answers.atOnce = false;

@@ -1,4 +1,4 @@
-// Sends a definition to a server in strict mode, which rejects its new hazards until the request accepts them.
+// Sends a definition to the server, which rejects its new hazards until the request accepts them.
 /** @import { Answer, Schemas } from './api-types.js' */
 import { ask } from './actions.js';
 import { api, Problem } from './api.js';
@@ -26,20 +26,11 @@ const words = {
   },
 };
 
-/** The setting or question that removes a hazard. Those of the server have none. @type {Record<string, string>} */
+/** The setting or question that removes a hazard. @type {Record<string, string>} */
 const REMEDIES = {
-  customers_confirm: 'service_confirms',
-  nothing_to_confirm: 'hold_seconds',
-  customers_cancel: 'service_cancels',
-  data_missing: 'data',
-  key_repeats: 'per_user_limit',
-  key_repeats_after_cancel: 'claim_again_after_cancel',
   key_shared: 'data',
   rows_exist: 'data',
-  rows_rejected: 'data',
-  cancelled_wins_again: 'claim_again_after_cancel',
   stock_in_first_round: 'share',
-  open_on_days_off: 'untilNext',
   periods_shifted: 'rounds',
   never_erased: 'closes_at',
 };

@@ -1,10 +1,11 @@
 // The sentences of a plan, by their kind. Those of hazards are in hazard-words.js.
 /** @import { Schemas } from './api-types.js' */
+/** @import { RiskyKind } from './hazard-words.js' */
 import { timeWords } from './dates.js';
 import { count } from './html.js';
 
 /** @typedef {Schemas['StatementValue']} Value */
-/** @typedef {Exclude<Schemas['PlanStatement']['kind'], Schemas['Hazard']>} Kind */
+/** @typedef {Exclude<Schemas['PlanStatement']['kind'], RiskyKind>} Kind */
 /** What people call a round of the event. @typedef {'day' | 'round'} Unit */
 /** @typedef {{ title: string, kinds: Record<Kind, (value: Value, unit: Unit) => string> }} Words */
 

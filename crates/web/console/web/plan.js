@@ -1,7 +1,7 @@
 // What the server has understood of an event, and its mistakes.
 /** @import { Campaign, Schemas } from './api-types.js' */
 /** @import { Kind } from './plan-words.js' */
-import { campaignPath, Problem } from './api.js';
+import { campaignPath } from './api.js';
 import { nameOf } from './campaign-texts.js';
 import { hazardText } from './hazard-words.js';
 import { dryRun } from './hazards.js';
@@ -13,12 +13,12 @@ const own = () => words[document.documentElement.lang];
 
 /** A kind of a newer server keeps its English sentence.
  * @param {Schemas['PlanStatement']} statement @param {unknown} page has the names of choices and values */
-function sentence({ kind, value, text, hazard }, page, campaign = {}) {
+function sentence({ kind, value, text }, page, campaign = {}) {
   const unit = countsInDays(campaign) ? 'day' : 'round';
   const per = value.per?.map((key) => (key === 'round' ? unit : key));
   const keys = Object.entries(value.keys ?? {}).map(([key, one]) => [key, key === 'round' ? one : nameOf(page, one)]);
   const named = { ...value, per, keys: Object.fromEntries(keys) };
-  return own().kinds[/** @type {Kind} */ (kind)]?.(named, unit) ?? hazardText(hazard, named) ?? text;
+  return own().kinds[/** @type {Kind} */ (kind)]?.(named, unit) ?? hazardText(kind, named) ?? text;
 }
 
 /** @param {Schemas['CampaignPlan']} plan @param {unknown} page */
@@ -36,15 +36,6 @@ export const Plan = (plan, page, campaign = {}) =>
       <ul class="effects">${plan.terms.map((term) => html`<li>${sentence(term, page, campaign)}</li>`)}</ul>
     </details>
     </div>`;
-
-/** Throws if winners would get no row in the shop's table. Without strict mode, the API only reports that.
- * @param {Schemas['CampaignPlan'] | undefined} plan */
-export function rejectErrors(plan) {
-  const error = plan?.mistakes.find((mistake) => mistake.is_error);
-  if (!error) return;
-  const field = error.kind === 'key_repeats' ? 'per_user_limit' : 'data';
-  throw new Problem(422, { type: 'table_misfit', field, detail: sentence(error, undefined) });
-}
 
 /** The plan after these changes. The title keeps the request from being empty. @param {Campaign} campaign */
 export async function readPlan({ id, title }, changes = {}) {

@@ -91,11 +91,6 @@ const SignIn = (t, { isWrong, reason }) =>
     <p class="hint"><a href="reference">${t.reference}</a></p>
   </form>`);
 
-const CreateKey = (t) =>
-  Frame(html`
-  <div class="verdict"><h1 tabindex="-1">${t.local}</h1><p>${t.localHint}</p></div>
-  <p><code>dibs key create admin --role admin</code></p>`);
-
 const Failed = (t, problem) =>
   Frame(html`
   <div class="verdict">
@@ -184,7 +179,7 @@ class Page {
       if (!me && this.#screen.needsSession) {
         const session = await api('session');
         signInDays = session.sign_in_days;
-        if (!session.signed_in) return this.#askForKey(session.keys_exist);
+        if (!session.signed_in) return this.#askForKey();
         me = session;
       }
       // A point of sale can use only the pages of its menu.
@@ -207,7 +202,7 @@ class Page {
 
   // The session has ended during work. `effect` says what became of that work.
   signInAgain(effect = '') {
-    this.#askForKey(true, { reason: html`${effect && html`<b>${effect}</b>`} ${common().sessionEnded}` });
+    this.#askForKey({ reason: html`${effect && html`<b>${effect}</b>`} ${common().sessionEnded}` });
   }
 
   async act(button) {
@@ -246,10 +241,10 @@ class Page {
     this.#show(Failed(common(), problem), common().error, true);
   }
 
-  /** @param {boolean} keysExist @param {{ isWrong?: boolean, reason?: unknown }} [options] */
-  #askForKey(keysExist, { isWrong = false, reason } = {}) {
+  /** @param {{ isWrong?: boolean, reason?: unknown }} [options] */
+  #askForKey({ isWrong = false, reason } = {}) {
     me = this.data = undefined;
-    this.#show(keysExist ? SignIn(common(), { isWrong, reason }) : CreateKey(common()), common().signIn, true);
+    this.#show(SignIn(common(), { isWrong, reason }), common().signIn, true);
     find('#key')?.focus();
     find('.sign-in')?.addEventListener('submit', async (event) => {
       event.preventDefault();
@@ -257,7 +252,7 @@ class Page {
         await this.signIn(find('#key').value);
         this.load(true);
       } catch (problem) {
-        if (problem instanceof Problem && problem.status === 401) this.#askForKey(true, { isWrong: true, reason });
+        if (problem instanceof Problem && problem.status === 401) this.#askForKey({ isWrong: true, reason });
         else this.#fail(problem);
       }
     });

@@ -8,6 +8,7 @@ pub(crate) mod origin;
 mod own_page;
 pub mod person;
 pub mod port;
+mod sender;
 pub mod session;
 pub mod user;
 pub mod wall_pass;

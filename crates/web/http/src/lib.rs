@@ -32,6 +32,7 @@ pub use dibs_console::Shop;
 use dibs_flow::{Answer, Flow, Line, Settings, SettingsError};
 use dibs_keys::{Secret, TokenHash};
 use dibs_model::{Command, Offset, Verdict};
+use ipnet::IpNet;
 pub use server::{
     Endpoint,
     limiter::Capacity,
@@ -73,7 +74,9 @@ impl Default for Timeouts {
 pub struct ApiConfig {
     /// Where the user of a request is named.
     pub users: UserSource,
-    /// Whether claiming, confirming and cancelling need an API key.
+    /// Who may name a user in a header, apart from this machine.
+    pub trusted_proxies: Vec<IpNet>,
+    /// Whether claiming, confirming and cancelling need an API key, even beside a login.
     pub is_backend_only: bool,
     /// An API key with the role admin that is not in the log.
     pub admin_key: Option<String>,
@@ -97,6 +100,7 @@ pub struct App {
     pub presses: Option<Presses>,
     /// Where the user of a request is named.
     pub users: UserSource,
+    trusted_proxies: Vec<IpNet>,
     is_backend_only: bool,
     admin_key: RwLock<Option<TokenHash>>,
     /// Signs links for a wall, and hides idempotency keys. All nodes have the same one.
@@ -143,6 +147,7 @@ impl App {
             line: Arc::default(),
             presses: None,
             users: config.users,
+            trusted_proxies: config.trusted_proxies,
             is_backend_only: config.is_backend_only,
             admin_key: RwLock::new(config.admin_key.as_deref().map(TokenHash::of)),
             secret,

@@ -7,7 +7,7 @@ mod errors;
 use std::{collections::BTreeMap, io, sync::Arc};
 
 use dibs_api::{
-    hazards::{FoundHazard, Strictness},
+    hazards::Hazard,
     live::{CheckName, RehearsalResult},
 };
 use dibs_audit::{Audit, AuditError};
@@ -47,10 +47,8 @@ pub struct Host {
     pub saga_names: Vec<String>,
     /// Takes the users to erase.
     pub erasures: Arc<ErasureQueue>,
-    /// Which hazards are errors, and which ones the server's settings accept.
-    pub strictness: Strictness,
-    /// The hazards of the server that are not accepted.
-    pub hazards: Vec<FoundHazard>,
+    /// The hazards that the server's settings accept.
+    pub accepted: Vec<Hazard>,
     /// Whether user ids are erased some days after a campaign has closed.
     pub has_retention: bool,
     /// `None` if the time is real.
@@ -85,7 +83,7 @@ pub trait LedgerProbe: Send + Sync {
 
     /// Finds unsafe commit settings, and events that nobody reads. Returns the checks that warn, each with
     /// its message.
-    fn find_risks(&self) -> BoxFuture<'_, Vec<(CheckName, String)>>;
+    fn find_risks(&self) -> BoxFuture<'_, Vec<DatabaseRisk>>;
 
     /// Id of the event that has issued a coupon.
     fn issued_event(&self, partition: u32, offset: Offset, rank: Rank) -> Box<str>;
@@ -148,12 +146,6 @@ pub trait Machine: Send + Sync {
     /// Time up to which a standby has the log. `None` if none has followed this server.
     fn last_followed(&self) -> Option<Timestamp>;
 
-    /// The protections that an earlier start had, and that nobody has given up.
-    fn lost_protections(&self) -> Vec<String>;
-
-    /// The file that an operator deletes to give them up.
-    fn lost_protections_file(&self) -> String;
-
     /// Number of running nodes, with this one. `None` unless the log is in a database.
     fn running_nodes(&self) -> Option<u64>;
 
@@ -210,4 +202,14 @@ pub struct SimulatedOpening {
     pub has_draw: bool,
     /// The campaign's `pace_per_minute`.
     pub pace: Option<u32>,
+}
+
+/// Something that works today in a database, and will cause trouble later.
+pub struct DatabaseRisk {
+    /// The pre-launch check that shows it.
+    pub check: CheckName,
+    /// What can happen, and what to do.
+    pub message: String,
+    /// Whether it can oversell, and the server's settings do not accept that.
+    pub is_critical: bool,
 }

@@ -30,8 +30,8 @@ use dibs_flow::intake::IntakeTopics;
 use dibs_http::{App, caller, customers, view, wire};
 use dibs_model::Timestamp;
 pub use host::{
-    BeaconProbe, CheckFailed, ErasureQueue, ErasureState, Host, LedgerProbe, Machine, RowError, ShopTable,
-    SimulatedOpening, TestClock, TimedWork, Unavailable, Unfinished,
+    BeaconProbe, CheckFailed, DatabaseRisk, ErasureQueue, ErasureState, Host, LedgerProbe, Machine, RowError,
+    ShopTable, SimulatedOpening, TestClock, TimedWork, Unavailable, Unfinished,
 };
 pub use openapi::openapi_document;
 pub use route::RouteKind;

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, io, sync::Arc};
 
 use axum::{body::Body, extract::Request};
-use dibs_api::live::{CheckName, RehearsalResult};
+use dibs_api::live::RehearsalResult;
 use dibs_audit::{Audit, AuditError};
 use dibs_client::ClientConfig;
 use dibs_flow::{
@@ -15,8 +15,8 @@ use dibs_keys::Secret;
 use dibs_log::{MemoryStorage, Store, StoreConfig};
 use dibs_model::{Offset, Rank, Timestamp};
 use dibs_routes::{
-    CheckFailed, Host, LedgerProbe, Machine, Metrics, RouteState, RowError, ShopTable, SimulatedOpening,
-    Unavailable, openapi_document, route_table, router,
+    CheckFailed, DatabaseRisk, Host, LedgerProbe, Machine, Metrics, RouteState, RowError, ShopTable,
+    SimulatedOpening, Unavailable, openapi_document, route_table, router,
 };
 use hyper::StatusCode;
 use tokio::sync::watch;
@@ -46,7 +46,7 @@ impl LedgerProbe for Unused {
     fn ping(&self) -> BoxFuture<'_, Result<(), Unavailable>> {
         unreachable!()
     }
-    fn find_risks(&self) -> BoxFuture<'_, Vec<(CheckName, String)>> {
+    fn find_risks(&self) -> BoxFuture<'_, Vec<DatabaseRisk>> {
         unreachable!()
     }
     fn issued_event(&self, _: u32, _: Offset, _: Rank) -> Box<str> {
@@ -109,12 +109,6 @@ impl Machine for Unused {
     fn last_followed(&self) -> Option<Timestamp> {
         unreachable!()
     }
-    fn lost_protections(&self) -> Vec<String> {
-        Vec::new()
-    }
-    fn lost_protections_file(&self) -> String {
-        String::new()
-    }
     fn running_nodes(&self) -> Option<u64> {
         None
     }
@@ -144,8 +138,7 @@ fn unused_host() -> Host {
         sagas: None,
         saga_names: Vec::new(),
         erasures: Arc::default(),
-        strictness: Default::default(),
-        hazards: Vec::new(),
+        accepted: Vec::new(),
         has_retention: false,
         test_clock: None,
     }
@@ -158,6 +151,7 @@ async fn routes_answer_503_while_the_log_is_replayed() {
     let flow = Flow::open(Arc::new(store), &Secret::new([1; 32]), &FlowConfig::default()).unwrap();
     let config = ApiConfig {
         users: UserSource::Body,
+        trusted_proxies: Vec::new(),
         is_backend_only: false,
         admin_key: None,
         timeouts: Timeouts::default(),

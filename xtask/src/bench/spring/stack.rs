@@ -156,7 +156,7 @@ impl Stack {
         command.args(["setpriv", "--pdeathsig", "KILL"]).arg(&self.binary);
         command.args(["serve", "--listen", address, "--secret", &"ab".repeat(32)]);
         if backend != Backend::Direct {
-            command.args(["--admin-key", KEY, "--backend-only"]);
+            command.args(["--admin-key", KEY]);
         }
         command.args(flags).arg("--data").arg(&data);
         let server = Server::spawn(command, &data.with_extension("log"))?;

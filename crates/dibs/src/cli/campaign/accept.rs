@@ -6,7 +6,7 @@ use serde_json::json;
 /// The server checks the names, because a newer one can know more.
 #[derive(clap::Args, Serialize)]
 pub(crate) struct Accept {
-    /// Allow these hazards for this write. Each warning ends with the name of its hazard
+    /// Allow these hazards for this write. Each rejection ends with the name of its hazard
     #[arg(long, value_name = "HAZARD", value_delimiter = ',')]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     accept: Vec<String>,

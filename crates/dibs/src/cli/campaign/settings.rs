@@ -67,7 +67,13 @@ fn option(setting: Setting) -> Arg {
     let last_word = info.name.rsplit('_').next().unwrap_or_default().to_uppercase();
     let unit = if matches!(&*last_word, "SECONDS" | "DAYS") { last_word.clone() } else { "N".to_owned() };
     match info.kind {
-        Kind::Flag => arg.action(ArgAction::SetTrue),
+        // `--flag=false` turns it off.
+        Kind::Flag => arg
+            .action(ArgAction::SetTrue)
+            .num_args(0..=1)
+            .require_equals(true)
+            .value_name("BOOL")
+            .hide_default_value(true),
         Kind::U32(..) => arg.value_name(unit).value_parser(value_parser!(u32)),
         Kind::U64(..) => arg.value_name(unit).value_parser(value_parser!(u64)),
         Kind::Rate(_) => arg.value_name(unit).value_parser(parse_rate),
@@ -102,8 +108,6 @@ fn change_option(setting: Setting) -> Arg {
     let arg = option(setting).help(format!("{}{effect}{limit}", without_default(info.help)));
     match info.kind {
         Kind::Time => arg.value_parser(parse_new_opening),
-        // `--flag=false` turns it off.
-        Kind::Flag => arg.num_args(0..=1).require_equals(true).value_name("BOOL").hide_default_value(true),
         _ => arg,
     }
 }

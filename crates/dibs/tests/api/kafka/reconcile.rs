@@ -86,7 +86,9 @@ fn the_number_of_differences_is_a_metric() {
     let address = line.trim().trim_start_matches("metrics are at http://").trim_end_matches("/metrics");
     wait_until("the first comparison is complete", || {
         let mut connection = TcpStream::connect(address).unwrap();
-        connection.write_all(b"GET /metrics HTTP/1.1\r\nhost: dibs\r\nconnection: close\r\n\r\n").unwrap();
+        connection
+            .write_all(b"GET /metrics HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n")
+            .unwrap();
         let mut response = String::new();
         connection.read_to_string(&mut response).unwrap();
         assert!(response.contains("\ndibs_reconcile_last_success_seconds "), "{response}");

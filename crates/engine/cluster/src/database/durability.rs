@@ -6,6 +6,7 @@ use dibs_sql::SqlError;
 use futures_util::future::BoxFuture;
 
 use super::session::Database;
+use crate::ClusterError;
 
 /// `synchronous_commit` does not matter, because each write of the log sets it.
 const POSTGRES: &[&str] = &["SELECT 'fsync'::text, current_setting('fsync')"];
@@ -16,6 +17,14 @@ const MYSQL: &[&str] = &[
 ];
 
 impl Database {
+    /// Rejects an unsafe database before it gets a log. Afterwards, a restart during a rush must not fail.
+    pub(super) async fn check_durability(&self) -> Result<(), ClusterError> {
+        match self.find_unsafe_settings().await? {
+            Some(risk) => Err(ClusterError::UnsyncedCommits(risk)),
+            None => Ok(()),
+        }
+    }
+
     /// Says why a crash or a failover can lose wins. `None` if no setting is known to be unsafe.
     pub fn find_unsafe_settings(&self) -> BoxFuture<'_, Result<Option<String>, SqlError>> {
         Box::pin(async move {

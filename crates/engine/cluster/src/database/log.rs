@@ -47,6 +47,8 @@ pub struct DatabaseLogConfig {
     pub partitions: u32,
     /// How many attempts are kept. `None` if this node records none.
     pub presses: Option<TopicLimits>,
+    /// Whether the log may be created in a database that can lose commits.
+    pub accepts_unsynced_commits: bool,
 }
 
 /// The log in a database.
@@ -235,7 +237,7 @@ impl RemoteLog for DatabaseLog {
 async fn connect(store: Arc<Store>, config: DatabaseLogConfig) -> Result<(DatabaseLog, Node), ClusterError> {
     let database = &config.database;
     let mut tables = Tables::new(database);
-    create_if_missing(&mut tables, &store, config.partitions).await?;
+    create_if_missing(&mut tables, &store, &config).await?;
     if let Ok(Some(risk)) = database.find_unsafe_settings().await {
         tracing::warn!("{risk}");
     }
@@ -256,7 +258,11 @@ async fn connect(store: Arc<Store>, config: DatabaseLogConfig) -> Result<(Databa
 }
 
 /// Creates a log only for an empty folder. Otherwise the new log would be in the way of `dibs migrate`.
-async fn create_if_missing(tables: &mut Tables, store: &Store, partitions: u32) -> Result<(), ClusterError> {
+async fn create_if_missing(
+    tables: &mut Tables,
+    store: &Store,
+    config: &DatabaseLogConfig,
+) -> Result<(), ClusterError> {
     let head = match tables.find_head().await? {
         Some(head) => head,
         None if identity::copied_id(store)?.is_some() => {
@@ -267,11 +273,15 @@ async fn create_if_missing(tables: &mut Tables, store: &Store, partitions: u32) 
         }
         None if store.topic(CLAIMS_TOPIC).is_some() => return Err(ClusterError::OwnLog),
         None => {
+            if !config.accepts_unsynced_commits {
+                config.database.check_durability().await?;
+            }
+
             let table = tables.session.table(schema::HEAD);
             tracing::warn!(
                 "creating a new installation, because {table} is empty. To join other nodes, use their --log"
             );
-            tables.create(Uuid::from_bytes(TopicId::random()?.0), partitions, LogState::OPEN).await?
+            tables.create(Uuid::from_bytes(TopicId::random()?.0), config.partitions, LogState::OPEN).await?
         }
     };
     head.state.ensure_open()

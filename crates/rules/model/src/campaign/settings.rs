@@ -367,7 +367,7 @@ settings! {
     service_confirms: bool {
         ServiceConfirms {
             name: "service_confirms",
-            help: "Allow only API keys with the role service to confirm wins",
+            help: "Allow only API keys with the role service to confirm wins [default: true with --hold-seconds]",
             kind: Kind::Flag,
             default: NO,
             changes: Changes::OnlyOn,
@@ -381,7 +381,7 @@ settings! {
     service_cancels: bool {
         ServiceCancels {
             name: "service_cancels",
-            help: "Do not let customers cancel coupons. This needs a login setting on the server. They can still give up unconfirmed wins",
+            help: "Do not let customers cancel coupons. They can still give up unconfirmed wins [default: true with --hold-seconds, unless --cancel-until is set]",
             kind: Kind::Flag,
             default: NO,
             changes: Changes::Always,

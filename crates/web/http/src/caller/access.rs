@@ -135,11 +135,9 @@ impl Caller {
         self.user.as_deref()
     }
 
-    /// Whether the caller may say what is true of a user. While no key is configured, a user of a header or a
-    /// JWT still may not.
+    /// Whether the caller may say what is true of a user.
     pub(crate) fn may_state_facts(&self) -> bool {
         self.role.is_some_and(|role| ACT_FOR_USER.contains(&role))
-            && (!self.key.is_empty() || self.user.is_none())
     }
 
     /// Rejects callers that may act only for themselves.
@@ -204,8 +202,8 @@ impl App {
             }
             // A personal link names its user, and opens only its own campaign.
             Access::User(_) | Access::Customer(_)
-                if !self.is_backend_only
-                    && let Some(token) = link::in_request(headers) =>
+                if let Some(token) = link::in_request(headers)
+                    && !self.is_backend_only() =>
             {
                 let Link { campaign, user } = self.verify_link(token).await?;
                 Ok(Caller { user: Some(user), only_campaign: Some(campaign), ..Caller::default() })
@@ -227,8 +225,8 @@ impl App {
                 }
 
                 let user = self.user_without_key(permitted, headers).await?;
-                // Here too, everybody is an admin while no key is configured.
-                let role = if has_keys { None } else { Some(Role::Admin) };
+                // While no key is configured, everybody but a customer is an admin.
+                let role = if has_keys || user.is_some() { None } else { Some(Role::Admin) };
                 Ok(Caller { role, user, ..Caller::default() })
             }
             Access::Customer(permitted) => match self.user_without_key(permitted, headers).await? {
@@ -256,15 +254,21 @@ impl App {
         headers: &HeaderMap,
     ) -> Result<Option<String>, Problem> {
         let refusal = || {
-            Problem::unauthorized(
-                "only the shop's backend may do this (--backend-only), and its API key is missing, unknown, revoked or expired",
-            )
+            let reason = if self.is_backend_only {
+                "With --backend-only, only the shop's backend may do this"
+            } else {
+                "To let customers call Dibs themselves, start it with a login setting such as --jwt-key"
+            };
+            Problem::unauthorized(format!(
+                "the API key is missing, unknown, revoked or expired. Send one as Authorization: Bearer KEY. {reason}"
+            ))
         };
         if self.is_backend_only && permitted == ACT_FOR_USER {
             return Err(refusal());
         }
         match self.users.user(headers).await? {
-            None if self.is_backend_only => Err(refusal()),
+            // Anybody can name any user in a body or a path.
+            None if self.is_backend_only || self.has_keys() => Err(refusal()),
             user => Ok(user),
         }
     }

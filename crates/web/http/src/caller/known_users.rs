@@ -7,7 +7,7 @@ use std::{
     sync::Mutex,
 };
 
-use dibs_api::{hazards::Hazard, links::IdKind};
+use dibs_api::links::IdKind;
 use dibs_decide::Campaign;
 use dibs_model::{Offset, Rank};
 
@@ -77,11 +77,10 @@ impl App {
         Ok(user.into_owned().into())
     }
 
-    /// In strict mode, rejects a user who could win, but get no row in the shop's table. Whatever lets a user
-    /// win asks here.
+    /// Rejects a user who could win, but get no row in the shop's table. Whatever lets a user win asks here.
     pub fn check_user_fits(&self, campaign: &str, user: &str) -> Result<(), Problem> {
         let Some(misfit) = self.flow.user_misfit(campaign, user) else { return Ok(()) };
-        Err(Problem::invalid(format!("{misfit} [{}]", Hazard::UserIdRejected.info().name)).field("user"))
+        Err(Problem::invalid(misfit).field("user"))
     }
 
     fn has_claim(&self, campaign: &str, user: &str) -> bool {

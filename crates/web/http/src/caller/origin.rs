@@ -69,7 +69,7 @@ impl App {
         }
         // These change nothing, and browsers keep their responses from pages of other sites.
         let only_reads = matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS);
-        if only_reads || is_own_page(origin, request.headers(), self.has_keys()) {
+        if only_reads || is_own_page(origin, request.headers()) {
             return Ok(None);
         }
         let origin = String::from_utf8_lossy(origin.as_bytes());

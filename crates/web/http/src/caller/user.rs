@@ -86,9 +86,15 @@ impl App {
         }
     }
 
-    /// Whether only an API key can claim, confirm and cancel.
+    /// Whether only an API key can claim, confirm and cancel. Without a way to identify customers, that holds
+    /// from the first key on.
     pub fn is_backend_only(&self) -> bool {
-        self.is_backend_only
+        self.is_backend_only || matches!(self.users, UserSource::Body) && self.has_keys()
+    }
+
+    /// Whether customers can confirm and cancel by themselves, where a campaign allows that.
+    pub fn lets_customers_act(&self) -> bool {
+        !self.is_backend_only && !matches!(self.users, UserSource::Body)
     }
 
     /// Rejects the id of a header or a JWT if the campaign would take it for another one. The login may have

@@ -57,7 +57,7 @@ impl Connection {
 
         let request = short.request();
         let (status, body);
-        if let Some(id) = claim_path(request) {
+        if let Some(id) = self.plain_claim(request) {
             let Site { app, port, .. } = &*self.site;
             let request_body = ready(Ok(request.body()));
             let entry =
@@ -97,9 +97,21 @@ impl Connection {
         Ok(if is_last { Next::Close } else { Next::Request })
     }
 
+    /// The campaign of a claim that needs no router. `None` also for a sender whom [`Connection::route`]
+    /// rejects.
+    pub(super) fn plain_claim<'r, B>(&self, request: &'r Request<B>) -> Option<&'r str> {
+        let id = claim_path(request)?;
+        self.site.app.check_sender(self.peer, request).is_ok().then_some(id)
+    }
+
     /// Answers a request through the router.
     pub(super) async fn route(&self, mut request: Request<Body>) -> Response<Body> {
         let Site { app, routes, port, tls } = &*self.site;
+        if let Err(problem) = app.check_sender(self.peer, &request) {
+            // The next request on the connection must not inherit this one's place.
+            let _muted = self.arrival_waker.mute();
+            return problem.response().map(Body::new);
+        }
 
         // Only a claim needs a place in the order of arrival. For any other request, the connection leaves
         // the line until `_muted` is dropped, so that it delays no claim.

@@ -129,7 +129,7 @@ impl Wake for Driver {
 }
 
 async fn answer(connection: &Connection, request: Request<Incoming>) -> Response<Body> {
-    if claim_path(&request).is_none() {
+    if connection.plain_claim(&request).is_none() {
         return connection.route(request.map(Body::new)).await;
     }
 

@@ -5,7 +5,7 @@ use std::{fs, io, path::PathBuf, time::Duration};
 
 use anyhow::{Context, bail, ensure};
 use dibs_log::folder::{PRIVATE, replace_file};
-use dibs_outbound::{Client, Options, without_secrets};
+use dibs_outbound::{Client, Options, is_on_this_machine, without_secrets};
 use jsonwebtoken::AlgorithmFamily;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -138,6 +138,7 @@ fn keys_url(url: &str, document: &[u8]) -> anyhow::Result<String> {
         issuer == url,
         "its discovery document names the issuer {issuer:?}. Set --jwt-issuer to exactly that"
     );
+    // Another machine must not send Dibs to a port of this one.
     ensure!(
         jwks_uri.starts_with("https://") || !url.starts_with("https://"),
         "its discovery document names keys without HTTPS"
@@ -159,6 +160,12 @@ pub(super) fn parse(published: &[u8]) -> anyhow::Result<Vec<Key>> {
 }
 
 fn client(url: &str) -> anyhow::Result<Client> {
+    ensure!(
+        !url.starts_with("http://") || is_on_this_machine(url),
+        "{} has no HTTPS, so anybody on the network could replace the keys and sign in as any customer. Use https://, or give \
+         the keys as a file in --jwt-key",
+        without_secrets(url)
+    );
     Ok(Client::new(url, Options { timeout: Some(TIMEOUT), ..Options::default() })?)
 }
 
@@ -187,6 +194,14 @@ mod tests {
         assert!(
             read("https://login.example/", "http://cdn.example/k").unwrap_err().contains("without HTTPS")
         );
+    }
+
+    #[test]
+    fn keys_come_over_plain_http_only_from_this_machine() {
+        for url in ["https://login.example/keys", "http://localhost:8180/keys", "http://[::1]/keys"] {
+            assert!(client(url).is_ok(), "{url}");
+        }
+        assert!(client("http://login.example/keys").is_err_and(|error| error.to_string().contains("HTTPS")));
     }
 
     #[test]

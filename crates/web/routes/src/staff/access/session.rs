@@ -1,9 +1,9 @@
 //! Signs a browser in: an API key becomes a cookie, so that no script of a page can read it.
 
-use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use axum::{
-    Extension, Json,
+    Json,
     extract::State,
     http::HeaderMap,
     response::{IntoResponse, Response},
@@ -20,7 +20,7 @@ use crate::{
         session,
     },
     wire::{
-        extract::{Body, Peer, parse},
+        extract::{Body, parse},
         problem::Problem,
     },
 };
@@ -45,17 +45,11 @@ pub(crate) async fn sign_in(
     Ok(([(header::SET_COOKIE, cookie)], Json(shown(&app, Some(&caller)))).into_response())
 }
 
-/// `GET /v1/session`: who is signed in. Without API keys, a browser on the machine of the server is.
+/// `GET /v1/session`: who is signed in. Without API keys, everybody is.
 ///
 /// Only this route renews the cookie, because a browser takes the path of a cookie from the request.
-pub(crate) async fn show(
-    State(app): State<Arc<RouteState>>,
-    Extension(peer): Extension<Peer>,
-    headers: HeaderMap,
-) -> Response {
-    let may_enter = app.has_keys() || is_local(peer.0, &headers);
-    let admitted = app.admit(Access::Key(READ), &headers).await.ok();
-    let caller = if may_enter { admitted } else { None };
+pub(crate) async fn show(State(app): State<Arc<RouteState>>, headers: HeaderMap) -> Response {
+    let caller = app.admit(Access::Key(READ), &headers).await.ok();
     if let Some(caller) = &caller {
         record_use(&app, caller).await;
     }
@@ -97,38 +91,5 @@ fn shown(app: &RouteState, caller: Option<&Caller>) -> Session {
         table_data_fields: caller
             .and(app.host.coupon_table.as_ref())
             .map(|table| Vec::from_iter(BTreeSet::from_iter(table.data_fields().map(str::to_owned)))),
-    }
-}
-
-/// Whether a browser on this machine has sent the request. The name of the host tells reverse proxies on this
-/// machine apart, and names of other sites that lead here.
-fn is_local(peer: IpAddr, headers: &HeaderMap) -> bool {
-    let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    let name = match host.rsplit_once(':') {
-        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
-        _ => host,
-    };
-    let address = name.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
-    peer.to_canonical().is_loopback()
-        && (name.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.is_loopback()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_browsers_of_this_machine_are_local() {
-        let local = |peer: &str, host: &str| {
-            let headers = HeaderMap::from_iter([(header::HOST, host.parse().unwrap())]);
-            is_local(peer.parse().unwrap(), &headers)
-        };
-        for host in ["localhost:8080", "127.0.0.1:8080", "127.0.0.1", "[::1]:8080", "[::1]"] {
-            assert!(local("127.0.0.1", host) && local("::1", host), "{host}");
-            assert!(!local("192.0.2.7", host), "{host}");
-        }
-        for host in ["dibs.example", "dibs.example:80", "192.0.2.7:8080", ""] {
-            assert!(!local("127.0.0.1", host), "{host}");
-        }
     }
 }

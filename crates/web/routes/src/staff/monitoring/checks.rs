@@ -1,6 +1,6 @@
 //! The pre-launch checks: what would make customers wait, or leave them without a response.
 
-mod hazards;
+mod mistakes;
 mod waits;
 
 use std::{sync::Arc, time::Duration};
@@ -28,7 +28,7 @@ use super::{
 use crate::{
     RouteState,
     caller::user::UserSource,
-    host::{CheckFailed, RowError, Unavailable},
+    host::{CheckFailed, DatabaseRisk, RowError, Unavailable},
     staff::{
         planning::plan,
         running::{codes, intake},
@@ -130,12 +130,9 @@ enum Finding {
         is_left_alone: bool,
     },
     /// Only if a database has a risk that does no harm yet.
-    Risk(CheckName, String),
-    /// Only if some are lost.
-    Protections {
-        lost: Vec<String>,
-        file: String,
-    },
+    Risk(DatabaseRisk),
+    /// Only if `backend_only` keeps signed-in customers from claiming.
+    ReadOnlyLogin,
 }
 
 /// Whether events reach their target.
@@ -169,11 +166,11 @@ impl Finding {
             Finding::Beacon(ref answer) => !matches!(answer, Some(Err(_))),
             Finding::Issuing { ref failure, .. } => failure.is_none(),
             Finding::Tasks { is_vital, .. } => !is_vital,
+            Finding::Risk(ref risk) => !risk.is_critical,
             // These are at most warnings.
             Finding::Backup(_)
             | Finding::Nodes { .. }
-            | Finding::Risk(..)
-            | Finding::Protections { .. }
+            | Finding::ReadOnlyLogin
             | Finding::TableWarning(_) => true,
             // A link that fails from here may work for customers: a server need not reach its own reverse
             // proxy.
@@ -198,8 +195,8 @@ impl Finding {
             | Finding::Withheld { .. }
             | Finding::Issuing { .. }
             | Finding::Tasks { .. }
-            | Finding::Risk(..)
-            | Finding::Protections { .. } => true,
+            | Finding::ReadOnlyLogin
+            | Finding::Risk(_) => true,
             _ => false,
         }
     }
@@ -282,15 +279,15 @@ impl Finding {
             Finding::Tasks { causes, .. } => {
                 (CheckName::Tasks, CheckValue { error: Some(causes.join("; ")), ..none })
             }
-            Finding::Risk(name, why) => (name, CheckValue { error: Some(why), ..none }),
+            Finding::Risk(risk) => (risk.check, CheckValue { error: Some(risk.message), ..none }),
+            Finding::ReadOnlyLogin => {
+                (CheckName::Login, CheckValue { error: Some(READ_ONLY_LOGIN.to_owned()), ..none })
+            }
             Finding::Nodes { running, is_left_alone } => {
                 let error = is_left_alone.then(|| LEFT_ALONE.to_owned());
                 (CheckName::Nodes, CheckValue { nodes: Some(running), error, ..none })
             }
             Finding::Backup(at) => (CheckName::Backup, CheckValue { backed_up_at: at.map(Time), ..none }),
-            Finding::Protections { lost, file } => {
-                (CheckName::Protections, CheckValue { lost: Some(lost), file: Some(file), ..none })
-            }
             Finding::Events(Events { refused, failing_seconds, error }) => {
                 (CheckName::Events, CheckValue { refused, failing_seconds, error, ..none })
             }
@@ -369,11 +366,11 @@ pub(crate) async fn show(
     findings.extend(login(&app, &id));
     findings.extend(beacon);
     findings.extend(check_operation(&app));
-    findings.extend(risks.into_iter().map(|(name, why)| Finding::Risk(name, why)));
+    findings.extend(risks.into_iter().map(Finding::Risk));
 
     let mut checks = Vec::from_iter(findings.into_iter().map(Finding::into_api));
     checks.extend(waits::warnings(&app, &id));
-    hazards::add_to(&mut checks, &plan.mistakes, &app.host.hazards);
+    mistakes::add_to(&mut checks, &plan.mistakes);
 
     let ready = checks.iter().all(|check| check.ok);
     Ok(Json(CampaignChecks { at: Time(now()), ready, checks, plan }))
@@ -431,7 +428,7 @@ fn check_operation(app: &RouteState) -> Vec<Finding> {
         .machine
         .running_nodes()
         .map(|running| Finding::Nodes { running, is_left_alone: is_left_alone(app) });
-    [issuing(app), tasks(app), backup, nodes, protections(app)].into_iter().flatten().collect()
+    [issuing(app), tasks(app), backup, nodes].into_iter().flatten().collect()
 }
 
 fn withheld(app: &RouteState, id: &str) -> Option<Finding> {
@@ -515,7 +512,7 @@ fn login(app: &RouteState, id: &str) -> Option<Finding> {
     };
     let is_refusing = matches!(health, Some(LoginHealth::Refusing(_)));
     if app.is_backend_only() && app.users.is_login() && !is_refusing {
-        return Some(Finding::Risk(CheckName::Login, READ_ONLY_LOGIN.to_owned()));
+        return Some(Finding::ReadOnlyLogin);
     }
     health.map(Finding::Login)
 }
@@ -548,11 +545,6 @@ fn tasks(app: &RouteState) -> Option<Finding> {
     }
     causes.dedup();
     (!causes.is_empty()).then_some(Finding::Tasks { causes, is_vital })
-}
-
-fn protections(app: &RouteState) -> Option<Finding> {
-    let lost = app.host.machine.lost_protections();
-    (!lost.is_empty()).then(|| Finding::Protections { lost, file: app.host.machine.lost_protections_file() })
 }
 
 async fn events(app: &RouteState) -> Events {

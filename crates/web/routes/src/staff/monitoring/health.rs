@@ -39,7 +39,8 @@ pub(crate) async fn show(
         }
     };
 
-    let risks = surveyed.iter().filter(|finding| finding.kind == kind::DATABASE_RISK.name);
+    let risk_kinds = [kind::DATABASE_RISK.name, kind::UNSYNCED_COMMITS.name];
+    let risks = surveyed.iter().filter(|finding| risk_kinds.contains(&finding.kind.as_str()));
     let warnings = risks.map(|risk| risk.message.clone()).collect();
 
     let tasks = node::describe_tasks(&app);

@@ -4,6 +4,7 @@
 mod choice_times;
 mod effects;
 mod past;
+mod payment;
 #[cfg(test)]
 mod promises;
 mod rejections;
@@ -15,7 +16,7 @@ use std::{collections::BTreeMap, fmt, sync::LazyLock};
 
 use dibs_api::{Time, campaigns::ChangeObstacle};
 use dibs_decide::Campaign;
-use dibs_flow::now;
+use dibs_flow::{now, rows::CouponTable};
 use dibs_model::{
     Allotment, CampaignId, CampaignSpec, RULES, Setting, SpecChange, SpecError, Timestamp,
     allotment::Limit,
@@ -70,20 +71,29 @@ impl Create {
     ///
     /// `stored` is the existing campaign with this id, if any. Some defaults were different in earlier
     /// releases. They are taken from that campaign, so that a repeated request describes the same campaign.
-    pub(crate) fn spec(self, stored: Option<&Stored>) -> Result<(CampaignId, CampaignSpec), Problem> {
+    /// `table` is the shop's coupon table.
+    pub(crate) fn spec(
+        self,
+        stored: Option<&Stored>,
+        table: Option<&CouponTable>,
+    ) -> Result<(CampaignId, CampaignSpec), Problem> {
         let existing = stored.map(|stored| &stored.spec);
         let id = CampaignId::new(&self.id).map_err(Problem::invalid)?;
 
         let ignore_null = |_| None;
-        let mut values = values(self.members, ignore_null)?;
+        let mut values = values(self.members, ignore_null, existing)?;
         add_default_values(&mut values, self.id, existing);
         if let Some(stored) = stored {
             past::keep(&mut values, stored, now());
         }
 
         let given: Vec<Setting> = values.keys().copied().collect();
+        let stated = CampaignSpec::from_values(RULES, values.clone()).map_err(invalid_spec)?;
+        for (setting, is_on) in payment::in_definition(&stated, existing) {
+            values.entry(setting).or_insert(Value::Flag(is_on));
+        }
         let mut spec = CampaignSpec::from_values(RULES, values).map_err(invalid_spec)?;
-        derive_defaults(&mut spec, &given, existing);
+        derive_defaults(&mut spec, &given, existing, table);
 
         let has_listed_rounds = spec.allotment.rounds().is_some_and(|rounds| rounds.first_listed().is_some());
         if spec.draw_seconds > 0 && !given.contains(&Setting::OpensAt) && !has_listed_rounds {
@@ -113,7 +123,12 @@ fn add_default_values(values: &mut SettingValues, id: String, existing: Option<&
 }
 
 /// Sets the defaults that follow from the rounds and the limits, unless the request has `given` the setting.
-fn derive_defaults(spec: &mut CampaignSpec, given: &[Setting], existing: Option<&CampaignSpec>) {
+fn derive_defaults(
+    spec: &mut CampaignSpec,
+    given: &[Setting],
+    existing: Option<&CampaignSpec>,
+    table: Option<&CouponTable>,
+) {
     if !given.contains(&Setting::OpensAt)
         && let Some(rounds) = spec.allotment.rounds()
     {
@@ -127,11 +142,13 @@ fn derive_defaults(spec: &mut CampaignSpec, given: &[Setting], existing: Option<
         spec.per_user_limit = default_per_user(&spec.allotment);
     }
 
-    // A release gives back to every limit.
+    // A release gives back to every limit, unless the shop's table has no room for a user's second row.
     if !given.contains(&Setting::ClaimAgainAfterCancel)
         && spec.allotment.limits().iter().any(Limit::is_personal)
     {
-        spec.claim_again_after_cancel = true;
+        let has_one_row = table.is_some_and(|table| !table.skips(&spec.data) && table.key.is_per_user());
+        let is_stored = existing.is_some_and(|existing| existing.claim_again_after_cancel);
+        spec.claim_again_after_cancel = !has_one_row || is_stored;
     }
 }
 
@@ -166,14 +183,15 @@ impl<'de> Deserialize<'de> for Change {
 }
 
 impl Change {
-    /// `null` removes a deadline or the pace, and keeps every other setting.
-    pub(crate) fn spec(self) -> Result<SpecChange, Problem> {
-        values(self.0, Kind::null).map(SpecChange::new)
+    /// `null` removes a deadline or the pace, and keeps every other setting. `stored` is the current
+    /// definition.
+    pub(crate) fn spec(self, stored: &CampaignSpec) -> Result<SpecChange, Problem> {
+        values(self.0, Kind::null, Some(stored)).map(SpecChange::new)
     }
 }
 
 /// Completes a change with the defaults that a new campaign would derive from the new settings: a reminder,
-/// the opening time and the limit per user.
+/// the opening time, the limit per user, and who confirms and cancels.
 pub(crate) fn with_defaults(
     change: SpecChange,
     stored: &Stored,
@@ -185,9 +203,11 @@ pub(crate) fn with_defaults(
     let mut given = with_reminder(change, spec).values().clone();
     past::keep(&mut given, stored, now);
     let change = SpecChange::new(given);
-    let allotment = change.apply_unchecked(spec).map_err(invalid_spec)?.allotment;
+    let changed = change.apply_unchecked(spec).map_err(invalid_spec)?;
+    let allotment = &changed.allotment;
 
-    let mut defaults = Vec::new();
+    let flags = payment::in_change(spec, &changed).into_iter();
+    let mut defaults = Vec::from_iter(flags.map(|(setting, is_on)| (setting, Value::Flag(is_on))));
     if can_change_freely
         && change.has(Setting::Rounds)
         && let Some(first) = allotment.rounds().and_then(|rounds| rounds.first_listed())
@@ -199,7 +219,7 @@ pub(crate) fn with_defaults(
     // stays, unless it is 0 (the default if one of `limits` counts per user). Keeping that 0 would make the
     // definition invalid, and that error would hide the real reason of the rejection.
     let old_default = default_per_user(&spec.allotment);
-    let new_default = default_per_user(&allotment);
+    let new_default = default_per_user(allotment);
     if spec.per_user_limit == old_default
         && old_default != new_default
         && (old_default == 0 || can_change_freely)
@@ -387,8 +407,12 @@ fn read_member<'de, A: MapAccess<'de>>(map: &mut A, kind: Kind) -> Result<Option
 }
 
 /// Converts the fields of a request to values as the log stores them. `for_null` gives the value of a field
-/// that is `null`, or `None` to leave that field out.
-fn values(members: Members, for_null: fn(Kind) -> Option<Value>) -> Result<SettingValues, Problem> {
+/// that is `null`, or `None` to leave that field out. `stored` is the current definition, if there is one.
+fn values(
+    members: Members,
+    for_null: fn(Kind) -> Option<Value>,
+    stored: Option<&CampaignSpec>,
+) -> Result<SettingValues, Problem> {
     let mut values = SettingValues::new();
     let mut implied_closing = None;
 
@@ -402,8 +426,8 @@ fn values(members: Members, for_null: fn(Kind) -> Option<Value>) -> Result<Setti
             Some(Member::Plain(value)) => Some(value),
             Some(Member::Time(text)) => Some(Value::Time(time(setting.name(), &text)?)),
             Some(Member::Json(json)) if setting == Setting::Rounds => {
-                let (rounds, end) =
-                    rounds::for_log(json).map_err(|why| invalid_field("rounds", format!("rounds: {why}")))?;
+                let (rounds, end) = rounds::for_log(json, stored)
+                    .map_err(|why| invalid_field("rounds", format!("rounds: {why}")))?;
                 implied_closing = end;
                 Some(rounds)
             }

@@ -48,7 +48,7 @@ pub(crate) async fn create(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
     let request: Create = write.body()?;
     write.log.set_campaign(&request.id);
     let stored = write.campaign(&request.id, |campaign| Stored::new(campaign, now())).ok();
-    let (id, spec) = request.spec(stored.as_ref())?;
+    let (id, spec) = request.spec(stored.as_ref(), write.app.host.coupon_table.as_ref())?;
     let existing = stored.map(|stored| stored.spec);
     let is_new = existing.is_none();
 
@@ -139,7 +139,9 @@ async fn send_create(write: &Write, id: &CampaignId, spec: CampaignSpec) -> Resu
 
 /// `POST /v1/campaigns/{id}/change`
 pub(crate) async fn change(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
-    let change = write.body::<Change>()?.spec()?;
+    let request: Change = write.body()?;
+    let stored = write.campaign(&write.variable, |campaign| campaign.spec().clone())?;
+    let change = request.spec(&stored)?;
     prepare_change(write, change).await
 }
 
@@ -447,7 +449,7 @@ pub(crate) async fn apply(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
     }
 
     let existing = write.campaign(&request.id, |campaign| Stored::new(campaign, now())).ok();
-    let (id, mut wanted) = request.spec(existing.as_ref())?;
+    let (id, mut wanted) = request.spec(existing.as_ref(), write.app.host.coupon_table.as_ref())?;
     // A publication stays, as a pause does. Otherwise the next run of a pipeline would hide the campaign
     // again.
     wanted.draft &= existing.as_ref().is_none_or(|stored| stored.spec.draft);

@@ -139,7 +139,6 @@ impl Extension {
                 unknown,
                 ..StatementValue::default()
             },
-            is_error: false,
             hazard: None,
         }
     }

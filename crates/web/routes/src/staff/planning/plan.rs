@@ -5,7 +5,7 @@ mod bounds;
 mod hazards;
 mod mistakes;
 mod periods;
-mod strict;
+mod rejection;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use dibs_api::{
     Time,
-    hazards::{Acceptance, Scope, Strictness},
+    hazards::{Acceptance, Hazard},
     plan::{CampaignPlan, PlanStatement, StatementKind as Kind, StatementValue as Value},
 };
 use dibs_flow::now;
@@ -24,6 +24,7 @@ use dibs_model::{
     limits,
 };
 
+pub(crate) use self::hazards::find_unpaid_paths;
 use crate::{
     RouteState,
     wire::problem::Problem,
@@ -107,18 +108,18 @@ pub(super) enum Effect {
     Total,
 }
 
-/// The plan of an existing campaign. An accepted hazard stays in it if winners get no row.
+/// The plan of an existing campaign, without the hazards that the server accepts.
 pub(crate) async fn of_campaign(app: &RouteState, id: &str, spec: &CampaignSpec) -> CampaignPlan {
     let mut plan = outline(spec, Current::read(app, id, None).as_ref(), now());
     plan.mistakes.extend(hazards::find(app, id, spec));
     plan.mistakes.extend(table::find_mistakes(app, id, spec).await);
-    plan.mistakes.retain(|found| found.is_error || !is_accepted(found, &app.host.strictness));
+    plan.mistakes.retain(|found| !is_accepted(found, &app.host.accepted));
     plan
 }
 
 /// Prepares the plan of the campaign as it is after a write: its definition `spec` in plain terms, and its
-/// mistakes. Hazards that the server or the request accepts are left out. In strict mode, another new hazard
-/// rejects the write.
+/// mistakes. Hazards that the server or the request accepts are left out. Fails if the write introduces
+/// another hazard, or a mistake that nobody can intend.
 pub(super) async fn prepare(
     write: &Write,
     id: &str,
@@ -128,10 +129,9 @@ pub(super) async fn prepare(
     let app = &*write.app;
     let spec = spec.clone();
 
-    let mut strictness = app.host.strictness.clone();
     let accepted_in_request = write.optional_body::<Acceptance>()?.accept;
-    strictness.accepted.extend(&accepted_in_request);
-    let is_shown = |found: &PlanStatement| !is_accepted(found, &strictness);
+    let all_accepted = [&app.host.accepted[..], &accepted_in_request].concat();
+    let is_shown = |found: &PlanStatement| !is_accepted(found, &all_accepted);
 
     let new_total = (effect == Effect::Total).then_some(spec.stock);
     let current = Current::read(app, id, new_total);
@@ -151,7 +151,7 @@ pub(super) async fn prepare(
 
     if effect != Effect::None {
         let before = current.as_ref().map(|current| &current.spec);
-        strict::check(app, id, (before, &spec), &found, &strictness).await?;
+        rejection::check(app, id, before, &spec, &found).await?;
     }
 
     let compute = move || {
@@ -162,9 +162,8 @@ pub(super) async fn prepare(
     Ok(Outline { is_urgent, accepted_hazards, compute: Box::new(compute) })
 }
 
-/// An accepted hazard of the server stays a warning in a campaign whose settings it defeats.
-fn is_accepted(mistake: &PlanStatement, strictness: &Strictness) -> bool {
-    mistake.hazard.is_some_and(|hazard| hazard.info().scope == Scope::Campaign && strictness.accepts(hazard))
+fn is_accepted(mistake: &PlanStatement, accepted: &[Hazard]) -> bool {
+    mistake.hazard.is_some_and(|hazard| accepted.contains(&hazard))
 }
 
 /// Warns that `apply` keeps this total instead of the requested one.
@@ -265,7 +264,7 @@ fn find_mistakes(
 }
 
 fn state(kind: Kind, text: impl Into<String>, value: Value) -> PlanStatement {
-    PlanStatement { kind, text: text.into(), value, is_error: false, hazard: None }
+    PlanStatement { kind, text: text.into(), value, hazard: None }
 }
 
 /// `1 coupon` or `2 coupons`.

@@ -40,9 +40,6 @@ pub(crate) async fn run_audit(app: &Arc<RouteState>) -> Result<Arc<Audit>, Probl
     let begun_at = Instant::now();
     match app.host.ledger.audit().await {
         Ok(mut audit) => {
-            if app.host.machine.lost_protections().iter().any(|name| name == "coupon_table") {
-                audit.not_compared.push("the coupon table that an earlier start has filled".into());
-            }
             app.add_other_rows(mem::take(&mut audit.own_rows), &mut audit.table_rows, COUNT_WAIT).await;
             Ok(latest.insert((begun_at, Arc::new(audit))).1.clone())
         }

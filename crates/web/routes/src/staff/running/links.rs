@@ -48,7 +48,10 @@ async fn check_usable(write: &Write) -> Result<(), Problem> {
     })?;
 
     let (field, why) = if write.app.is_backend_only() {
-        ("backend_only", "with --backend-only, only your backend claims")
+        (
+            "backend_only",
+            "only your backend can claim on this server. For links, start it with --links-only or a login, and without --backend-only",
+        )
     } else if needs_facts {
         (
             "require",

@@ -16,7 +16,7 @@ import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.test.context.SpringBootTest;
 
 @SpringBootTest
-@AutoConfigureDibs(couponTable = "file:table.toml", strict = 2, flags = "--backend-only")
+@AutoConfigureDibs(couponTable = "file:table.toml")
 class CouponTest {
     @Autowired Dibs dibs;
     @Autowired DibsTestServer server;

@@ -60,8 +60,8 @@ final class FaultyDibs implements Closeable {
     }
 
     private void start() throws IOException {
-        ProcessBuilder command = new ProcessBuilder(System.getenv("DIBS"), "serve", "--listen", url().getAuthority(), "--backend-only",
-                "--strict=2", "--admin-key", KEY, "--data", data.toString(), "--ledger", database, "--coupon-table", "table.toml");
+        ProcessBuilder command = new ProcessBuilder(System.getenv("DIBS"), "serve", "--listen", url().getAuthority(),
+                "--admin-key", KEY, "--data", data.toString(), "--ledger", database, "--coupon-table", "table.toml");
         command.environment().clear();
         process = command.redirectError(ProcessBuilder.Redirect.INHERIT).start();
         URI url = URI.create(process.inputReader().readLine().replace("dibs is listening on ", ""));

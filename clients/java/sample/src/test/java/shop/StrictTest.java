@@ -20,7 +20,7 @@ import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.test.context.SpringBootTest;
 
 @SpringBootTest
-@AutoConfigureDibs(couponTable = "file:table.toml", strict = 2, flags = "--backend-only")
+@AutoConfigureDibs(couponTable = "file:table.toml")
 class StrictTest {
     @Test
     void allowing_existing_rows_accepts_that_hazard(@Autowired Dibs dibs, @Autowired DibsTestServer server) {

@@ -119,11 +119,6 @@ fn find_in_security(app: &RouteState) -> Vec<Finding> {
                 .with(format!("The claims of signed-in customers in {campaign} get no verdict. {cause}")),
         );
     }
-    if !app.host.machine.lost_protections().is_empty() {
-        found.push(kind::PROTECTIONS.with(
-            "A security setting of an earlier start is missing. The server's log names it after PROTECTION LOST",
-        ));
-    }
     found
 }
 

@@ -73,8 +73,9 @@ pub(super) async fn check(app: &Arc<RouteState>, campaigns: &[Campaign]) -> Vec<
 }
 
 fn needs_line(check: &CampaignCheck) -> bool {
+    use CheckName::{Cancellation, Confirmation, Durability, Nodes, Outbox, Tasks};
     let has_own_kind =
-        matches!(check.name, CheckName::Tasks | CheckName::Nodes | CheckName::Durability | CheckName::Outbox)
+        matches!(check.name, Tasks | Nodes | Durability | Outbox | Confirmation | Cancellation)
             || check.value.error.as_deref() == Some(READ_ONLY_LOGIN);
     !has_own_kind && (!check.ok || check.warning)
 }

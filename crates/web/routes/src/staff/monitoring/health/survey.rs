@@ -19,9 +19,11 @@ use super::{
 };
 use crate::{
     RouteState,
+    host::DatabaseRisk,
     staff::{
         messaging::{dead_letters, refused_events},
         monitoring::ledger,
+        planning::plan,
         reports::overview::read_current,
         running::intake,
     },
@@ -53,6 +55,7 @@ pub(super) async fn run(app: &Arc<RouteState>, may_operate: bool) -> Vec<Finding
     add(kind::REFUSED_COUPONS, Ok(Vec::from_iter(ledger.refused.as_ref().map(describe_refused))));
     add(kind::WITHHELD, Ok(campaigns.iter().filter_map(check_withheld).collect()));
     add(kind::QUEUE, Ok(campaigns.iter().filter_map(check_queue).collect()));
+    add(kind::UNPAID_COUPONS, Ok(check_payments(app, &campaigns)));
     add(kind::INTAKE, Ok(check_intake(app).await));
     add(kind::DRAW, Ok(check_draws(app)));
     add(kind::CHECK_WARNING, Ok(check_login(app)));
@@ -81,7 +84,11 @@ pub(super) async fn run(app: &Arc<RouteState>, may_operate: bool) -> Vec<Finding
 
 pub(super) async fn find_risks(app: &RouteState) -> Vec<Finding> {
     let risks = app.host.ledger.find_risks().await;
-    risks.into_iter().map(|(_, message)| kind::DATABASE_RISK.with(message)).collect()
+    let finding = |risk: DatabaseRisk| {
+        let kind = if risk.is_critical { kind::UNSYNCED_COMMITS } else { kind::DATABASE_RISK };
+        kind.with(risk.message)
+    };
+    risks.into_iter().map(finding).collect()
 }
 
 fn read_campaigns(app: &RouteState) -> Vec<Campaign> {
@@ -116,6 +123,17 @@ fn check_queue(campaign: &Campaign) -> Option<String> {
     Some(format!(
         "Queued winners who wait at a pace of 0: {queued}. Admit them with `dibs campaign change {id} --pace-per-minute N`"
     ))
+}
+
+/// Finds the paid campaigns whose customers can confirm or cancel by themselves. Some shops intend that.
+fn check_payments(app: &RouteState, campaigns: &[Campaign]) -> Vec<String> {
+    let mut messages = Vec::new();
+    for Campaign { id, .. } in campaigns {
+        let state = app.flow.partition(id).state();
+        let mistakes = state.campaign(id).map(|campaign| plan::find_unpaid_paths(app, campaign.spec()));
+        messages.extend(mistakes.into_iter().flatten().map(|mistake| format!("{id}: {}", mistake.text)));
+    }
+    messages
 }
 
 async fn check_intake(app: &RouteState) -> Vec<String> {

@@ -102,9 +102,6 @@ impl RouteState {
     }
 
     fn render_security(&self, text: &mut String) {
-        let lost = self.host.machine.lost_protections().len();
-        gauge(text, "dibs_protections_lost", "Protections that an earlier start had.", lost as i64);
-
         if let UserSource::Jwt(verifier) = &self.users {
             let is_refusing = matches!(verifier.health(), LoginHealth::Refusing(_));
             let help = "1 when tokens with a valid signature are rejected.";

@@ -164,7 +164,7 @@ fn is_kept(setting: Setting, spec: &CampaignSpec, before: &CampaignSpec, step: i
 
 /// The definition after a change that the API and the log accept.
 fn accepted(spec: &CampaignSpec, (setting, value): &(Setting, Json), now: Timestamp) -> Option<CampaignSpec> {
-    let change = serde_json::from_value::<Change>(json!({setting.name(): value})).unwrap().spec().ok()?;
+    let change = serde_json::from_value::<Change>(json!({setting.name(): value})).unwrap().spec(spec).ok()?;
     let change = with_defaults(change, &Stored::with_wins(spec, now), now).ok()?;
     let changed = check_change(&change, spec, now).ok()?;
     let mut state = State::new(1);

@@ -21,7 +21,7 @@ pub(super) fn created(
 ) -> Result<CampaignSpec, Problem> {
     serde_json::from_value::<Create>(definition)
         .unwrap()
-        .spec(existing.map(|spec| Stored::with_wins(spec, now())).as_ref())
+        .spec(existing.map(|spec| Stored::with_wins(spec, now())).as_ref(), None)
         .map(|(_, spec)| spec)
 }
 
@@ -58,7 +58,8 @@ fn more_rounds_cannot_turn_a_store_into_a_round_and_a_stored_limit_keeps_its_rea
             "rounds": {"every_seconds": 60, "count": count},
             "limits": [{"per": ["round", "store"], "max": {"7": 2, "*": 9}}]})
     };
-    let change = |json| serde_json::from_value::<Change>(json).unwrap().spec().unwrap();
+    let change =
+        |json| serde_json::from_value::<Change>(json).unwrap().spec(&CampaignSpec::new("t", 1)).unwrap();
     let (short, longer) =
         (created(definition(5), None).unwrap(), change(json!({"rounds": definition(14)["rounds"]})));
     assert!(check_change(&longer, &short, now()).is_err());

@@ -1,15 +1,14 @@
-//! The hazards of a definition. `table` has those that depend on the shop's table.
+//! The settings of a definition that can cost money or data. `table` has those that depend on the shop's table.
 
 use dibs_api::{
     hazards::{FoundHazard, Hazard},
     plan::{PlanStatement, StatementKind as Kind, StatementValue as Value},
-    rounds::daily_schedule,
-    settings::json_of,
+    rounds::RoundsSetting,
 };
-use dibs_model::{CampaignSpec, Setting, Timestamp};
+use dibs_model::{CampaignSpec, Timestamp};
 
-use super::{bounds, can_win_again, has_endless_rounds, periods, state};
-use crate::{RouteState, caller::user::UserSource};
+use super::{bounds, has_endless_rounds, periods, state};
+use crate::RouteState;
 
 /// The longest day, at the end of daylight saving time.
 const DAY_SECONDS: u32 = 25 * 3_600;
@@ -19,45 +18,58 @@ pub(super) fn mistake(kind: Kind, found: impl Into<FoundHazard>, value: Value) -
     PlanStatement { hazard: Some(found.hazard), ..state(kind, found.to_string(), value) }
 }
 
-/// The statements of the hazards that apply, and that have no values.
-pub(super) fn those_that_apply(hazards: &[(Kind, Hazard, bool)]) -> Vec<PlanStatement> {
-    let found = hazards.iter().filter(|(.., applies)| *applies);
-    found.map(|(kind, hazard, _)| mistake(*kind, *hazard, Value::default())).collect()
-}
-
-/// Returns a statement for each hazard that the definition has on this server.
+/// Returns those that the definition has on this server.
 pub(super) fn find(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<PlanStatement> {
-    let customers_pay = spec.hold_seconds > 0 && !app.is_backend_only();
-    let can_always_cancel = !spec.service_cancels && spec.cancel_until == Timestamp::NEVER;
-    let lacks_login = matches!(app.users, UserSource::Body);
-    let is_endless = has_endless_rounds(spec) || spec.ends_at() == Timestamp::NEVER;
-
-    // Each entry has the kind of the statement, its hazard, and whether it applies.
-    let mut found = those_that_apply(&[
-        (Kind::CustomersConfirm, Hazard::CustomersConfirm, customers_pay && !spec.service_confirms),
-        (Kind::CustomersCancel, Hazard::CustomersCancel, customers_pay && can_always_cancel),
-        (Kind::NothingToConfirm, Hazard::NothingToConfirm, spec.service_confirms && spec.hold_seconds == 0),
-        // The campaign has the right setting, but this server cannot enforce it.
-        (Kind::CustomersCancel, Hazard::NoLogin, customers_pay && !can_always_cancel && lacks_login),
-        (Kind::StockInFirstRound, Hazard::StockInFirstRound, lacks_share_per_round(spec)),
-        (Kind::OpenOnDaysOff, Hazard::OpenOnDaysOff, is_open_on_days_off(spec)),
-        (Kind::NeverErased, Hazard::NeverErased, app.host.has_retention && is_endless),
-    ]);
-
-    if customers_pay && spec.service_confirms && !app.has_keys() {
-        let hazard = Hazard::NoAdminKey.at("Winners can confirm their reservations without paying");
-        found.insert(0, mistake(Kind::CustomersConfirm, hazard, Value::default()));
+    let mut found = find_unpaid_paths(app, spec);
+    if spec.service_confirms && spec.hold_seconds == 0 {
+        let text = "service_confirms has no effect without hold_seconds. Winners get their coupons at once. \
+                    Set the time to pay, such as `\"hold_seconds\": 600` (--hold-seconds).";
+        found.push(state(Kind::NothingToConfirm, text, Value::default()));
     }
-    found.extend(cancelled_wins_again(spec));
+
+    if lacks_share_per_round(spec) {
+        found.push(mistake(Kind::StockInFirstRound, Hazard::StockInFirstRound, Value::default()));
+    }
+    if is_open_on_days_off(spec) {
+        let text = "A round stays open until the next one begins, so Friday's lasts all weekend. \
+                    Add your zone to rounds, such as `\"midnight_zone\": \"Asia/Seoul\"`.";
+        found.push(state(Kind::OpenOnDaysOff, text, Value::default()));
+    }
+
+    let is_endless = has_endless_rounds(spec) || spec.ends_at() == Timestamp::NEVER;
+    if app.host.has_retention && is_endless {
+        found.push(mistake(Kind::NeverErased, Hazard::NeverErased, Value::default()));
+    }
     if app.flow.partition(id).state().is_checkout_in_shop() {
         found.extend(not_enforced(spec));
     }
     found
 }
 
-/// The hazards that only a comparison with the earlier definition shows.
-pub(super) fn find_in_change(before: &CampaignSpec, after: &CampaignSpec) -> Vec<PlanStatement> {
-    those_that_apply(&[(Kind::PeriodsShifted, Hazard::PeriodsShifted, periods::are_shifted(before, after))])
+/// Returns what customers can do with a reservation and its coupon, without the shop that takes the payment.
+pub(crate) fn find_unpaid_paths(app: &RouteState, spec: &CampaignSpec) -> Vec<PlanStatement> {
+    let mut found = Vec::new();
+    if spec.hold_seconds == 0 || !app.lets_customers_act() {
+        return found;
+    }
+
+    if !spec.service_confirms {
+        let text = "Winners can confirm their own reservations without paying. \
+                    To prevent that, set `\"service_confirms\": true` (--service-confirms).";
+        found.push(state(Kind::CustomersConfirm, text, Value::default()));
+    }
+    if !spec.service_cancels && spec.cancel_until == Timestamp::NEVER {
+        let text = "Customers can cancel a paid coupon themselves, at any time. To prevent that, \
+                    set `\"service_cancels\": true` (--service-cancels), or a deadline in cancel_until.";
+        found.push(state(Kind::CustomersCancel, text, Value::default()));
+    }
+    found
+}
+
+/// The hazard that only a comparison with the earlier definition shows.
+pub(super) fn find_in_change(before: &CampaignSpec, after: &CampaignSpec) -> Option<PlanStatement> {
+    periods::are_shifted(before, after)
+        .then(|| mistake(Kind::PeriodsShifted, Hazard::PeriodsShifted, Value::default()))
 }
 
 fn lacks_share_per_round(spec: &CampaignSpec) -> bool {
@@ -66,24 +78,10 @@ fn lacks_share_per_round(spec: &CampaignSpec) -> bool {
 }
 
 fn is_open_on_days_off(spec: &CampaignSpec) -> bool {
-    let Some(rounds) = spec.allotment.rounds().and_then(|_| spec.values().remove(&Setting::Rounds)) else {
-        return false;
-    };
-    let rounds = json_of(Setting::Rounds, rounds);
     let end = |round| spec.round_end(round).min(spec.closes_at).min(spec.validity.until);
-    daily_schedule(spec).is_some_and(|schedule| schedule.weekdays.is_some())
-        && rounds["open_seconds"].is_null()
+    RoundsSetting::find(&spec.values()).is_some_and(|rounds| rounds.lasts_through_days_off())
         && bounds::open_rounds(spec)
             .any(|round| end(round) > spec.round_start(round).plus_seconds(DAY_SECONDS))
-}
-
-/// A limit per card or device exists against abuse. Elsewhere, a second try after a refund is usual.
-fn cancelled_wins_again(spec: &CampaignSpec) -> Option<PlanStatement> {
-    let facts: Vec<String> = spec.allotment.persons().iter().map(ToString::to_string).collect();
-    (can_win_again(spec) && !facts.is_empty()).then(|| {
-        let found = Hazard::CancelledWinsAgain.at(format!("The limits count by {}", facts.join(" and ")));
-        mistake(Kind::CancelledWinsAgain, found, Value { facts: Some(facts), ..Value::default() })
-    })
 }
 
 /// The settings that only a redemption through Dibs obeys.

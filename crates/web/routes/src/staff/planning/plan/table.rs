@@ -13,15 +13,11 @@ use dibs_flow::{
 };
 use dibs_model::{CampaignSpec, UnusedCoupons};
 
-use super::{
-    can_win_again,
-    hazards::{mistake, those_that_apply},
-    state,
-};
+use super::{can_win_again, hazards::mistake, state};
 use crate::{RouteState, earlier_rows::WAIT, host::RowError, view};
 
-/// How long a new campaign waits for the table in strict mode, where the response decides the write.
-const STRICT_WAIT: Duration = Duration::from_secs(8);
+/// How long a new campaign waits for the table, because the response decides the write.
+const CREATION_WAIT: Duration = Duration::from_secs(8);
 
 /// How long a plan waits for the number of the rows that exist already.
 const COUNT_WAIT: Duration = Duration::from_secs(1);
@@ -29,17 +25,13 @@ const COUNT_WAIT: Duration = Duration::from_secs(1);
 /// An edit of a published campaign can be urgent, so it never waits longer.
 fn longest_wait(app: &RouteState, id: &str) -> Duration {
     let is_new = app.flow.partition(id).state().campaign(id).is_none_or(|campaign| campaign.spec().draft);
-    if is_new && app.host.strictness.level > 0 { STRICT_WAIT } else { WAIT }
+    if is_new { CREATION_WAIT } else { WAIT }
 }
 
 /// Returns the reasons why the campaign's coupons would not fit into the shop's table.
 pub(super) async fn find_mistakes(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<PlanStatement> {
     let Some(table) = app.host.table_of(spec) else { return Vec::new() };
-    let wins_again = spec.unused_coupons == UnusedCoupons::Return || can_win_again(spec);
-    let mut mistakes = those_that_apply(&[
-        (Kind::KeyRepeats, Hazard::KeyRepeats, table.key.can_repeat_in(spec)),
-        (Kind::KeyRepeatsAfterCancel, Hazard::KeyRepeatsAfterCancel, wins_again && table.key.is_per_user()),
-    ]);
+    let mut mistakes = repeated_keys(table, spec);
 
     if table.lacks_data(&spec.data) {
         mistakes.insert(0, missing_data(table));
@@ -52,22 +44,41 @@ pub(super) async fn find_mistakes(app: &RouteState, id: &str, spec: &CampaignSpe
                 .flatten(),
         );
     }
-
-    // Only these three kinds are errors. The Java client 0.4.0 throws an exception for an error, so turning
-    // another kind into one would break its users.
-    for mistake in &mut mistakes {
-        mistake.is_error = matches!(mistake.kind, Kind::DataMissing | Kind::KeyRepeats | Kind::RowsExist);
-    }
     mistakes
+}
+
+/// Returns the ways in which one user can win two coupons with the same key.
+fn repeated_keys(table: &CouponTable, spec: &CampaignSpec) -> Vec<PlanStatement> {
+    const OTHER_KEY: &str = "Or add code or rank to the key. See \"Change the key\" in docs/coupon-table.md.";
+    let mut found = Vec::new();
+
+    if table.key.can_repeat_in(spec) {
+        let text = format!(
+            "A user can win two coupons with the same key in your coupon table, and the second gets no row. \
+             Set `\"per_user_limit\": 1`. {OTHER_KEY}"
+        );
+        found.push(state(Kind::KeyRepeats, text, Value::default()));
+    }
+
+    let wins_again = spec.unused_coupons == UnusedCoupons::Return || can_win_again(spec);
+    if wins_again && table.key.is_per_user() {
+        let text = format!(
+            "A user who wins again after a cancellation or a return gets no row in your coupon table, because the first has its \
+             key. Set `\"claim_again_after_cancel\": false`, and do not set unused_coupons to return. {OTHER_KEY}"
+        );
+        found.push(state(Kind::KeyRepeatsAfterCancel, text, Value::default()));
+    }
+    found
 }
 
 fn missing_data(table: &CouponTable) -> PlanStatement {
     let fields: Vec<String> = table.data_fields().map(str::to_owned).collect();
-    let found = match fields.join(", ") {
-        names if names.is_empty() => Hazard::DataMissing.into(),
-        names => Hazard::DataMissing.at(format!("The mapping reads data with {names}")),
-    };
-    mistake(Kind::DataMissing, found, Value { data_fields: Some(fields), ..Value::default() })
+    let example = Vec::from_iter(fields.iter().map(|field| format!("{field:?}: VALUE"))).join(", ");
+    let text = format!(
+        "Your coupon table needs data. Without it, winners get no rows. Set `\"data\": {{{example}}}` (--data). \
+         Only if such campaigns should never get rows, set skip_without_data = true in the mapping."
+    );
+    state(Kind::DataMissing, text, Value { data_fields: Some(fields), ..Value::default() })
 }
 
 fn cannot_return(table: &CouponTable, spec: &CampaignSpec) -> Option<PlanStatement> {
@@ -169,6 +180,9 @@ async fn rejected_rows(app: &RouteState, id: &str, spec: &CampaignSpec) -> Optio
         Ok(Err(rejection)) => rejection.to_string(),
     };
 
-    let found = Hazard::RowsRejected.at(format!("Cause: {reason}"));
-    Some(mistake(Kind::RowsRejected, found, Value { reason: Some(reason), ..Value::default() }))
+    let text = format!(
+        "The coupons of this campaign do not fit a column of your coupon table, so winners can get no row. \
+         Cause: {reason}. Change the campaign or that column."
+    );
+    Some(state(Kind::RowsRejected, text, Value { reason: Some(reason), ..Value::default() }))
 }

@@ -12,7 +12,7 @@ fn spec_of(more: &Json) -> Option<CampaignSpec> {
     let mut body = json!({"id": "a", "stock": 100, "opens_at": OPENING});
     body.as_object_mut()?.extend(more.as_object()?.clone());
     let request: Create = serde_json::from_str(&body.to_string()).unwrap();
-    request.spec(None).ok().map(|(_, spec)| spec)
+    request.spec(None, None).ok().map(|(_, spec)| spec)
 }
 
 fn new_year() -> Timestamp {
@@ -101,7 +101,7 @@ fn times_that_a_campaign_has_run_through_are_no_mistakes() {
 fn no_recipe_has_a_mistake() {
     for file in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/events")).unwrap() {
         let request: Create = serde_json::from_slice(&std::fs::read(file.unwrap().path()).unwrap()).unwrap();
-        let (id, spec) = request.spec(None).unwrap();
+        let (id, spec) = request.spec(None, None).unwrap();
         assert_eq!(mistakes_in(&spec, None, new_year()), "", "{id}");
     }
 }

@@ -15,7 +15,7 @@ const SIZES: [&str; 3] = ["260", "2 7=0%", "280"];
 const GRADES: [&str; 2] = ["gold", "basic"];
 
 fn spec_of(definition: Json) -> Result<CampaignSpec, Problem> {
-    serde_json::from_value::<Create>(definition).unwrap().spec(None).map(|(_, spec)| spec)
+    serde_json::from_value::<Create>(definition).unwrap().spec(None, None).map(|(_, spec)| spec)
 }
 
 /// One campaign whose entries are open.

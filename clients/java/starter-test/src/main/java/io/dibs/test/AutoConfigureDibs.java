@@ -22,9 +22,6 @@ public @interface AutoConfigureDibs {
     /** The name of the {@code DataSource} bean. Defaults to the first one that is initialised. */
     String dataSource() default "";
 
-    /** The level of strict mode. It needs your login setting in {@link #flags}, such as {@code --backend-only}. */
-    int strict() default 0;
-
     /** Further flags of {@code dibs serve}. */
     String[] flags() default {};
 }

@@ -118,9 +118,6 @@ final class ServerStarter implements DestructionAwareBeanPostProcessor, Applicat
             environment.put("COUPON_TABLE", read(settings.couponTable()));
             arguments.addAll(List.of("--coupon-table", "env:COUPON_TABLE"));
         }
-        if (settings.strict() != 0) {
-            arguments.add("--strict=" + settings.strict());
-        }
         arguments.addAll(List.of(settings.flags()));
         return new ServerSettings(arguments, environment, database);
     }

@@ -1,12 +1,10 @@
-//! Level 2 rejects a user id that the shop's table cannot hold.
+//! A user id that the shop's table cannot hold wins nothing.
 
 use std::fs;
 
-use dibs_api::hazards::{Hazard, Scope};
 use serde_json::json;
 use tempfile::TempDir;
 
-use super::{hazards_of, named_in};
 use crate::support::{
     contract::Api,
     intake::{KAFKA, Shop},
@@ -15,7 +13,7 @@ use crate::support::{
 };
 
 const MAIL: &str = "kim@example.com";
-const MAPPING: &str = "table = 'wallet'\nkey = ['member', 'policy']\nskip_without_data = true\n\
+const MAPPING: &str = "table = 'wallet'\nkey = ['member', 'policy']\nskip_without_data = true\ncheckout_in_shop = false\n\
                        columns = { member = 'user', policy = 'data.policy' }";
 
 /// A data directory whose ledger has a table with numeric members.
@@ -29,7 +27,7 @@ fn folder_with_table() -> TempDir {
 
 fn start(folder: &TempDir, flags: &[&str]) -> Server {
     let mapping = folder.path().join("table.toml");
-    let usual = ["--admin-key", ADMIN_KEY, "--accept=no_login", "--coupon-table", mapping.to_str().unwrap()];
+    let usual = ["--admin-key", ADMIN_KEY, "--coupon-table", mapping.to_str().unwrap()];
     let server = Server::start_in(folder.path(), &[&usual, flags].concat());
     server.wait_for_ledger();
     server
@@ -42,14 +40,13 @@ fn create(api: &Api<'_>) {
 #[test]
 fn an_id_that_does_not_fit_takes_no_unit() {
     let folder = folder_with_table();
-    let server = start(&folder, &["--strict=2"]);
+    let server = start(&folder, &[]);
     let api = Api::new(&server.address);
     create(&api);
     for user in [MAIL, "007", "100000000000000000001"] {
         let rejection = api.claim("c", user).expect_problem(422, "invalid_request");
         let detail = rejection["detail"].as_str().unwrap();
         assert_eq!(rejection["field"], "user");
-        assert_eq!(named_in(detail), Vec::from_iter(hazards_of(Scope::Claim)));
         assert!(detail.contains("a number without leading zeros") && detail.contains("restart"), "{detail}");
     }
 
@@ -62,26 +59,23 @@ fn an_id_that_does_not_fit_takes_no_unit() {
 }
 
 #[test]
-fn a_win_from_a_lower_level_or_an_accepted_hazard_keeps_its_answer() {
-    let accept = format!("--accept={}", Hazard::UserIdRejected.info().name);
-    for flags in [&["--strict=1"][..], &["--strict=2", &accept]] {
-        let folder = folder_with_table();
-        let mut server = start(&folder, flags);
-        create(&Api::new(&server.address));
-        let win = Api::new(&server.address).claim("c", MAIL).expect_status(201);
-        server.stop();
+fn a_win_from_before_the_table_keeps_its_response() {
+    let folder = folder_with_table();
+    let mut server = Server::start_in(folder.path(), &["--admin-key", ADMIN_KEY]);
+    create(&Api::new(&server.address));
+    let win = Api::new(&server.address).claim("c", MAIL).expect_status(201);
+    server.stop();
 
-        let server = start(&folder, &["--strict=2"]);
-        let api = Api::new(&server.address);
-        assert_eq!(api.claim("c", MAIL).expect_status(200)["code"], win["code"]);
-        api.claim("c", "lee@example.com").expect_problem(422, "invalid_request");
-    }
+    let server = start(&folder, &[]);
+    let api = Api::new(&server.address);
+    assert_eq!(api.claim("c", MAIL).expect_status(200)["code"], win["code"]);
+    api.claim("c", "lee@example.com").expect_problem(422, "invalid_request");
 }
 
 #[test]
 fn no_link_and_no_grant_is_made_for_an_id_that_does_not_fit() {
     let folder = folder_with_table();
-    let server = start(&folder, &["--strict=2", "--public-url=https://event.example"]);
+    let server = start(&folder, &["--links-only", "--public-url=https://event.example"]);
     let api = Api::new(&server.address);
     create(&api);
     let authorization = format!("Bearer {ADMIN_KEY}");
@@ -109,7 +103,7 @@ fn no_link_and_no_grant_is_made_for_an_id_that_does_not_fit() {
 fn intake_dead_letters_an_id_that_does_not_fit() {
     let folder = folder_with_table();
     let mapping = folder.path().join("table.toml");
-    let flags = ["--strict=2", "--accept=no_login,no_admin_key", "--coupon-table", mapping.to_str().unwrap()];
+    let flags = ["--coupon-table", mapping.to_str().unwrap()];
     let shop = Shop::on(Server::start_in(folder.path(), &[&KAFKA[..], &flags].concat()));
     shop.server.wait_for_ledger();
     shop.producer.create_topic("requests", 1);
@@ -124,7 +118,7 @@ fn intake_dead_letters_an_id_that_does_not_fit() {
 #[test]
 fn a_load_test_names_the_flag_that_makes_its_ids_fit() {
     let folder = folder_with_table();
-    let server = start(&folder, &["--strict=2"]);
+    let server = start(&folder, &[]);
     create(&Api::new(&server.address));
     let url = server.url();
     let rush = ["rush", "--url", &url, "--admin-key", ADMIN_KEY, "--campaign", "c", "--users", "9"];
@@ -139,7 +133,7 @@ fn a_load_test_names_the_flag_that_makes_its_ids_fit() {
 fn a_load_test_prints_the_whole_rejection_of_its_campaign() {
     let folder = folder_with_table();
     fs::write(folder.path().join("table.toml"), MAPPING.replace("skip_without_data = true", "")).unwrap();
-    let server = start(&folder, &["--strict=2"]);
+    let server = start(&folder, &[]);
     let url = server.url();
     let rush = run_dibs(&[
         "rush",
@@ -153,5 +147,5 @@ fn a_load_test_prints_the_whole_rejection_of_its_campaign() {
         "1",
     ]);
     let printed = String::from_utf8_lossy(&rush.stderr);
-    assert!(printed.contains("[data_missing]") && printed.contains("--create-data"), "{printed}");
+    assert!(printed.contains("needs data") && printed.contains("--create-data"), "{printed}");
 }

@@ -1,0 +1,218 @@
+//! The hazards and mistakes that reject the write of a campaign.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use super::{WITH_LOGIN, merged, start_with_table};
+use crate::support::{
+    contract::{Api, Coverage},
+    server::{ADMIN_KEY, Server, run_dibs},
+};
+
+const RIVAL_POLICY: usize = 3;
+
+/// A server on which a campaign can have every hazard.
+fn start_shop(flags: &[&str]) -> (Server, tempfile::TempDir) {
+    let (server, folder) = start_with_table(&[flags, &["--erase-after-days=9"]].concat());
+    Api::new(&server.address).post("/v1/campaigns", &safe_campaign("rival", RIVAL_POLICY)).expect_status(201);
+    (server, folder)
+}
+
+fn safe_campaign(id: &str, policy: usize) -> Value {
+    json!({"id": id, "stock": 10, "data": {"policy": policy}, "closes_at": "2099-01-01T00:00:00Z", "choices": {"size": ["S"]}})
+}
+
+/// Two rounds that share their stock.
+fn shared_stock() -> Value {
+    json!({"opens_at": "2098-01-01T00:00:00Z", "rounds": {"every_seconds": 3_600, "count": 2}})
+}
+
+/// Applies the line that a rejection suggests. Without one, its message says to remove the cause.
+fn fixed(campaign: &Value, problem: &Value, policy: usize) -> Value {
+    let Some(line) = problem["detail"].as_str().unwrap().split('`').nth(1) else {
+        return safe_campaign(campaign["id"].as_str().unwrap(), policy);
+    };
+    let policy = policy.to_string();
+    let values = [("FIELD", "policy"), ("VALUE", &policy), ("NUMBER", "5"), ("TIME", "2099-01-01T00:00:00Z")];
+    let line = values.iter().fold(line.to_owned(), |line, (name, value)| line.replace(name, value));
+    merged(campaign.clone(), &format!("{{{line}}}").parse().unwrap())
+}
+
+#[track_caller]
+fn rejected(api: &Api<'_>, path: &str, body: &Value) -> Value {
+    api.post(path, body).expect_problem(422, "hazardous")["hazards"].take()
+}
+
+#[test]
+fn each_hazard_of_a_definition_is_rejected_until_it_is_fixed_or_accepted() {
+    let (server, _folder) = start_shop(&[]);
+    let api = Api::new(&server.address);
+    let causes = [
+        ("key_shared", json!({"data": {"policy": RIVAL_POLICY}})),
+        ("rows_exist", json!({"data": {"policy": 1}})),
+        ("not_enforced", json!({"max_redemptions": 5})),
+        ("stock_in_first_round", shared_stock()),
+        ("never_erased", json!({"closes_at": null})),
+    ];
+    for (policy, (id, cause)) in (10..).zip(causes) {
+        let campaign = merged(safe_campaign(id, policy), &cause);
+        let problem = api.post("/v1/campaigns", &campaign).expect_problem(422, "hazardous");
+        assert_eq!(problem["hazards"], json!([id]));
+        api.post("/v1/campaigns?dry_run=true", &fixed(&campaign, &problem, policy)).expect_status(200);
+
+        api.post("/v1/campaigns", &merged(campaign.clone(), &json!({"accept": [id]}))).expect_status(201);
+        let report = api.get_as_admin(&format!("/v1/campaigns/{id}/checks")).expect_status(200);
+        assert!(report["plan"].to_string().contains(&format!("[{id}]")), "{report}");
+
+        // These writes introduce nothing.
+        api.post("/v1/campaigns", &campaign).expect_status(200);
+        api.post(&format!("/v1/campaigns/{id}/apply"), &campaign).expect_status(200);
+        api.post(&format!("/v1/campaigns/{id}/change"), &json!({"title": "New", "stock": 9}))
+            .expect_status(200);
+    }
+
+    let change = |id: &str, body| rejected(&api, &format!("/v1/campaigns/{id}/change"), &body);
+    assert_eq!(change("rows_exist", json!({"data": {"policy": 2}})), json!(["rows_exist"]));
+    assert_eq!(
+        change("not_enforced", json!({"valid_from": "2020-01-01T00:00:00Z"})),
+        json!(["not_enforced"])
+    );
+}
+
+#[test]
+fn a_mistake_that_nobody_intends_cannot_be_accepted() {
+    let (server, _folder) = start_shop(&[]);
+    let api = Api::new(&server.address);
+    let causes = [
+        ("nothing_to_confirm", json!({"service_confirms": true}), "hold_seconds"),
+        ("data_missing", json!({"data": null}), "data"),
+        ("key_repeats", json!({"per_user_limit": 2}), "per_user_limit"),
+        ("key_repeats_after_cancel", json!({"claim_again_after_cancel": true}), "claim_again_after_cancel"),
+        ("rows_rejected", json!({"choices": null}), "data"),
+    ];
+    for (policy, (id, cause, field)) in (10..).zip(causes) {
+        let campaign = merged(safe_campaign(id, policy), &cause);
+        let problem = api.post("/v1/campaigns", &campaign).expect_problem(422, "invalid_request");
+        assert_eq!([&problem["mistake"]["kind"], &problem["field"]], [id, field]);
+
+        let accepting = merged(campaign.clone(), &json!({"accept": [id]}));
+        assert!(api.post("/v1/campaigns", &accepting).text().contains("is no hazard"), "{id}");
+
+        // A draft can have it until its publication.
+        api.post("/v1/campaigns", &merged(campaign.clone(), &json!({"draft": true}))).expect_status(201);
+        api.post(&format!("/v1/campaigns/{id}/publish"), &json!({})).expect_problem(422, "invalid_request");
+        let renamed = merged(fixed(&campaign, &problem, policy), &json!({"id": format!("{id}-fixed")}));
+        api.post("/v1/campaigns", &renamed).expect_status(201);
+    }
+}
+
+#[test]
+fn the_server_accepts_a_hazard_for_all_campaigns() {
+    let (server, _folder) = start_shop(&["--accept=stock_in_first_round"]);
+    let campaign = merged(safe_campaign("c", 10), &shared_stock());
+    Api::new(&server.address).post("/v1/campaigns", &campaign).expect_status(201);
+
+    let output = run_dibs(&["serve", "--print-config", "--accept=no_login"]);
+    assert!(String::from_utf8_lossy(&output.stderr).contains("is no hazard"), "{output:?}");
+}
+
+/// Each write of a definition rejects what it introduces, all in one response.
+pub(crate) fn check_answers(coverage: &Coverage) {
+    let server = Server::start(&[&WITH_LOGIN[..], &["--erase-after-days=9"]].concat());
+    let api = Api::with_coverage(&server.address, coverage);
+    let endless =
+        json!({"opens_at": "2098-01-01T00:00:00Z", "rounds": {"every_seconds": 3_600}, "closes_at": null});
+    let risky = |id: &str| merged(json!({"id": id, "stock": 1}), &endless);
+    api.post("/v1/campaigns", &safe_campaign("safe", 1)).expect_status(201);
+    api.post("/v1/campaigns", &merged(risky("draft"), &json!({"draft": true}))).expect_status(201);
+
+    let both = json!(["stock_in_first_round", "never_erased"]);
+    for (path, body) in [
+        ("/v1/campaigns", risky("a")),
+        ("/v1/campaigns/b/apply", risky("b")),
+        ("/v1/campaigns/safe/change", endless.clone()),
+        ("/v1/campaigns/draft/publish", json!({})),
+    ] {
+        let accepting = |names: &Value| merged(body.clone(), &json!({"accept": names}));
+        assert_eq!(rejected(&api, &format!("{path}?dry_run=true"), &body), both);
+        assert_eq!(rejected(&api, path, &accepting(&json!([both[0]]))), json!([both[1]]));
+        api.post(path, &accepting(&json!(["all"]))).expect_problem(422, "invalid_request");
+        assert!(api.post(path, &accepting(&both)).status < 300, "{path}");
+    }
+}
+
+#[test]
+fn each_command_that_writes_a_definition_takes_accept() {
+    let server = Server::start(&[&WITH_LOGIN[..], &["--erase-after-days=9"]].concat());
+    let file = server.folder().join("endless.toml");
+    fs::write(&file, "id = 'endless'\nstock = 1").unwrap();
+    let run = |line: &str| {
+        let line = format!("campaign {line} --yes --url {} --admin-key {ADMIN_KEY}", server.url());
+        run_dibs(&Vec::from_iter(line.split(' '))).status.code().unwrap()
+    };
+    let safe = ["create ending --stock=1 --closes-at=2099-01-01T00:00:00Z", "create draft --stock=1 --draft"];
+    assert_eq!(safe.map(run), [0, 0]);
+
+    let apply = format!("apply {}", file.display());
+    for line in ["create a --stock=1", "change ending --closes-at=never", "publish draft", &apply] {
+        assert_eq!([run(line), run(&format!("{line} --accept never_erased"))], [1, 0], "{line}");
+    }
+}
+
+#[test]
+fn a_change_that_shifts_periods_is_rejected_until_it_is_accepted() {
+    let (server, _folder) = start_shop(&[]);
+    let api = Api::new(&server.address);
+    let rounds = |times: usize, days: u32, period: Value| {
+        json!({"daily": (["11:00", "15:00", "18:00"][..times]), "zone": "Asia/Seoul", "from": "2098-01-01",
+            "days": days, "periods": {"period": period}})
+    };
+    let cases = [
+        (rounds(2, 4, json!(2)), rounds(3, 4, json!(2)), true),
+        (rounds(2, 4, json!(2)), rounds(1, 4, json!(2)), true),
+        (rounds(1, 12, json!(6)), rounds(2, 12, json!(6)), true),
+        (rounds(2, 2, json!([1, 3])), rounds(2, 4, json!([1, 3])), true),
+        (rounds(2, 2, json!([1, 3])), rounds(2, 4, json!([1, 3, 5, 7])), false),
+        (rounds(2, 4, json!(2)), rounds(3, 4, json!(3)), false),
+        (rounds(1, 5, json!(7)), rounds(1, 20, json!(7)), false),
+        (rounds(1, 20, json!(7)), rounds(1, 5, json!(7)), false),
+    ];
+    for (policy, (before, after, is_shifted)) in (10..).zip(cases) {
+        let id = format!("c{policy}");
+        let rules = json!({"rounds": before, "limits": [{"per": ["period"], "max": 5}]});
+        api.post("/v1/campaigns", &merged(safe_campaign(&id, policy), &rules)).expect_status(201);
+
+        let (path, mut change) = (format!("/v1/campaigns/{id}/change"), json!({"rounds": after}));
+        if is_shifted {
+            change["accept"] = rejected(&api, &path, &change);
+            assert_eq!(change["accept"], json!(["periods_shifted"]), "{before} to {after}");
+        }
+        api.post(&path, &change).expect_status(200);
+    }
+}
+
+#[test]
+fn the_history_names_the_accepted_hazards_that_a_campaign_has() {
+    let server = Server::start(&WITH_LOGIN);
+    let api = Api::new(&server.address);
+    let accept = json!({"accept": ["stock_in_first_round", "never_erased"]});
+    let risky = merged(shared_stock(), &accept);
+    let definition = |id: &str| merged(safe_campaign(id, 1), &risky);
+
+    api.post("/v1/campaigns", &definition("created")).expect_status(201);
+    api.post("/v1/campaigns", &safe_campaign("changed", 1)).expect_status(201);
+    api.post("/v1/campaigns/changed/change", &risky).expect_status(200);
+    api.post("/v1/campaigns", &safe_campaign("applied", 1)).expect_status(201);
+    api.post("/v1/campaigns/applied/apply", &definition("applied")).expect_status(200);
+    let draft = merged(definition("published"), &json!({"draft": true, "accept": []}));
+    api.post("/v1/campaigns", &draft).expect_status(201);
+    api.post("/v1/campaigns/published/publish", &accept).expect_status(200);
+
+    for id in ["created", "changed", "applied", "published"] {
+        let history = api.get_as_admin(&format!("/v1/campaigns/{id}/changes")).expect_status(200);
+        let changes = history["changes"].as_array().unwrap();
+        let accepted = Vec::from_iter(changes.iter().filter_map(|change| change.get("accepted_hazards")));
+        assert_eq!(accepted, [&json!(["stock_in_first_round"])], "{id}: {history}");
+    }
+}

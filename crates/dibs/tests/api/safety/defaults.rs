@@ -1,0 +1,108 @@
+//! The settings that a write derives from others, and stores.
+
+use serde_json::{Value, json};
+
+use super::{WITH_LOGIN, merged, start_with_table};
+use crate::support::{
+    checks::expect_finding,
+    commands::{expect_exit, stdout},
+    contract::Api,
+    server::{ADMIN_KEY, Server, run_dibs},
+};
+
+const LATER: &str = "2098-01-01T00:00:00Z";
+
+/// `service_confirms` and `service_cancels` of the campaign `c`.
+fn flags(api: &Api<'_>) -> [bool; 2] {
+    let campaign = api.get_as_admin("/v1/campaigns/c").expect_status(200);
+    ["service_confirms", "service_cancels"].map(|name| campaign[name] == true)
+}
+
+fn apply(api: &Api<'_>, settings: &Value) -> Value {
+    let definition = merged(json!({"id": "c", "stock": 10}), settings);
+    api.post("/v1/campaigns/c/apply", &definition).expect_status(200)["result"].take()
+}
+
+#[test]
+fn the_flags_of_a_payment_come_and_go_with_their_cause() {
+    let steps = [
+        (json!({"hold_seconds": 600}), [true, true]),
+        (json!({"hold_seconds": 600, "cancel_until": LATER}), [true, false]),
+        (json!({"hold_seconds": 900, "cancel_until": null}), [true, true]),
+        (json!({"hold_seconds": 0}), [false, false]),
+        (json!({"hold_seconds": 60, "service_confirms": false}), [false, true]),
+        (json!({"hold_seconds": 90}), [false, true]),
+    ];
+    // A server without a login may get one later.
+    for route in ["change", "apply"] {
+        let server = Server::start(&["--admin-key", ADMIN_KEY]);
+        let api = Api::new(&server.address);
+        apply(&api, &json!({}));
+        for (settings, expected) in &steps {
+            if route == "apply" {
+                apply(&api, settings);
+            } else {
+                api.post("/v1/campaigns/c/change", settings).expect_status(200);
+            }
+            assert_eq!(flags(&api), *expected, "{route} {settings}");
+        }
+    }
+}
+
+/// The log omits a flag that is off. So these campaigns are stored exactly as those of earlier releases.
+#[test]
+fn a_campaign_whose_customers_confirm_keeps_that_and_has_a_finding() {
+    let server = Server::start(&WITH_LOGIN);
+    let api = Api::new(&server.address);
+    let dibs = |line: &str| {
+        let line = format!("{line} --url {} --admin-key {ADMIN_KEY}", server.url());
+        run_dibs(&Vec::from_iter(line.split(' ')))
+    };
+    let create =
+        "campaign create c --stock=10 --hold-seconds=60 --service-confirms=false --service-cancels=false";
+    assert!(expect_exit(&dibs(create), 0).contains("without paying"));
+
+    assert_eq!(apply(&api, &json!({"hold_seconds": 60})), "unchanged");
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 10, "hold_seconds": 60})).expect_status(200);
+    api.call("POST", "/v1/campaigns/c/claims", &[("x-user", "kim")], b"").expect_status(201);
+    api.call("POST", "/v1/campaigns/c/claims/me/confirm", &[("x-user", "kim")], b"").expect_status(200);
+
+    let checks = api.get_as_admin("/v1/campaigns/c/checks").expect_status(200)["checks"].to_string();
+    for text in [checks, stdout(&dibs("status"))] {
+        assert!(text.contains("--service-confirms") && text.contains("--service-cancels"), "{text}");
+    }
+    expect_exit(&dibs("campaign change c --service-confirms --service-cancels --yes"), 0);
+    expect_finding(&server, "unpaid_coupons", false);
+}
+
+#[test]
+fn a_round_before_a_day_off_ends_at_midnight_unless_it_has_a_length() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    let daily = json!({"daily": ["10:00"], "zone": "Asia/Seoul", "from": "2060-03-01", "days": 12});
+    let weekdays = merged(daily.clone(), &json!({"weekdays": ["mon", "fri"]}));
+    let event = |id: &str, rounds: &Value| json!({"id": id, "stock": 10, "limits": [{"per": ["round"], "max": 2}], "rounds": rounds});
+
+    api.post("/v1/campaigns", &event("c", &weekdays)).expect_status(201);
+    assert_eq!(apply(&api, &event("c", &weekdays)), "unchanged");
+    api.post("/v1/campaigns", &event("changed", &daily)).expect_status(201);
+    api.post("/v1/campaigns/changed/change", &json!({"rounds": weekdays})).expect_status(200);
+    let three_days = merged(weekdays, &json!({"open_seconds": 3 * 86_400}));
+    api.post("/v1/campaigns", &event("long", &three_days)).expect_status(201);
+
+    api.post("/v1/clock/advance", &json!({"to": "2060-03-07T15:00:00+09:00"})).expect_status(200);
+    let wins_on_sunday = ["c", "changed", "long"].map(|id| api.claim(id, "kim").status == 201);
+    assert_eq!(wins_on_sunday, [false, false, true]);
+}
+
+#[test]
+fn a_second_win_after_a_cancellation_is_no_default_if_it_would_get_no_row() {
+    let campaign = json!({"id": "c", "stock": 9, "data": {"policy": 7}, "choices": {"size": ["S"]},
+        "limits": [{"per": ["user"], "max": 1}]});
+    let claims_again = |server: &Server| {
+        let created = Api::new(&server.address).post("/v1/campaigns", &campaign).expect_status(201);
+        created["claim_again_after_cancel"] == true
+    };
+    assert!(claims_again(&Server::start(&[])));
+    assert!(!claims_again(&start_with_table(&[]).0));
+}

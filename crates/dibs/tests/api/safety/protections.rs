@@ -1,0 +1,51 @@
+//! A start or a reload that lacks a protection of an earlier one fails, until somebody drops it.
+
+use std::{fs, path::PathBuf};
+
+use crate::support::{
+    commands::{expect_exit, refused_start, text},
+    contract::Api,
+    server::{ADMIN_KEY, Server, files_with, run_dibs},
+};
+
+#[test]
+fn a_lost_settings_file_stops_a_reload_and_a_start() {
+    let folder = tempfile::tempdir().unwrap();
+    let (data, file) = (folder.path().join("data"), folder.path().join("dibs.toml"));
+    let config = ["--config", text(&file)];
+    fs::write(&file, format!("issue_rate = 9\nadmin_key = '{ADMIN_KEY}'")).unwrap();
+    let mut server = Server::start_in(&data, &config);
+
+    fs::write(&file, "").unwrap();
+    server.send_sighup();
+    server.wait_for_log("was not reloaded");
+    Api::new(&server.address).get("/v1/api-keys").expect_status(401);
+    server.stop();
+    assert_eq!(files_with(&data, ADMIN_KEY), Vec::<PathBuf>::new());
+
+    let start = || expect_exit(&run_dibs(&["serve", "--listen=127.0.0.1:0", "--data", text(&data)]), 2);
+    let message = start();
+    assert!(message.contains("- admin_key") && message.contains("- issue_rate"), "{message}");
+    // The log remembers them too, as for a new node.
+    fs::remove_file(data.join(dibs_log::folder::PROTECTIONS_FILE)).unwrap();
+    assert!(start().contains("- admin_key"));
+
+    Server::start_in(&data, &["--drop-protections"]).stop();
+    Server::start_in(&data, &[]).stop();
+}
+
+#[test]
+fn backend_only_is_lost_only_if_customers_can_then_claim() {
+    let folder = tempfile::tempdir().unwrap();
+    Server::start_in(folder.path(), &["--admin-key", ADMIN_KEY, "--backend-only"]).stop();
+    assert!(refused_start(folder.path(), &["--user-header=x-user"]).contains("- backend_only"));
+
+    let server = Server::start_in(folder.path(), &["--admin-key", ADMIN_KEY]);
+    Api::new(&server.address).get("/v1/users/kim/coupons").expect_status(401);
+}
+
+#[test]
+fn a_password_without_its_database_stops_the_start() {
+    let folder = tempfile::tempdir().unwrap();
+    assert!(refused_start(folder.path(), &["--ledger-password=p"]).contains("DIBS_LOG"));
+}
