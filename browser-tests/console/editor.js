@@ -338,7 +338,7 @@ await test('the editor asks for each field that the coupon table needs, and a co
     "CREATE TABLE wallet (member TEXT, policy INTEGER NOT NULL, brand TEXT); INSERT INTO wallet VALUES ('kim', 16, '')",
   ]);
   const columns = 'member = "user"\npolicy = "data.policy_id"\nbrand = "data.brand"';
-  writeFileSync(table, `table = "wallet"\nkey = ["member", "policy"]\n[columns]\n${columns}`);
+  writeFileSync(table, `table = "wallet"\nkey = ["member", "policy"]\ncheckout_in_shop = false\n[columns]\n${columns}`);
   const shop = await serve(['--ledger', `sqlite:${ledger}`, '--coupon-table', table]);
   const [POLICY, BRAND] = ['쿠폰 테이블의 policy_id', '쿠폰 테이블의 brand'];
   const page = await openEditor(shop, '#kind=once');

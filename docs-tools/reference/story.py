@@ -24,7 +24,7 @@ step = [
     { name = "ship", command = "shipping.commands", compensate = "shipping.commands", timeout = "1h" },
 ]
 """
-TABLE = 'table = "wallet"\nkey = ["code"]\ncolumns = { code = "code", member = "user" }'
+TABLE = 'table = "wallet"\nkey = ["code"]\ncheckout_in_shop = false\ncolumns = { code = "code", member = "user" }'
 
 
 def prepare_event(server: Server) -> None:

@@ -21,8 +21,7 @@ use crate::support::{
     tokens::{claim, hs256, secret, token, valid_claims},
 };
 
-const MAPPING: &str =
-    "table = 'wallet'\nkey = ['member', 'sale']\ncolumns = { member = 'user', sale = 'campaign' }";
+const MAPPING: &str = "table = 'wallet'\nkey = ['member', 'sale']\ncheckout_in_shop = false\ncolumns = { member = 'user', sale = 'campaign' }";
 const WEEK_SECONDS: i64 = 7 * 86_400;
 
 /// Checks a server for the finding of the case, or for none.

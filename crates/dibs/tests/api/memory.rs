@@ -10,7 +10,8 @@ use crate::support::{
     server::{ADMIN_KEY, Server, dibs_command, run_dibs},
 };
 
-const TABLE: &str = "table = \"wallet\"\nkey = [\"code\"]\n[columns]\ncode = \"code\"\n";
+const TABLE: &str =
+    "table = \"wallet\"\nkey = [\"code\"]\ncheckout_in_shop = false\n[columns]\ncode = \"code\"\n";
 
 #[test]
 fn nothing_goes_on_without_the_ledger_and_the_table_until_others_are_named() {

@@ -236,7 +236,7 @@ fn a_variable_can_replace_each_file_of_a_server() {
         ("--sagas", "[saga.s]\nstep = [{ name = 'a', command = 't' }]".into()),
         (
             "--coupon-table",
-            "table = 't'\nkey = ['code']\ncolumns = { code = 'code', member = 'user' }".into(),
+            "table = 't'\nkey = ['code']\ncheckout_in_shop = false\ncolumns = { code = 'code', member = 'user' }".into(),
         ),
     ];
     let mut command = dibs_command(&["serve", "--print-config"]);

@@ -5,6 +5,7 @@ mod advice;
 mod cancelled_wins;
 mod changes;
 mod counts;
+mod declarations;
 mod extensions;
 mod grants;
 mod histories;
@@ -103,7 +104,7 @@ impl Shop {
         let db = Db::open(folder.path().join("ledger.db")).unwrap();
         db.busy_timeout(Duration::from_secs(60)).unwrap();
         db.execute_batch(&format!("CREATE TABLE wallet ({columns} member TEXT, sale TEXT, state TEXT, used INT, order_id INT, cancelled_at INT, used_at INT, code TEXT)")).unwrap();
-        fs::write(folder.path().join("table.toml"), format!("{declarations}\n{HEAD}{settings}")).unwrap();
+        write_mapping(&folder, &format!("{declarations}\n{HEAD}{settings}"));
         Shop { connection: db, server: Shop::start(&folder), folder }
     }
 
@@ -118,7 +119,7 @@ impl Shop {
 
     fn restart_with(&mut self, settings: &str) {
         self.server.stop();
-        fs::write(self.folder.path().join("table.toml"), settings).unwrap();
+        write_mapping(&self.folder, settings);
         self.server = Shop::start(&self.folder);
     }
 
@@ -239,6 +240,20 @@ impl Shop {
             .map(|text| text.unwrap().parse().unwrap())
             .collect()
     }
+}
+
+/// Writes a mapping. Unless it describes its checkout, it gets the declaration that fits its columns.
+fn write_mapping(folder: &TempDir, mapping: &str) {
+    let has_any = |words: &[&str]| words.iter().any(|word| mapping.contains(word));
+    let declaration =
+        if has_any(&["checkout_in_shop", "checkout_updates_conditionally", "redeemed =", "version"]) {
+            ""
+        } else if has_any(&["issued =", "redeemed_at", "order"]) {
+            "checkout_updates_conditionally = true"
+        } else {
+            "checkout_in_shop = false"
+        };
+    fs::write(folder.path().join("table.toml"), format!("{declaration}\n{mapping}")).unwrap();
 }
 
 fn as_customer(api: &Api<'_>, user: &str, path: &str) -> Response {
@@ -451,7 +466,7 @@ fn an_undo_leaves_the_use_that_the_shop_has_recorded() {
 #[test]
 fn the_order_of_a_redemption_reaches_the_table_the_event_and_the_search_and_an_erasure_takes_it_from_the_event()
  {
-    let shop = Shop::open(SHAPES[4].settings);
+    let shop = Shop::open_declaring("", "checkout_in_shop = false", SHAPES[4].settings);
     let api = shop.api();
     api.post("/v1/campaigns", &json!({ "id": "c", "stock": 2 })).expect_status(201);
     let path = format!("/v1/coupons/{}", shop.win("c", "kim"));
@@ -512,7 +527,7 @@ fn a_trial_foretells_that_a_table_cannot_show_a_cancellation() {
 
 #[test]
 fn a_rewrite_keeps_an_order_that_the_log_does_not_know() {
-    let shop = Shop::open(SHAPES[4].settings);
+    let shop = Shop::open_declaring("", "checkout_in_shop = false", SHAPES[4].settings);
     let api = shop.api();
     api.post("/v1/campaigns", &json!({ "id": "c", "stock": 1, "valid_days": 1 })).expect_status(201);
     api.post(&format!("/v1/coupons/{}/redeem", shop.win("c", "kim")), &json!({ "by": "web" }))

@@ -12,8 +12,7 @@ use crate::support::{
 };
 
 const CREATE: &str = "CREATE TABLE wallet (member TEXT, sale TEXT)";
-const MAPPING: &str =
-    "table = 'wallet'\nkey = ['member', 'sale']\ncolumns = { member = 'user', sale = 'campaign' }";
+const MAPPING: &str = "table = 'wallet'\nkey = ['member', 'sale']\ncheckout_in_shop = false\ncolumns = { member = 'user', sale = 'campaign' }";
 const TEST: &[&str] = &["--test-clock", "--admin-key", ADMIN_KEY];
 
 struct Shop {

@@ -131,8 +131,9 @@ fn run_an_event(variable: &str) {
     let is_postgres = cluster.log.parse::<DatabaseUrl>().unwrap().dialect() == dibs_sql::Dialect::Postgres;
     let table = if is_postgres { format!("public.{table}") } else { table };
     cluster.sql(&format!("CREATE TABLE {table} (code varchar(64) PRIMARY KEY, member varchar(64) NOT NULL)"));
-    let settings =
-        format!("table = '{table}'\nkey = ['code']\ncolumns = {{ code = 'code', member = 'user' }}");
+    let settings = format!(
+        "table = '{table}'\nkey = ['code']\ncheckout_in_shop = false\ncolumns = {{ code = 'code', member = 'user' }}"
+    );
     let [table_file, hook_secret, codes] = [
         ("table.toml", settings.as_str()),
         ("hook", "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"),

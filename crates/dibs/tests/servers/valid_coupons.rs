@@ -25,7 +25,11 @@ fn data_that_a_column_would_round_or_cut_is_rejected() {
         installation.sql(&format!("CREATE TABLE {table} (code varchar(64) PRIMARY KEY, member varchar(64), rate numeric(4,2), label varchar(2))"));
         let mapping = installation.path("table.toml");
         let columns = "{ code = 'code', member = 'user', rate = 'data.rate', label = 'data.label' }";
-        std::fs::write(&mapping, format!("table = '{table}'\nkey = ['code']\ncolumns = {columns}")).unwrap();
+        std::fs::write(
+            &mapping,
+            format!("table = '{table}'\nkey = ['code']\ncheckout_in_shop = false\ncolumns = {columns}"),
+        )
+        .unwrap();
         let node = installation.start("a", &["--coupon-table", &mapping]);
         for (rate, label, status) in
             [("12.345", "봄", 422), ("123", "봄", 422), ("1", "한여름", 422), ("-12.340", "여름", 201)]

@@ -1,6 +1,6 @@
 //! The shop's own table of coupons, which the ledger writes in its transaction (docs/decisions/0031).
 //!
-//! In reading order: `source`, `statuses`, `key` and `settings` are what the shop has configured, `layout`
+//! In reading order: `source`, `key` and `settings` are what the shop has configured, `layout`
 //! checks them against the database, `column` converts values, `life` tries them all, `rows` writes coupons,
 //! `written` remembers that, `identity` recognises their rows, `usage` reads and withdraws a use, and
 //! `comparison` tells what the rows say. `count` counts them, and `missing` inserts lost ones. They only
@@ -24,7 +24,6 @@ mod rows;
 mod sequence;
 mod settings;
 mod source;
-mod statuses;
 mod uncancelled;
 mod usage;
 mod written;

@@ -233,7 +233,7 @@ impl RouteState {
             tracing::warn!(error = error.to_string(), "the coupon table cannot be read, so uses are unknown")
         })?;
 
-        let has_uses = self.host.coupon_table.as_ref().is_some_and(|table| table.checkout != Checkout::Dibs);
+        let has_uses = self.host.coupon_table.as_ref().is_some_and(|table| table.checkout == Checkout::Shop);
         Ok(if has_uses { readings } else { readings.into_iter().map(without_use).collect() })
     }
 

@@ -48,3 +48,21 @@ fn a_mapping_that_declares_no_value_counts_all_as_used_and_warns() {
     assert_eq!(shop.get("campaigns/c/results")["total"]["used"], 4);
     assert!(table_check(&shop, "c").to_string().contains("which status means used"));
 }
+
+#[test]
+fn a_use_in_any_status_column_keeps_the_unit() {
+    let shop = Shop::open(
+        "state = { issued = 'ISSUED', used = 'USED', cancelled = 'GONE' }\n\
+         used = { issued = false, used = true, cancelled = true }",
+    );
+    shop.create(&json!({"id": "c", "stock": 3}));
+    let codes = ["first", "second", "idle"].map(|user| shop.win("c", user));
+    shop.run("UPDATE wallet SET state = 'USED' WHERE member = 'first'; UPDATE wallet SET used = 1 WHERE member = 'second'");
+
+    let cancel = |code| shop.api().post(&format!("/v1/coupons/{code}/cancel"), &Value::Null).status;
+    assert_eq!(codes.map(cancel), [409, 409, 200]);
+    assert_eq!(shop.number("SELECT count(*) FROM wallet WHERE state = 'GONE' AND used"), 1);
+    let total = shop.get("campaigns/c/results")["total"].take();
+    assert_eq!(json!([total["used"], total["cancelled"]]), json!([2, 1]));
+    assert_eq!(shop.audit()["named"], json!([]));
+}

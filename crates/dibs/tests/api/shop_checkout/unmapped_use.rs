@@ -39,9 +39,29 @@ fn no_unit_comes_back_until_the_mapping_has_the_lines_that_the_rejections_name()
     }
 }
 
+/// The checkout reads the row, and records the use in a second table.
 #[test]
-fn a_table_without_a_checkout_of_its_own_needs_no_column_to_cancel() {
-    for declarations in ["", &format!("{DECLARATION}\ncheckout_in_shop = false")] {
+fn a_row_without_a_state_keeps_its_unit_until_staff_confirm_that_it_is_gone() {
+    let shop = Shop::open_declaring("", "checkout_in_shop = true", "code = 'code'");
+    let api = shop.api();
+    shop.create(&json!({"id": "c", "stock": 1}));
+    let path = format!("/v1/coupons/{}", shop.win("c", "kim"));
+
+    api.post(&format!("{path}/redeem"), &json!({"by": "web"})).expect_problem(409, "checkout_in_shop");
+    api.post(&format!("{path}/cancel"), &json!({})).expect_problem(409, "in_use");
+    api.post("/v1/campaigns/c/recall", &json!({"recall_reason": "Sorry"})).expect_problem(409, "no_effect");
+    let total = shop.get("campaigns/c/results")["total"].take();
+    assert_eq!(json!([total["unused"], total["unknown"]]), json!([0, 1]));
+
+    shop.run("DELETE FROM wallet");
+    let replacement =
+        json!({"user": "lee", "grant_reason": "transfer", "replaces_rank": 1, "old_coupon_is_gone": true});
+    api.post("/v1/campaigns/c/grants", &replacement).expect_status(200);
+}
+
+#[test]
+fn a_table_whose_checkout_calls_dibs_needs_no_column_to_cancel() {
+    for declarations in ["checkout_in_shop = false", &format!("{DECLARATION}\ncheckout_in_shop = false")] {
         let shop = Shop::open_declaring("", declarations, "");
         shop.create(&json!({"id": "c", "stock": 1}));
         shop.win("c", "kim");

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{SHAPES, Shop, as_customer, keys::table_check};
+use super::{SHAPES, Shop, as_customer};
 
 #[test]
 fn a_checkout_that_has_loaded_a_row_cannot_save_it_after_a_cancellation() {
@@ -16,29 +16,4 @@ fn a_checkout_that_has_loaded_a_row_cannot_save_it_after_a_cancellation() {
     shop.api().advance(0);
     assert_eq!(shop.db().execute("UPDATE wallet SET state = 'USED', turn = 1 WHERE turn = 0", []), Ok(0));
     assert_eq!(version(), 1);
-}
-
-#[test]
-fn the_start_and_the_checks_warn_until_a_version_or_a_conditional_update_is_declared() {
-    for (declaration, mapping, warns) in [
-        ("", "", true),
-        ("has_no_version = true", "", true),
-        ("checkout_updates_conditionally = true", "", false),
-        ("checkout_in_shop = false", "", false),
-        ("", "turn = \"version\"", false),
-    ] {
-        let shop =
-            Shop::open_declaring("turn BIGINT,", declaration, &format!("{}\n{mapping}", SHAPES[2].settings));
-        shop.api().post("/v1/campaigns", &json!({ "id": "c", "stock": 1 })).expect_status(201);
-        shop.win("c", "kim");
-        let check = table_check(&shop, "c");
-        assert_eq!(
-            (&check["ok"], check["warning"] == true),
-            (&json!(true), warns),
-            "{declaration} {mapping}"
-        );
-        if warns {
-            shop.server.wait_for_log("@Version");
-        }
-    }
 }

@@ -103,25 +103,6 @@ fn a_logged_redemption_can_be_retried_and_undone_after_the_checkout_has_moved_to
 }
 
 #[test]
-fn a_table_without_a_status_rejects_the_redemption_of_a_coupon_that_the_shop_has_used() {
-    let shop = Shop::open(SHAPES[4].settings);
-    shop.create(&json!({ "id": "c", "stock": 2 }));
-    let [kim, lee] = ["kim", "lee"].map(|user| format!("/v1/coupons/{}", shop.win("c", user)));
-    let send = |path: &str, action, order| {
-        shop.api().post(&format!("{path}/{action}"), &json!({ "by": "web", "order": order }))
-    };
-    assert!(shop.check_out(&SHAPES[4], "c", "kim"));
-    send(&kim, "redeem", 1).expect_problem(409, "already_redeemed");
-    for order in 1..4 {
-        send(&lee, "redeem", order).expect_status(200);
-        shop.api().advance(0);
-        send(&lee, "unredeem", order).expect_status(200);
-    }
-    shop.run("ALTER TABLE wallet RENAME TO away");
-    send(&lee, "redeem", 9).expect_problem(503, "ledger_unavailable");
-}
-
-#[test]
 fn a_recall_is_rejected_until_the_table_can_show_it_as_an_expiry() {
     let columns = "state = { issued = \"ISSUED\" }\nused_at = \"valid_until\"";
     let mut shop = Shop::open(columns);

@@ -29,7 +29,8 @@ step = [
 "#;
 
 /// The mapping of a coupon table that only campaigns with `data` fill.
-const TABLE: &str = "table = 'wallet'\nkey = ['code']\nskip_without_data = true\ncolumns = { code = 'code', policy = 'data.policy' }";
+const TABLE: &str = "table = 'wallet'\nkey = ['code']\nskip_without_data = true\ncheckout_in_shop = false\n\
+                     columns = { code = 'code', policy = 'data.policy' }";
 
 /// A valid request.
 pub(super) struct Sample {

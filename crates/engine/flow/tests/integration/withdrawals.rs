@@ -21,7 +21,7 @@ fn ledger_with_coupon_table(folder: &Path) -> Arc<AnyLedger> {
 
     let state = json!({"issued": "ISSUED", "cancelled": "GONE"});
     let columns = json!({"member": "user", "sale": "campaign", "state": state});
-    let table = json!({"table": "wallet", "key": ["member", "sale"], "columns": columns});
+    let table = json!({"table": "wallet", "key": ["member", "sale"], "checkout_updates_conditionally": true, "columns": columns});
     let table = serde_json::from_value(table).unwrap();
     let url = format!("sqlite://{}", path.display()).parse().unwrap();
     Arc::new(AnyLedger::open_later_with(&url, &ServerOptions::default(), Some(table)).unwrap())

@@ -127,7 +127,7 @@ impl Column {
             Source::Choice(name) => terms.and_then(|terms| terms.choice.get(name)).map(ToString::to_string),
             Source::Fact(name) => terms.and_then(|terms| terms.facts.get(name)).map(ToString::to_string),
             Source::Constant(value) => Some(value.clone()),
-            Source::Status { issued, redeemed, cancelled } => Some(match coupon.status {
+            Source::Status { issued, redeemed, cancelled, .. } => Some(match coupon.status {
                 CouponStatus::Issued => issued.clone(),
                 CouponStatus::Redeemed => redeemed.as_ref().unwrap_or(issued).clone(),
                 CouponStatus::Cancelled => cancelled.as_ref().unwrap_or(issued).clone(),

@@ -162,7 +162,10 @@ impl TableLayout {
     /// What the coupon's own row says.
     fn reading_of(&self, update: &Update, expected: &[ColumnValue], stored: &[ColumnValue]) -> Reading {
         let mut columns = self.columns.iter().zip(stored);
-        let usage = self.usage(stored);
+        let usage = match self.usage(stored) {
+            Usage::Unused if self.has_unmapped_use => Usage::Unknown,
+            usage => usage,
+        };
         let row = if self.is_refunded(stored) {
             RowState::Refunded
         } else if self.is_revived(expected, stored) {
@@ -215,7 +218,7 @@ impl TableLayout {
 
         // If the shop records uses in the table itself, it may change the state of a coupon that the log
         // knows as unused.
-        let shop_owns_state = coupon.status == CouponStatus::Issued && self.has_uses_of_its_own();
+        let shop_owns_state = coupon.status == CouponStatus::Issued && self.has_uses_of_its_own;
         if shop_owns_state && self.usage(stored) == Usage::Used {
             result.used_in_shop += 1;
         }
@@ -264,7 +267,7 @@ impl TableLayout {
         }
 
         // The shop may mark a row as expired. Dibs then leaves its status and its expiry alone.
-        let is_expired_status = matches!(column.source, Source::Status { .. })
+        let is_expired_status = column.source.is_status()
             && coupon.status != CouponStatus::Redeemed
             && self.usage_by_status(stored) == Usage::Expired;
         if is_expired_status || self.is_frozen_expiry(column, stored) {

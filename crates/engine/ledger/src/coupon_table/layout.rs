@@ -6,9 +6,8 @@ use jiff::tz::TimeZone;
 use super::{
     column::{Column, Kind},
     key::TableKey,
-    settings::CouponTable,
+    settings::{Checkout, CouponTable},
     source::Source,
-    statuses::ShopStatuses,
 };
 use crate::error::{LedgerError, OpenError};
 
@@ -37,7 +36,10 @@ pub(crate) struct TableLayout {
     pub(super) skips_without_data: bool,
     /// Changes with the settings. Never 0.
     pub(crate) fingerprint: i64,
-    pub(super) shop_statuses: ShopStatuses,
+    /// Whether the shop can record a use of which the log knows nothing.
+    pub(super) has_uses_of_its_own: bool,
+    /// See [`CouponTable::has_unmapped_use`].
+    pub(super) has_unmapped_use: bool,
 }
 
 /// A row of the [`catalog_query`].
@@ -292,7 +294,8 @@ impl TableLayout {
             has_cancellation_obstacle: settings.cancellation_obstacle().is_some(),
             tells_wins_apart: settings.tells_wins_apart(),
             skips_without_data: settings.skip_without_data,
-            shop_statuses: settings.shop_statuses.clone(),
+            has_uses_of_its_own: settings.checkout == Checkout::Shop,
+            has_unmapped_use: settings.has_unmapped_use(),
             columns,
             key: settings.key.clone(),
             fingerprint: settings.fingerprint,

@@ -91,7 +91,7 @@ impl TableLayout {
     /// Whether the shop's checkout would accept a new row of a coupon that is redeemed.
     fn hides_redemption(&self, coupon: &Coupon, expected: &[ColumnValue]) -> bool {
         coupon.status == CouponStatus::Redeemed
-            && self.has_uses_of_its_own()
+            && self.has_uses_of_its_own
             && self.usage(expected) != Usage::Used
     }
 

@@ -10,8 +10,7 @@ use twox_hash::XxHash3_64;
 
 use super::{
     key::TableKey,
-    source::{SOURCES, Source},
-    statuses::ShopStatuses,
+    source::{SHOP_STATUSES, SOURCES, Source},
 };
 
 const UNDECLARED_STATUSES: &str = "the mapping does not say which status means used, so reports can be wrong. Add your values to \
@@ -23,6 +22,16 @@ const NO_CANCELLATION: &str = "no column of your coupon table shows a cancellati
 const NO_USE: &str = "your checkout uses coupons in your coupon table, but no mapped column shows a use. Add a line such as \
     used_at = \"redeemed_at\" to [columns]. To mark a row as cancelled, Dibs also needs cancelled_at = \"cancelled_at\", or \
     valid_until with checkout_reads_expiry = true. Then restart Dibs";
+
+const CHECKOUT_UNDECLARED: &str = "the mapping does not say where coupons are used, so one could be spent twice. If your \
+    checkout reads or updates this table, add `checkout_in_shop = true` above [columns]. If it calls the redeem API of Dibs, add \
+    `checkout_in_shop = false`";
+const TWO_CHECKOUTS: &str = "`redeemed` in a status says that your checkout calls the redeem API of Dibs, but the mapping also \
+    says that it uses coupons in this table, so one could be spent twice. If it updates this table, rename `redeemed` to `used`. \
+    If it calls the redeem API, set `checkout_in_shop = false` above [columns]";
+const CHECKOUT_UNGUARDED: &str = "a checkout that loads a row and saves it later, as with JPA, can overwrite a cancellation \
+    and oversell. Map your @Version column: add `version = \"version\"` to [columns]. If your checkout's UPDATE changes only a \
+    row that is still usable, add `checkout_updates_conditionally = true` above [columns] instead";
 
 const USES_ARE_LOST: &str = "the key of your coupon table has the user id, so Dibs cannot find the rows of erased winners. The \
     results then count their used, unused and expired coupons as unknown, and a recall cannot cancel them. Save the results \
@@ -47,16 +56,13 @@ pub struct CouponTable {
     pub(super) checkout_reads_expiry: bool,
     /// Whether campaigns without `data` get no rows. Otherwise their coupons wait for the `data`.
     pub(super) skip_without_data: bool,
-    /// Whether the shop has declared that its checkout updates only an unused row.
-    checkout_updates_conditionally: bool,
-    pub(super) shop_statuses: ShopStatuses,
     /// Whether coupons wait for a table that does not exist yet, as in a test that creates its schema.
     pub may_be_missing: bool,
     /// Changes with the settings.
     pub(super) fingerprint: i64,
 }
 
-#[derive(Deserialize, Serialize)]
+#[derive(Clone, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 struct RawSettings {
     table: String,
@@ -72,9 +78,6 @@ struct RawSettings {
     skip_without_data: bool,
     #[serde(default, skip_serializing)]
     checkout_updates_conditionally: bool,
-    /// Released mappings have it. It silences no warning, because a checkout without a version can oversell.
-    #[serde(default, skip_serializing, rename = "has_no_version")]
-    _has_no_version: bool,
 }
 
 /// Where a coupon is used, and so which record says that it is.
@@ -84,9 +87,6 @@ pub enum Checkout {
     Dibs,
     /// In the shop's table. Dibs rejects `redeem`.
     Shop,
-    /// In either. The table has columns for a redemption but no status, and the settings do not say who fills
-    /// them.
-    Undeclared,
 }
 
 impl CouponTable {
@@ -96,7 +96,7 @@ impl CouponTable {
 
     /// Whether a row tells the shop's checkout if it may use a coupon. The column for that can be unmapped.
     pub fn has_state(&self) -> bool {
-        self.has(Source::is_of_state) || self.checkout_reads_expiry || self.checkout_updates_conditionally
+        self.has(Source::is_of_state) || self.checkout_reads_expiry || self.checkout == Checkout::Shop
     }
 
     /// Whether Dibs can mark a row as cancelled, without mistaking a used row for an unused one.
@@ -105,9 +105,8 @@ impl CouponTable {
     }
 
     /// Whether the shop has declared a checkout that records a use in a column that Dibs does not know.
-    fn has_unmapped_use(&self) -> bool {
-        self.checkout_updates_conditionally
-            && !self.has(|source| source.is_of_use() || matches!(source, Source::Status { .. }))
+    pub(super) fn has_unmapped_use(&self) -> bool {
+        self.checkout == Checkout::Shop && !self.has(|source| source.is_of_use() || source.is_status())
     }
 
     /// Why no coupon with a row can give its unit back, and what to add to the mapping.
@@ -118,12 +117,12 @@ impl CouponTable {
 
     /// Whether a row can show what the log does not know: a use, or that the shop has expired it.
     pub fn has_facts_of_its_own(&self) -> bool {
-        self.checkout != Checkout::Dibs || self.has_expired_status()
+        self.checkout == Checkout::Shop || self.has_expired_status()
     }
 
     /// Whether the mapping declares a status with which the shop marks expired rows.
     pub fn has_expired_status(&self) -> bool {
-        !self.shop_statuses.expired.is_empty()
+        self.has(|source| matches!(source, Source::Status { expired, .. } if !expired.is_empty()))
     }
 
     /// Whether a column tells the rows of two wins apart that have the same key. A user whose coupon was
@@ -150,17 +149,11 @@ impl CouponTable {
         })
     }
 
-    /// Whether nothing keeps a checkout in the shop's table from overwriting a cancellation.
-    pub fn is_checkout_unguarded(&self) -> bool {
-        let is_guarded = self.checkout_updates_conditionally || self.has(|source| *source == Source::Version);
-        self.checkout != Checkout::Dibs && self.can_cancel() && !is_guarded
-    }
-
     /// Warns if the settings do not say with which status the shop's checkout marks a use.
     pub fn status_warning(&self) -> Option<&'static str> {
         let has_many_statuses = self
             .has(|source| matches!(source, Source::Status { issued, .. } if issued.parse::<bool>().is_err()));
-        (self.checkout != Checkout::Dibs && has_many_statuses && self.shop_statuses.used.is_empty())
+        (self.checkout == Checkout::Shop && has_many_statuses && !self.has(Source::declares_used))
             .then_some(UNDECLARED_STATUSES)
     }
 
@@ -168,70 +161,71 @@ impl CouponTable {
     pub fn erasure_warning(&self) -> Option<&'static str> {
         (self.has_facts_of_its_own() && self.key.has(&Source::User)).then_some(USES_ARE_LOST)
     }
-
-    /// Follows from the columns, unless `checkout_in_shop` declares it.
-    fn find_checkout(&self, is_in_shop: Option<bool>) -> Result<Checkout, String> {
-        let implied = if self.has(|source| matches!(source, Source::Status { redeemed: Some(_), .. })) {
-            Checkout::Dibs
-        } else if self.has(|source| matches!(source, Source::Status { .. })) {
-            Checkout::Shop
-        } else if self.has(Source::is_of_use) {
-            Checkout::Undeclared
-        } else {
-            Checkout::Dibs
-        };
-        match (is_in_shop, implied) {
-            (None, _) => Ok(implied),
-            (Some(false), _) => Ok(Checkout::Dibs),
-            (Some(true), Checkout::Dibs) => {
-                Err("checkout_in_shop needs a column that shows a use: a status without redeemed, \
-                                                 redeemed_at, redeemed_by or order"
-                    .into())
-            }
-            (Some(true), _) => Ok(Checkout::Shop),
-        }
-    }
 }
 
 impl TryFrom<RawSettings> for CouponTable {
     type Error = String;
 
-    /// Checks the settings as the file has them, and computes the fingerprint that tells when they change.
-    fn try_from(mut given: RawSettings) -> Result<CouponTable, String> {
-        // The shop's own statuses change no row, so they are taken out before the fingerprint is computed.
-        let shop_statuses =
-            match given.columns.iter_mut().find(|(_, mapping)| mapping.get("issued").is_some()) {
-                Some((name, mapping)) => {
-                    ShopStatuses::take(mapping).map_err(|why| format!("columns.{name}: {why}"))?
-                }
-                None => ShopStatuses::default(),
-            };
-        let text = serde_json::to_vec(&given).expect("the settings were read from such a form");
-        // The lowest bit is set, because the fingerprint 0 means that there is no table.
-        let fingerprint = XxHash3_64::oneshot(&text).cast_signed() | 1;
-
-        let columns = parse_columns(&given.key, given.columns)?;
+    fn try_from(given: RawSettings) -> Result<CouponTable, String> {
+        let columns = parse_columns(&given.key, given.columns.clone())?;
         let key = TableKey::new(&columns[..given.key.len()])?;
+        let checkout = given.checkout(&columns)?;
         let table = CouponTable {
             table: Table::parse(&given.table),
             zone: given.time_zone.as_deref().map(parse_zone).transpose()?,
             columns,
             key,
-            // A placeholder. The last line derives the real value from the other fields.
-            checkout: Checkout::Dibs,
+            checkout,
             checkout_reads_expiry: given.checkout_reads_expiry,
             skip_without_data: given.skip_without_data,
-            checkout_updates_conditionally: given.checkout_updates_conditionally
-                && given.checkout_in_shop != Some(false),
-            shop_statuses,
             may_be_missing: false,
-            fingerprint,
+            fingerprint: given.fingerprint(),
         };
 
         if table.checkout_reads_expiry && !table.has(|source| *source == Source::ValidUntil) {
             return Err("checkout_reads_expiry needs a column that is filled with valid_until".into());
         }
-        Ok(CouponTable { checkout: table.find_checkout(given.checkout_in_shop)?, ..table })
+        let is_guarded =
+            given.checkout_updates_conditionally || table.has(|source| *source == Source::Version);
+        if checkout == Checkout::Shop && table.can_cancel() && !is_guarded {
+            return Err(CHECKOUT_UNGUARDED.into());
+        }
+        Ok(table)
+    }
+}
+
+impl RawSettings {
+    /// Where the mapping says that coupons are used. Only a declaration enables `redeem`, because a unit
+    /// then returns on the word of the log.
+    fn checkout(&self, columns: &[(String, Source)]) -> Result<Checkout, &'static str> {
+        let has = |is_meant: fn(&Source) -> bool| columns.iter().any(|(_, source)| is_meant(source));
+        if self.checkout_in_shop == Some(false) {
+            return Ok(Checkout::Dibs);
+        }
+
+        let names_redeem = has(|source| matches!(source, Source::Status { redeemed: Some(_), .. }));
+        let names_shop = self.checkout_in_shop == Some(true)
+            || self.checkout_updates_conditionally
+            || has(Source::declares_used);
+        match (names_redeem, names_shop) {
+            (true, true) => Err(TWO_CHECKOUTS),
+            (true, false) => Ok(Checkout::Dibs),
+            (false, true) => Ok(Checkout::Shop),
+            // Dibs has no value to write for a use, so only the shop can record one.
+            (false, false) if has(Source::is_status) => Ok(Checkout::Shop),
+            (false, false) => Err(CHECKOUT_UNDECLARED),
+        }
+    }
+
+    /// Changes with the settings that change a row.
+    fn fingerprint(&self) -> i64 {
+        let mut settings = self.clone();
+        for fields in settings.columns.values_mut().filter_map(Json::as_object_mut) {
+            fields.retain(|name, _| !SHOP_STATUSES.contains(&&**name));
+        }
+        let text = serde_json::to_vec(&settings).expect("the settings were read from such a form");
+        // The lowest bit is set, because the fingerprint 0 means that there is no table.
+        XxHash3_64::oneshot(&text).cast_signed() | 1
     }
 }
 
@@ -251,6 +245,9 @@ fn parse_columns(
     for (name, mapping) in ordered {
         let source =
             Source::parse(&mapping).ok_or_else(|| format!("columns.{name} must be one of {SOURCES}"))?;
+        if let Some(value) = source.ambiguous_status() {
+            return Err(format!("columns.{name}: the value {value:?} has two meanings"));
+        }
         columns.push((name, source));
     }
     Ok(columns)

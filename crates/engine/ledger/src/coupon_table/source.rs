@@ -46,8 +46,15 @@ pub(super) enum Source {
         issued: String,
         redeemed: Option<String>,
         cancelled: Option<String>,
+        /// The values with which the shop marks a use.
+        used: Vec<String>,
+        /// The values with which the shop marks an expiry.
+        expired: Vec<String>,
     },
 }
+
+/// The fields of a status whose values only the shop writes. Each has one value or a list.
+pub(super) const SHOP_STATUSES: [&str; 2] = ["used", "expired"];
 
 pub(super) const SOURCES: &str = "\"user\", \"campaign\", \"rank\", \"code\", \"status\", \"claimed_at\", \"valid_until\", \"redeemed_at\", \
                        \"redeemed_by\", \"order\", \"cancelled_at\", \"updated_at\", \"version\", \"new_id\", \"data\", \"data.NAME\", \"round\", \
@@ -67,11 +74,16 @@ impl Source {
         let Json::Object(fields) = given else { return Source::from_name(given.as_str()?) };
 
         // Whether the object has the first of these fields, and no field but these.
+        let is_valid = |name: &str, value| SHOP_STATUSES.contains(&name) || scalar_text(value).is_some();
         let has_only = |names: &[&str]| {
             fields.contains_key(names[0])
-                && fields.iter().all(|(name, value)| names.contains(&&**name) && scalar_text(value).is_some())
+                && fields.iter().all(|(name, value)| names.contains(&&**name) && is_valid(name, value))
         };
         let field = |name: &str| scalar_text(fields.get(name)?);
+        let list = |name: &str| match fields.get(name) {
+            Some(Json::Array(values)) => values.iter().map(scalar_text).collect(),
+            value => value.into_iter().map(scalar_text).collect::<Option<Vec<String>>>(),
+        };
 
         if has_only(&["value"]) {
             field("value").map(Source::Constant)
@@ -82,11 +94,13 @@ impl Source {
                 name: Table::parse(&field("sequence")?),
                 allocation_size: allocation_size.filter(|size| *size > 0)?,
             })
-        } else if has_only(&["issued", "redeemed", "cancelled"]) {
+        } else if has_only(&["issued", "redeemed", "cancelled", "used", "expired"]) {
             Some(Source::Status {
                 issued: field("issued")?,
                 redeemed: field("redeemed"),
                 cancelled: field("cancelled"),
+                used: list("used")?,
+                expired: list("expired")?,
             })
         } else {
             None
@@ -117,6 +131,8 @@ impl Source {
                 issued: "issued".into(),
                 redeemed: Some("redeemed".into()),
                 cancelled: Some("cancelled".into()),
+                used: Vec::new(),
+                expired: Vec::new(),
             },
             _ => match name.split_once('.')? {
                 ("data", field) => Source::DataField(field.into()),
@@ -135,6 +151,24 @@ impl Source {
     /// Whether only a used coupon has a value for it.
     pub(super) fn is_of_use(&self) -> bool {
         matches!(self, Source::RedeemedAt | Source::RedeemedBy | Source::Order)
+    }
+
+    pub(super) fn is_status(&self) -> bool {
+        matches!(self, Source::Status { .. })
+    }
+
+    /// Whether it is a status that the shop sets when it uses a coupon.
+    pub(super) fn declares_used(&self) -> bool {
+        matches!(self, Source::Status { used, .. } if !used.is_empty())
+    }
+
+    /// A value that has two meanings in this status. That of `cancelled` may repeat, because a table with few
+    /// states shows a cancellation as a use or an expiry.
+    pub(super) fn ambiguous_status(&self) -> Option<&String> {
+        let Source::Status { issued, redeemed, used, expired, .. } = self else { return None };
+        let is_not_expired =
+            |value: &&String| *value == issued || Some(*value) == redeemed.as_ref() || used.contains(value);
+        used.iter().find(|value| *value == issued).or_else(|| expired.iter().find(is_not_expired))
     }
 
     /// Whether it tells that a coupon is used or cancelled.
@@ -160,7 +194,7 @@ impl Source {
     pub(super) fn constants(&self) -> Vec<&String> {
         match self {
             Source::Constant(value) => vec![value],
-            Source::Status { issued, redeemed, cancelled } => {
+            Source::Status { issued, redeemed, cancelled, .. } => {
                 [issued].into_iter().chain(redeemed).chain(cancelled).collect()
             }
             _ => Vec::new(),

@@ -85,6 +85,36 @@ impl Column {
     fn has_label(&self, stored: &ColumnValue, label: Option<&String>) -> bool {
         label.is_some_and(|label| self.convert_text(label.clone()).ok() == *stored)
     }
+
+    /// Whether this status has the value that Dibs writes for a cancellation.
+    fn has_cancelled_label(&self, stored: &ColumnValue) -> bool {
+        matches!(&self.source, Source::Status { cancelled, .. } if self.has_label(stored, cancelled.as_ref()))
+    }
+
+    /// What this column says about the use of a coupon, if it is a status.
+    fn usage_by_status(&self, stored: &ColumnValue) -> Option<Usage> {
+        let Source::Status { issued, redeemed, used, expired, .. } = &self.source else { return None };
+
+        let is_among = |labels: &[String]| labels.iter().any(|label| self.has_label(stored, Some(label)));
+        // A boolean column has the same value for a use and a cancellation, and a number may be used as a
+        // boolean. So the value of `cancelled` counts only for a string, or if the values for a use are
+        // declared.
+        let can_show_cancellation = self.kind == Kind::Text || !used.is_empty();
+        Some(if self.has_label(stored, Some(issued)) {
+            Usage::Unused
+        } else if is_among(used) {
+            Usage::Used
+        } else if is_among(expired) {
+            Usage::Expired
+        } else if can_show_cancellation && self.has_cancelled_label(stored) {
+            Usage::Cancelled
+        } else if is_among(redeemed.as_slice()) || used.is_empty() && expired.is_empty() {
+            // If the shop has declared no values, any other value is a use.
+            Usage::Used
+        } else {
+            Usage::Unknown
+        })
+    }
 }
 
 impl TableLayout {
@@ -92,44 +122,24 @@ impl TableLayout {
         self.columns[0].dialect
     }
 
-    fn status<'r>(&self, row: &'r [ColumnValue]) -> Option<(&Column, &'r ColumnValue)> {
-        self.columns.iter().zip(row).find(|(column, _)| matches!(column.source, Source::Status { .. }))
-    }
-
     fn has_trace_of_use(&self, row: &[ColumnValue]) -> bool {
         self.columns.iter().zip(row).any(|(column, stored)| column.source.is_of_use() && stored.is_some())
     }
 
-    /// Returns what the status column alone says about the use of a coupon. Without such a column, it is
-    /// unused.
+    /// Returns what the status columns alone say about the use of a coupon. It is unused only if all say so.
     pub(super) fn usage_by_status(&self, row: &[ColumnValue]) -> Usage {
-        let Some((column @ Column { source: Source::Status { issued, redeemed, cancelled }, .. }, stored)) =
-            self.status(row)
-        else {
-            return Usage::Unused;
-        };
+        let cells = || self.columns.iter().zip(row);
+        let is_cancelled =
+            cells().any(|(column, stored)| column.usage_by_status(stored) == Some(Usage::Cancelled));
 
-        let is_among = |labels: &[String]| labels.iter().any(|label| column.has_label(stored, Some(label)));
-        let declared = &self.shop_statuses;
-        // A boolean column has the same value for a use and a cancellation, and a number may be used as a
-        // boolean. So the value of `cancelled` counts only for a string, or if the values for a use are
-        // declared.
-        let can_show_cancellation = column.kind == Kind::Text || !declared.used.is_empty();
-        if column.has_label(stored, Some(issued)) {
-            Usage::Unused
-        } else if is_among(&declared.used) {
-            Usage::Used
-        } else if is_among(&declared.expired) {
-            Usage::Expired
-        } else if can_show_cancellation && is_among(cancelled.as_slice()) {
-            Usage::Cancelled
-        } else if is_among(redeemed.as_slice()) || declared.is_empty() {
-            // If the shop has declared no values, any other value is a use. Mappings from earlier releases
-            // rely on this.
-            Usage::Used
-        } else {
-            Usage::Unknown
-        }
+        // A boolean shows a cancellation as a use. Beside a status that says cancelled, it adds nothing.
+        let usages: Vec<Usage> = cells()
+            .filter(|(column, stored)| !(is_cancelled && column.has_cancelled_label(stored)))
+            .filter_map(|(column, stored)| column.usage_by_status(stored))
+            .chain(is_cancelled.then_some(Usage::Cancelled))
+            .collect();
+        let by_precedence = [Usage::Used, Usage::Unknown, Usage::Cancelled, Usage::Expired];
+        by_precedence.into_iter().find(|usage| usages.contains(usage)).unwrap_or(Usage::Unused)
     }
 
     pub(super) fn usage(&self, row: &[ColumnValue]) -> Usage {
@@ -151,7 +161,7 @@ impl TableLayout {
     /// Whether the mapping declares that the shop's checkout sets the status. Otherwise the status may stay
     /// the same after a use.
     fn has_status_for_use(&self) -> bool {
-        !self.shop_statuses.used.is_empty()
+        self.columns.iter().any(|column| column.source.declares_used())
     }
 
     /// Whether a row is usable by its status, but has the time, the redeemer or the order of a use. A refund
@@ -215,18 +225,18 @@ impl TableLayout {
 
     /// Whether a row has a status that Dibs cannot have written. For an unused coupon, `redeemed` is one.
     fn has_foreign_status(&self, row: &[ColumnValue], was_unused: bool) -> bool {
-        let Some((column, stored)) = self.status(row) else { return false };
-        let Source::Status { issued, redeemed, cancelled } = &column.source else { return false };
-
-        let is_own = column.has_label(stored, Some(issued))
-            || column.has_label(stored, cancelled.as_ref())
-            || !was_unused && column.has_label(stored, redeemed.as_ref());
-        stored.is_some() && !is_own
+        self.columns.iter().zip(row).any(|(column, stored)| {
+            let Source::Status { issued, redeemed, .. } = &column.source else { return false };
+            let is_own = column.has_label(stored, Some(issued))
+                || column.has_cancelled_label(stored)
+                || !was_unused && column.has_label(stored, redeemed.as_ref());
+            stored.is_some() && !is_own
+        })
     }
 
     /// Whether a row shows a use at another time than the ledger had before this update.
     fn has_foreign_time_of_use(&self, update: &Update, row: &[ColumnValue]) -> bool {
-        let shows_redemption = self.status(row).is_some_and(|(column, stored)| {
+        let shows_redemption = self.columns.iter().zip(row).any(|(column, stored)| {
             matches!(&column.source, Source::Status { redeemed, .. } if column.has_label(stored, redeemed.as_ref()))
         });
 
@@ -256,20 +266,14 @@ impl TableLayout {
     /// Whether a row can be cancelled, or is cancelled already. `is_withdrawn` tells whether Dibs has done
     /// that before.
     pub(super) fn is_unused(&self, coupon: &Coupon, row: &[ColumnValue], is_withdrawn: bool) -> bool {
-        let is_available = match self.status(row) {
-            Some((
-                column @ Column { source: Source::Status { issued, redeemed, cancelled }, .. },
-                stored,
-            )) => {
-                // The shop may record a use with the value that Dibs writes for a cancellation. Mixing them
-                // up would oversell. Example: both set `usable` from 1 to 0, and the row of rank 7 has 0. Its
-                // unit is released only if `withdrawn_coupons` shows that Dibs wrote the 0.
-                let is_unambiguous = is_withdrawn || redeemed.is_some() && redeemed != cancelled;
-                column.has_label(stored, Some(issued))
-                    || is_unambiguous && column.has_label(stored, cancelled.as_ref())
-            }
-            _ => true,
-        };
+        let is_available = self.columns.iter().zip(row).all(|(column, stored)| {
+            let Source::Status { issued, redeemed, cancelled, .. } = &column.source else { return true };
+            // The shop may record a use with the value that Dibs writes for a cancellation. Mixing them up
+            // would oversell. Example: both set `usable` from 1 to 0, and the row of rank 7 has 0. Its unit is
+            // released only if `withdrawn_coupons` shows that Dibs wrote the 0.
+            let is_unambiguous = is_withdrawn || redeemed.is_some() && redeemed != cancelled;
+            column.has_label(stored, Some(issued)) || is_unambiguous && column.has_cancelled_label(stored)
+        });
         is_available && self.can_cancel && (!self.has_trace_of_use(row) || self.keeps_trace_of_use(coupon))
     }
 
@@ -302,13 +306,6 @@ impl TableLayout {
         let is_extended = details.cancelled_by == Some(Canceller::Expiry)
             && self.expiry_of_shop(update, expected, row) > details.cancelled_at;
         is_extended.then_some("the shop has extended it")
-    }
-
-    /// Whether the shop can record a use of which the log knows nothing.
-    pub(super) fn has_uses_of_its_own(&self) -> bool {
-        let sources = || self.columns.iter().map(|column| &column.source);
-        sources().any(Source::is_of_state)
-            && !sources().any(|source| matches!(source, Source::Status { redeemed: Some(_), .. }))
     }
 }
 

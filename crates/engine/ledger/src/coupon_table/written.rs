@@ -258,7 +258,7 @@ impl Lookup<'_> {
         let of_table = Written {
             place: layout.place(),
             table: digest(Some(&layout.name)),
-            is_movable: !layout.has_uses_of_its_own(),
+            is_movable: !layout.has_uses_of_its_own,
             ..Written::default()
         };
 

@@ -232,7 +232,11 @@ impl Shop {
         for variant in variants.iter().filter(|variant| !variant.source.is_null()) {
             columns[variant.definition.split(' ').next().unwrap()] = variant.source.clone();
         }
-        let settings = json!({ "table": "{t}", "key": ["member", "sale"], "time_zone": "Asia/Seoul", "columns": columns });
+        let is_in_shop = columns["state"].is_object() && columns["state"]["redeemed"].is_null();
+        let settings = json!({
+            "table": "{t}", "key": ["member", "sale"], "time_zone": "Asia/Seoul", "checkout_in_shop": is_in_shop,
+            "columns": columns,
+        });
         let (url, settings) =
             (place.url().parse().unwrap(), serde_json::from_str(&named(&settings.to_string())).unwrap());
         let ledger = AnyLedger::open_later_with(&url, &ServerOptions::default(), Some(settings)).unwrap();
@@ -418,9 +422,8 @@ async fn the_table_and_its_triggers_are_found_in_the_current_schema_of_a_jdbc_ur
         ))
         .await;
     let url = format!("{}?currentSchema={name}", Server::Postgres.url()).parse().unwrap();
-    let settings =
-        serde_json::from_value(json!({ "table": "wallet", "key": ["code"], "columns": { "code": "code" } }))
-            .unwrap();
+    let settings = json!({ "table": "wallet", "key": ["code"], "checkout_in_shop": false, "columns": { "code": "code" } });
+    let settings = serde_json::from_value(settings).unwrap();
     let ledger = AnyLedger::open_later_with(&url, &ServerOptions::default(), Some(settings)).unwrap();
     let mut shop = Shop { table: "wallet".into(), admin, ledger, batch: LedgerBatch::default() };
     shop.ledger.acquire(0).await.unwrap();

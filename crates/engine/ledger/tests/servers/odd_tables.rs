@@ -107,7 +107,10 @@ impl Shop {
         }
         let status = json!({ "issued": "ISSUED", "cancelled": "CANCELLED" });
         let columns = json!({ "member_id": "user", "campaign": "campaign", "code": "code", "status": status, "issued_at": "valid_until" });
-        let settings = json!({ "table": table, "key": ["member_id", "campaign"], "time_zone": "Asia/Seoul", "columns": columns });
+        let settings = json!({
+            "table": table, "key": ["member_id", "campaign"], "time_zone": "Asia/Seoul",
+            "checkout_updates_conditionally": true, "columns": columns,
+        });
         let url = if server == Server::Mariadb {
             server.place().url_with_own_user().await
         } else {
@@ -267,7 +270,8 @@ async fn check_changes_of_shop(server: Server) {
         "member_id": "user", "campaign": "campaign", "status": { "issued": "ISSUED" }, "issued_at": "claimed_at", "ends": "valid_until",
     });
     let settings = json!({
-        "table": table, "key": ["member_id", "campaign"], "time_zone": "UTC", "checkout_reads_expiry": true, "columns": columns,
+        "table": table, "key": ["member_id", "campaign"], "time_zone": "UTC", "checkout_reads_expiry": true,
+        "checkout_updates_conditionally": true, "columns": columns,
     });
     let (url, settings) = (place.url().parse().unwrap(), serde_json::from_value(settings).unwrap());
     let ledger = AnyLedger::open_later_with(&url, &ServerOptions::default(), Some(settings)).unwrap();

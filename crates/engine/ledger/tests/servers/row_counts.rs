@@ -23,7 +23,7 @@ async fn issue(server: Server, table: &str, is_rebuild: bool) -> AnyLedger {
     let status = json!({"issued": "ISSUED", "used": "USED", "cancelled": "CANCELLED"});
     let columns =
         json!({"member_id": "user", "campaign": "campaign", "status": status, "issued_ms": "claimed_at"});
-    let settings = json!({"table": table, "key": ["member_id", "campaign"], "columns": columns});
+    let settings = json!({"table": table, "key": ["member_id", "campaign"], "checkout_updates_conditionally": true, "columns": columns});
     let url = server.place().url().parse().unwrap();
     let settings = serde_json::from_value(settings).unwrap();
     let ledger = AnyLedger::open_later_with(&url, &ServerOptions::default(), Some(settings)).unwrap();

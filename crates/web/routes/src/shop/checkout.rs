@@ -85,7 +85,7 @@ async fn send_redemption(
     rank: Rank,
     command: &Command<'_>,
 ) -> Result<Verdict, Problem> {
-    let verdict = match check_table(app, id, rank).await? {
+    let verdict = match check_table(app, id, rank)? {
         Some(refusal) => refusal,
         None => app.flow.partition(id.as_str()).command(id.as_str(), command, &caller.key).await?.verdict,
     };
@@ -124,7 +124,7 @@ fn explain_redemption(app: &RouteState, id: &CampaignId, rank: Rank, verdict: Ve
 ///
 /// A coupon that is no longer unused in the log passes, so that the retry of a logged redemption gets its
 /// response.
-async fn check_table(app: &Arc<RouteState>, id: &CampaignId, rank: Rank) -> Result<Option<Verdict>, Problem> {
+fn check_table(app: &RouteState, id: &CampaignId, rank: Rank) -> Result<Option<Verdict>, Problem> {
     let (checkout, refusal) = {
         let state = app.flow.partition(id.as_str()).state();
         let campaign = state.campaign(id.as_str()).expect("a found campaign exists");
@@ -137,13 +137,12 @@ async fn check_table(app: &Arc<RouteState>, id: &CampaignId, rank: Rank) -> Resu
     match (checkout, refusal) {
         (Checkout::Shop, Some(refusal)) => Ok(Some(refusal)),
         (Checkout::Shop, None) => Err(Problem::new(ProblemType::CheckoutInShop).detail(
-            "use the coupon in the shop's checkout. To redeem coupons through Dibs instead, map redeemed in the status of the \
-             coupon table, or set checkout_in_shop = false there",
+            "use the coupon in the shop's checkout. To redeem coupons through Dibs instead, set checkout_in_shop = false in \
+             the mapping of the coupon table",
         )),
         // The log is going to reject it, whatever its row says.
-        (_, Some(_)) => Ok(None),
+        (Checkout::Dibs, Some(_)) => Ok(None),
         (Checkout::Dibs, None) => check_kept_expiry(app, id, rank).map(|()| None),
-        (_, None) => check_row_is_unused(app, id, rank).await,
     }
 }
 
@@ -155,26 +154,6 @@ fn check_kept_expiry(app: &RouteState, id: &CampaignId, rank: Rank) -> Result<()
             Err(Problem::new(ProblemType::CouponExpired).with(|members| members.valid_until = Some(Time(at))))
         }
         _ => Ok(()),
-    }
-}
-
-/// Checks in the shop's table that a coupon is unused, if both Dibs and the shop can spend it. Returns
-/// `Ok(None)` if the redemption may go on, and `Ok(Some(..))` with the verdict that rejects a cancelled
-/// coupon.
-async fn check_row_is_unused(
-    app: &Arc<RouteState>,
-    id: &CampaignId,
-    rank: Rank,
-) -> Result<Option<Verdict>, Problem> {
-    match read_current_usage(app, id, rank).await {
-        Usage::Unused => Ok(None),
-        Usage::Used => Err(Problem::new(ProblemType::AlreadyRedeemed).detail("the shop has used it in its own table")),
-        Usage::Expired => Err(Problem::new(ProblemType::CouponExpired)),
-        Usage::Cancelled => Ok(Some(Verdict::NoSuchWin)),
-        Usage::Unknown => Err(Problem::new(ProblemType::LedgerUnavailable).detail(
-            "the coupon's row cannot be read, and the shop may have used it. If coupons are only used through Dibs, set \
-             checkout_in_shop = false for the coupon table",
-        )),
     }
 }
 
@@ -272,9 +251,8 @@ async fn check_use_is_in_log(
         return Ok(());
     }
 
-    // Where Dibs can have redeemed the coupon, the undo is right unless the shop has used it since.
-    let may_be_of_dibs = checkout == Checkout::Undeclared || is_retry;
-    if may_be_of_dibs && read_current_usage(app, id, rank).await != Usage::Used {
+    // The retry of an undo is right unless the shop has used the coupon since.
+    if is_retry && read_current_usage(app, id, rank).await != Usage::Used {
         return Ok(());
     }
     Err(Problem::new(ProblemType::CheckoutInShop).detail(
