@@ -607,6 +607,7 @@ await test('rows without a code are skipped on request, and a file that another 
   await server.api('campaigns/earlier/claims?wait=issued', { user: 'kim' });
   const table = 'No,PIN\n1,U-1\n2,\n3,U-3\n4,U-4\n5,U-5\n6,U-6\n7,U-7\n';
   const page = await openWithFile('again', 2, 'again.csv', table);
+  await field(page, '번호가 있는 열').selectOption({ label: 'PIN' });
   await press(page, '번호가 없는 줄 빼기');
   await shown(page, '번호 U-1: 다른 이벤트(earlier)');
   await press(page, '임시 저장');

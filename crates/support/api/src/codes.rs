@@ -7,7 +7,7 @@ use serde_with::skip_serializing_none;
 /// Options for reading a file with codes.
 #[derive(Deserialize, JsonSchema)]
 pub struct FileOptions {
-    /// Name of the column with the codes, or its number from 1. By default, it is found by its content.
+    /// Name of the column with the codes, or its number from 1. Required if the file has several columns.
     pub column: Option<String>,
     /// Name of the sheet with the codes. By default, the only one that is not empty.
     pub sheet: Option<String>,

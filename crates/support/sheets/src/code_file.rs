@@ -33,7 +33,7 @@ pub use self::{
     unclear::Unclear,
 };
 
-/// Maximum number of rows in which the column and the header are searched.
+/// Maximum number of rows in which the header is searched.
 const SAMPLE_ROWS: usize = 10_000;
 /// Maximum memory of these rows.
 const SAMPLE_BYTES: usize = 8 << 20;
@@ -57,7 +57,7 @@ pub struct CodeFile {
     hidden: usize,
 }
 
-/// What the user says about the file. What is missing is found by the content.
+/// What the user says about the file. A file with several columns needs `column`.
 #[derive(Clone, Debug, Default)]
 pub struct CodeFileOptions {
     /// Name of the column with the codes, or its number from 1.
@@ -82,7 +82,7 @@ impl CodeFile {
             read_rows(bytes, options.sheet.as_deref(), Keep::Cleaned, &mut |row| table.add(row))?;
         table.choose_column()?;
         let mut column = table.column.ok_or_else(column::no_codes)?;
-        let hidden = column.check(hidden_columns[column.layout.column], options.column.is_some())?;
+        let hidden = column.check(hidden_columns[column.layout.column])?;
         let left_out = column.take_left_out();
         let Column { layout: Layout { columns, column, .. }, codes, left_out_counts, header_end, .. } =
             column;
@@ -167,6 +167,9 @@ impl Table<'_> {
             return Err(bounds::exceeded(format_args!("{} million rows", bounds::ROWS / 1_000_000)));
         }
         if let Some(column) = &mut self.column {
+            if self.options.column.is_none() {
+                column.layout.check_is_only_column(&row)?;
+            }
             column.add(row);
             return Ok(());
         }

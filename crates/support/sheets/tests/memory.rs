@@ -91,7 +91,7 @@ fn each_part_of_a_workbook_has_a_limit() {
         let far = r#"<row><c t="s"><v>0</v></c><c r="IV1"><v>1</v></c></row>"#;
         let cases: [(&str, &[Run<'_>], &str); 10] = [
             (SHEET, &[(r#"<row><c t="s"><v>1</v></c></row>"#, 40_000)], "is not a code"),
-            (SHEET, &[(far, 60_000)], "not clear which column"),
+            (SHEET, &[(far, 60_000)], "several columns"),
             (SHEET, &[("<row><c><v>", 1), ("1", 300 * MIB)], "1 MiB in one text"),
             (
                 SHEET,
@@ -117,10 +117,10 @@ fn each_part_of_a_workbook_has_a_limit() {
 #[test]
 fn each_shape_of_a_text_has_a_limit() {
     under_cap("each_shape_of_a_text_has_a_limit", || {
-        let wide = format!("A-1{}\n", ",".repeat(255));
+        let wide = format!("A-1{}B-1\n", ",".repeat(255));
         let cases: [(Run<'_>, &str); 6] = [
             (("A1\n", 3_000_000), "repeated codes: 2999999"),
-            ((&wide, 50_000), "not clear which column"),
+            ((&wide, 50_000), "several columns"),
             ((",", 16 * MIB), "1 MiB in one row"),
             (("A1,", 1_000), "256 columns"),
             (("\n", 16 * MIB), "no codes"),

@@ -27,7 +27,7 @@ const AS_LIST: &str = "as_is=true&skip_lines=0";
 /// What the user says about a file with codes.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct CodeFileArgs {
-    /// Name or number of the column with the codes. The first column is 1 [default: detected]
+    /// Name or number of the column with the codes. The first column is 1 [default: the only one]
     #[arg(long, value_name = "NAME|N")]
     column: Option<String>,
 

@@ -10,7 +10,7 @@ use hashbrown::HashTable;
 
 use super::{
     joined::{Joined, is_like},
-    layout::{Layout, unclear_column},
+    layout::Layout,
     row::{Row, is_code},
     suspicion,
     unclear::Unclear,
@@ -45,15 +45,12 @@ pub(super) struct Column {
     pub(super) header_end: usize,
     /// The cell of that line in the column.
     name: Option<String>,
-    /// Whether the header has a text in the column, and in its right neighbour.
-    are_named: [bool; 2],
     /// Rows after the header that have a text in the column.
     rows: Count,
     hidden: Count,
     /// Rows with the code of another row in a quoted cell.
     quoted: Count,
     joined_in_header: Joined,
-    with_neighbour: usize,
     /// The first of them without a valid code.
     invalid: Option<Unclear>,
     last: Option<Row>,
@@ -87,12 +84,10 @@ impl Column {
             left_out_counts: BTreeMap::new(),
             header_end: 0,
             name: None,
-            are_named: [false; 2],
             rows: Count::default(),
             hidden: Count::default(),
             quoted: Count::default(),
             joined_in_header: Joined::default(),
-            with_neighbour: 0,
             invalid: None,
             last: None,
             least_width: usize::MAX,
@@ -102,12 +97,10 @@ impl Column {
     pub(super) fn add(&mut self, row: Row) {
         let column = self.layout.column;
         let cell = row.cell(column);
-        let has_neighbour = !row.cell(column + 1).is_empty();
 
         if row.line <= self.layout.header_end && self.last.is_none() {
             self.header_end = row.line;
             self.name = Some(cell.into());
-            self.are_named = [self.are_named[0] || !cell.is_empty(), self.are_named[1] || has_neighbour];
             self.joined_in_header.add(&row.joined);
             return self.leave_out(&row, "header");
         }
@@ -131,7 +124,6 @@ impl Column {
         if row.is_hidden {
             self.hidden.add(row.line, cell);
         }
-        self.with_neighbour += usize::from(has_neighbour);
 
         // After the first invalid code, the file is rejected anyway.
         if self.invalid.is_none() {
@@ -182,7 +174,7 @@ impl Column {
 
     /// Rejects what is wrong or doubtful, after the last row. Returns the number of codes that the workbook
     /// hides.
-    pub(super) fn check(&mut self, is_hidden: bool, is_chosen: bool) -> Result<usize, Unclear> {
+    pub(super) fn check(&mut self, is_hidden: bool) -> Result<usize, Unclear> {
         let is_confirmed = self.is_confirmed;
         let confirm = |doubt: Option<Unclear>| match doubt {
             Some(doubt) if !is_confirmed => Err(doubt.unless_confirmed()),
@@ -200,12 +192,6 @@ impl Column {
             return Err(no_codes());
         }
         confirm(suspicion::find(self.name.as_deref(), &self.codes).or_else(|| self.cut_off()))?;
-
-        // The parts of a code under a merged cell have no name of their own.
-        let is_unnamed = !self.are_named[0] || !self.are_named[1] && self.with_neighbour == self.rows.count;
-        if !is_chosen && self.layout.columns.len() > 1 && self.name.is_some() && is_unnamed {
-            return Err(unclear_column(&self.layout.columns));
-        }
         Ok(if is_hidden { self.rows.count } else { self.hidden.count })
     }
 

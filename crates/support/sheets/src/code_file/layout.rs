@@ -1,13 +1,11 @@
 //! Finds the column with the codes and the end of the header in the first rows of a file.
 
-use std::collections::HashSet;
-
 use super::{
     row::{Row, has_digit, is_code},
     unclear::Unclear,
 };
 
-/// Words in the names of columns with codes, without capitals and signs.
+/// Words that tell the title of a column from a code, without capitals and signs.
 const CODE_WORDS: [&str; 14] = [
     "code",
     "coupon",
@@ -28,10 +26,6 @@ const CODE_WORDS: [&str; 14] = [
 /// Maximum number of lines before the first code.
 const MAX_HEADER: usize = 5;
 
-/// Maximum number of digits of a number that counts rows. Partners also give their codes in sequence, but
-/// those are longer.
-const COUNTER_DIGITS: usize = 7;
-
 pub(super) struct Layout {
     /// Name of each column, or else its first cell.
     pub(super) columns: Vec<String>,
@@ -51,14 +45,26 @@ impl Layout {
         let width = rows.iter().map(|row| row.cells.len()).max().unwrap_or(1);
         let column = match column {
             Some(name) => find_column(rows, name, width)?,
-            None if width == 1 => 0,
-            None => guess_column(rows, width)?,
+            None => only_filled_column(rows, width)?,
         };
         let header_end = match skip_lines {
             Some(lines) => lines,
             None => rows[..header_rows(rows, column)?].last().map_or(0, |row| row.line),
         };
-        Ok(Layout { columns: column_names(rows, width), column, header_end })
+        let columns = match rows.iter().rfind(|row| row.line <= header_end) {
+            Some(titles) => cells_of(titles, width),
+            None => column_names(rows, width),
+        };
+        Ok(Layout { columns, column, header_end })
+    }
+
+    /// Rejects a later row with a text in another column, for a user who has chosen none.
+    pub(super) fn check_is_only_column(&self, row: &Row) -> Result<(), Unclear> {
+        let mut cells = row.cells.iter().enumerate();
+        if cells.any(|(column, cell)| column != self.column && !cell.is_empty()) {
+            return Err(unclear_column(&cells_of(row, row.cells.len().max(self.columns.len()))));
+        }
+        Ok(())
     }
 }
 
@@ -99,81 +105,36 @@ pub(super) fn find_column(rows: &[Row], name: &str, width: usize) -> Result<usiz
     }
 }
 
-/// Finds the column whose name means codes, or the only one with different codes.
-fn guess_column(rows: &[Row], width: usize) -> Result<usize, Unclear> {
-    let is_named = |column: &usize| {
-        rows.iter().take(MAX_HEADER).any(|row| row.cells.get(*column).is_some_and(|cell| names_codes(cell)))
-    };
-    let possible: Vec<usize> =
-        (0..width).filter(|column| can_have_codes(rows, *column, is_named(column))).collect();
-    let named: Vec<usize> = possible.iter().copied().filter(is_named).collect();
-    match (&named[..], &possible[..]) {
-        ([column], _) | ([], [column]) if !(0..width).any(|other| continues_in(rows, *column, other)) => {
-            Ok(*column)
-        }
+/// Finds the only column with a text. Among several, the user chooses.
+///
+/// Their content cannot decide. Row numbers and order numbers are valid codes, while the partner's vouchers
+/// can be links, pictures or damaged numbers.
+fn only_filled_column(rows: &[Row], width: usize) -> Result<usize, Unclear> {
+    let mut filled = (0..width).filter(|column| rows.iter().any(|row| !row.cell(*column).is_empty()));
+    match (filled.next(), filled.next()) {
+        (Some(column), None) => Ok(column),
         _ => Err(unclear_column(&column_names(rows, width))),
     }
 }
 
-/// Whether the list of codes goes on in another column, however short that is. Such a column has the same
-/// title, or none and codes of the same form.
-fn continues_in(rows: &[Row], column: usize, other: usize) -> bool {
-    let title =
-        |row: &Row, column| row.cell(column).to_lowercase().replace(|char: char| !char.is_alphabetic(), "");
-    let form = |code: &str| code.replace(|char: char| char.is_ascii_alphanumeric(), "x");
-    let (header, body) = rows.split_at(header_rows(rows, column).unwrap_or(1));
-    let [own_title, other_title] =
-        [column, other].map(|column| header.last().map(|row| title(row, column)).unwrap_or_default());
-    let mut filled = body
-        .iter()
-        .map(|row| (row.cell(column), row.cell(other)))
-        .filter(|(own, cell)| !cell.is_empty() && own != cell);
-    if !other_title.is_empty() {
-        return other_title == own_title && filled.any(|(_, cell)| is_code(cell));
-    }
-    let mut seen = HashSet::new();
-    filled.all(|(own, cell)| form(cell) == form(own) && seen.insert(cell)) && !seen.is_empty()
-}
-
-/// The cells of the last row that names a column with codes, or else of the first full row.
+/// The cells of the fullest row at the top, which has the titles or else the first values.
 fn column_names(rows: &[Row], width: usize) -> Vec<String> {
-    let is_full = |row: &&Row| row.cells.len() == width && row.cells.iter().all(|cell| !cell.is_empty());
-    let has_names = |row: &&Row| row.cells.iter().any(|cell| names_codes(cell)) && is_full(row);
-    let names = rows.iter().take(MAX_HEADER).rfind(has_names).or_else(|| rows.iter().find(is_full));
-    (0..width).map(|column| names.unwrap_or(&rows[0]).cell(column).to_owned()).collect()
+    let empty_cells = |row: &&Row| (0..width).filter(|column| row.cell(*column).is_empty()).count();
+    let fullest = rows.iter().take(MAX_HEADER).min_by_key(empty_cells);
+    cells_of(fullest.expect("there is a row"), width)
 }
 
-pub(super) fn unclear_column(names: &[String]) -> Unclear {
+fn cells_of(row: &Row, width: usize) -> Vec<String> {
+    (0..width).map(|column| row.cell(column).to_owned()).collect()
+}
+
+fn unclear_column(names: &[String]) -> Unclear {
+    let numbered: Vec<String> = (1..).zip(names).map(|(number, name)| format!("{number} ({name})")).collect();
     let detail = format!(
-        "it is not clear which column has the codes: {}. Choose it with --column and its name or number",
-        Unclear::some_of(names)
+        "the file has several columns: {}. Choose the one with the codes with --column and its name or number",
+        Unclear::some_of(&numbered)
     );
     Unclear::new("column", detail).among(names)
-}
-
-/// Whether most rows after the header have a code in this column, most of them differ, and they do not just
-/// count the rows.
-fn can_have_codes(rows: &[Row], column: usize, is_named: bool) -> bool {
-    let end = rows.iter().rposition(|row| !row.is_total(column)).map_or(0, |last| last + 1);
-    let rows = &rows[MAX_HEADER.min(end / 2)..end];
-    // Otherwise a column with damaged codes would lose against one with order numbers.
-    if rows.iter().any(|row| row.doubt(column).is_some()) {
-        return true;
-    }
-    let codes: Vec<&str> = rows
-        .iter()
-        .filter_map(|row| row.cells.get(column))
-        .map(String::as_str)
-        .filter(|cell| is_code(cell))
-        .collect();
-    let different: HashSet<&str> = codes.iter().copied().collect();
-    let number = |code: &str| code.parse::<u64>().ok();
-    let counts = codes.len() > 1
-        && !(is_named && codes[0].len() > COUNTER_DIGITS)
-        && codes
-            .windows(2)
-            .all(|two| number(two[0]).is_some_and(|first| number(two[1]) == first.checked_add(1)));
-    codes.len() * 10 >= rows.len() * 8 && different.len() * 10 >= codes.len() * 8 && !counts
 }
 
 /// The number of rows before the first code: a title, and the names of the columns.

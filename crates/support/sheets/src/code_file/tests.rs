@@ -4,8 +4,17 @@ fn joined(file: &CodeFile) -> String {
     file.codes().collect::<Vec<_>>().join(" ")
 }
 
+/// The options that choose a column. An empty name chooses none.
+fn choose(column: &str) -> CodeFileOptions {
+    CodeFileOptions { column: (!column.is_empty()).then(|| column.into()), ..CodeFileOptions::default() }
+}
+
 fn read(text: impl AsRef<[u8]>) -> Result<String, String> {
-    let file = CodeFile::read(text.as_ref(), &CodeFileOptions::default()).map_err(|why| why.to_string())?;
+    read_column(text, "")
+}
+
+fn read_column(text: impl AsRef<[u8]>, column: &str) -> Result<String, String> {
+    let file = CodeFile::read(text.as_ref(), &choose(column)).map_err(|why| why.to_string())?;
     Ok(format!("{} | {file}", joined(&file)))
 }
 
@@ -31,14 +40,14 @@ fn a_list_may_have_a_header_and_any_encoding() {
 }
 
 #[test]
-fn a_table_has_one_column_with_codes() {
+fn a_table_gives_the_chosen_column() {
     let table = "여름 이벤트 쿠폰,,\n번호,쿠폰코드,유효기간\n1,A1-x,2026-12-31\n2,B2-y,2026-12-31\n3,C3-z,2026-12-31\n";
     let expected = "A1-x B2-y C3-z | 3 codes, from A1-x to C3-z, in the column 쿠폰코드. Left out: lines 1 to 2 (header)";
-    assert_eq!(read(table).as_deref(), Ok(expected));
-    assert_eq!(read(table.replace(',', ";")).as_deref(), Ok(expected));
-    assert_eq!(read(table.replace(',', "\t")).as_deref(), Ok(expected));
-    let error = read("A1,B1\nA2,B2\nA3,B3\n").unwrap_err();
-    assert!(error.contains("--column"), "{error}");
+    for separator in [",", ";", "\t"] {
+        let table = table.replace(',', separator);
+        assert!(read(&table).unwrap_err().contains("1 (번호), 2 (쿠폰코드), 3 (유효기간)"));
+        assert_eq!(read_column(&table, "쿠폰코드").as_deref(), Ok(expected));
+    }
     let options = CodeFileOptions { column: Some("2".into()), ..CodeFileOptions::default() };
     assert_eq!(joined(&CodeFile::read(b"A1,B1\nA2,B2\nA3,B3\n", &options).unwrap()), "B1 B2 B3");
 }
@@ -74,7 +83,7 @@ fn a_column_is_found_by_its_korean_name_in_cp949() {
 #[test]
 fn a_quoted_cell_keeps_its_separators_also_after_a_space() {
     let table = "name, code\n\"Kim,\nJ.\", A-1\n \"Lee, \"\"B\"\"\", \"A-2\"\nPark,=\"0012\"\n";
-    assert!(read(table).unwrap().starts_with("A-1 A-2 0012 |"));
+    assert!(read_column(table, "code").unwrap().starts_with("A-1 A-2 0012 |"));
 }
 
 /// `testdata/codes.py` has made the workbook.
@@ -82,7 +91,8 @@ fn a_quoted_cell_keeps_its_separators_also_after_a_space() {
 fn a_workbook_gives_what_its_cells_show_or_a_reason() {
     let bytes = include_bytes!("../../testdata/codes.xlsx");
     let sheet = |name: &str| {
-        let options = CodeFileOptions { sheet: Some(name.into()), ..CodeFileOptions::default() };
+        let column = if name == "쿠폰" { "쿠폰번호" } else { "" };
+        let options = CodeFileOptions { sheet: Some(name.into()), ..choose(column) };
         CodeFile::read(bytes, &options).map_or_else(|why| why.to_string(), |file| joined(&file))
     };
     assert_eq!(sheet("쿠폰"), "GIFT-A81K 000123 GIFT-C93M");
@@ -128,13 +138,12 @@ fn codes_that_look_like_a_mistake_need_a_confirmation() {
         ("이름,휴대폰\n김,010-1234-5678\n이,010-2345-6789\n", "phone numbers"),
         ("code,until\nA-100,12/31\nA-200,12/31\nA-3", "line 4: the file ends in the middle"),
     ] {
-        let error = read(text).unwrap_err();
+        let column = if text.starts_with("price") || text.starts_with("이름") { "2" } else { "1" };
+        let error = read_column(text, column).unwrap_err();
         assert!(error.contains(reason) && error.ends_with("--as-is"), "{text:?}: {error}");
-        CodeFile::read(text.as_bytes(), &CodeFileOptions { as_is: true, ..CodeFileOptions::default() })
-            .unwrap();
+        CodeFile::read(text.as_bytes(), &CodeFileOptions { as_is: true, ..choose(column) }).unwrap();
     }
-    assert!(read("code,note\nA-1,x y\nA-2,x y\nA-3\n").is_ok());
-    assert!(read("쿠폰번호,,\n4123,A523,Z123\n4914,A914,Z914\n").unwrap_err().contains("--column"));
+    assert!(read_column("code,note\nA-1,x y\nA-2,x y\nA-3\n", "code").is_ok());
     assert!(read(b"\xff\xfeA\x001\x002").unwrap_err().contains("middle of a character"));
 }
 
@@ -142,14 +151,15 @@ fn codes_that_look_like_a_mistake_need_a_confirmation() {
 fn a_file_that_is_cut_anywhere_gives_no_part_of_a_code() {
     let codes = ["7A81-K2", "3B22-X9", "5C93-M4", "1D47-P6", "9E05-R3", "2F68-T1"];
     for (header, row) in [("", "#\n"), ("note,code\r\n", "a b,#\r\n"), ("code;note\n", "\"#\";a b\n")] {
+        let column = if header.is_empty() { "" } else { "code" };
         let rows = codes.map(|code| row.replace('#', code));
         let text = format!("{header}{}", rows.concat());
         for end in text.len() - 2 * rows[0].len()..text.len() {
-            let file = CodeFile::read(&text.as_bytes()[..end], &CodeFileOptions::default());
+            let file = CodeFile::read(&text.as_bytes()[..end], &choose(column));
             let is_whole = |code| codes.contains(&code);
             assert!(file.iter().flat_map(CodeFile::codes).all(is_whole), "{:?}", &text[..end]);
         }
-        assert!(read(text.trim_end()).unwrap().starts_with(&codes.join(" ")));
+        assert!(read_column(text.trim_end(), column).unwrap().starts_with(&codes.join(" ")));
     }
     assert!(read("A-100\nA-20\nA-300\nA-400\nA-5").is_ok());
     assert!(read("A-100\nA-200\nA-300\nA-400\nA-5\n").is_ok());
@@ -182,12 +192,12 @@ fn totals_and_titles_become_no_codes() {
             "line 1 (header), rows of totals: 1",
         ),
     ] {
-        let found = read(&text).unwrap();
+        let column = if text.contains(",0044") { "2" } else { "1" };
+        let found = read_column(&text, column).unwrap();
         assert!(found.starts_with("004400120001 004400120002 004400120003 |"), "{found}");
         assert!(found.ends_with(left_out), "{found}");
     }
-    let unclear =
-        CodeFile::read(format!("code,amount\n{rows}Summe,15000\n").as_bytes(), &CodeFileOptions::default());
+    let unclear = CodeFile::read(format!("code,amount\n{rows}Summe,15000\n").as_bytes(), &choose("code"));
     assert_eq!(unclear.map_err(|why| (why.reason, why.place)), Err(("word", Some((5, "Summe".into())))));
 }
 
@@ -205,8 +215,8 @@ fn codes_may_have_the_words_of_a_header() {
 #[test]
 fn a_row_without_a_code_is_left_out_once_that_is_confirmed() {
     let table = "No,code\n1,A-1\n2,A-2\n3,\n4,A-4\n5,A-5\n6,A-6\n7,A-7\n";
-    assert!(read(table).unwrap_err().starts_with("line 4: the row has no code"));
-    let options = CodeFileOptions { as_is: true, ..CodeFileOptions::default() };
+    assert!(read_column(table, "code").unwrap_err().starts_with("line 4: the row has no code"));
+    let options = CodeFileOptions { as_is: true, ..choose("code") };
     let found = CodeFile::read(table.as_bytes(), &options).unwrap().to_string();
     assert!(found.starts_with("6 codes") && found.contains("rows without a code: 1"), "{found}");
 }
@@ -265,7 +275,7 @@ fn hidden_codes_need_a_confirmation() {
     let columns = columns.map(|column| (workbook(column, [""; 4]), "hidden_column", (2, "A-1"), 3));
     for (bytes, reason, (line, code), count) in rows.into_iter().chain(columns) {
         for sheet in [None, Some("r&d".to_owned())] {
-            let options = CodeFileOptions { sheet, ..CodeFileOptions::default() };
+            let options = CodeFileOptions { sheet, ..choose("code") };
             let unclear = CodeFile::read(&bytes, &options).unwrap_err();
             assert!(unclear.to_string().ends_with("--as-is"), "{unclear}");
             assert_eq!((unclear.reason, unclear.place), (reason, Some((line, code.into()))));
@@ -282,7 +292,7 @@ fn hidden_cells_without_a_code_are_no_doubt() {
         r#"min="1" max="1" hidden="1""#,
         [r#"hidden="1""#, r#"hidden="0""#, r#"ht="15""#, r#"hidden="false""#],
     );
-    assert!(read(bytes).unwrap().starts_with("A-1 A-2 A-3 |"));
+    assert!(read_column(bytes, "code").unwrap().starts_with("A-1 A-2 A-3 |"));
 }
 
 #[test]
@@ -291,7 +301,7 @@ fn the_checks_see_every_row_of_a_long_file() {
         (0..3 * SAMPLE_ROWS).map(|number| format!("김 {number},K{number}x,5000\r\n")).collect();
     let with_end = |end: &str| {
         let text = format!("이름,쿠폰,금액\r\n{rows}{end}");
-        CodeFile::read(&encoding_rs::EUC_KR.encode(&text).0, &CodeFileOptions::default())
+        CodeFile::read(&encoding_rs::EUC_KR.encode(&text).0, &choose("쿠폰"))
     };
     let file = with_end("이,K7x,5000\r\n합계,,1\r\n").unwrap();
     assert_eq!((file.codes.len(), file.codes.last().unwrap().0), (3 * SAMPLE_ROWS, 3 * SAMPLE_ROWS + 1));
@@ -346,26 +356,28 @@ fn no_stray_quotation_marks_drop_a_row_silently() {
         "Dear\ncustomer, hello",
         "Use\nGIFT-1x, today",
     ] {
-        assert!(read(format!("code,note\nGIFT-1x,\"{note}\"\nGIFT-2x,a note\n")).is_ok(), "{note}");
+        let table = format!("code,note\nGIFT-1x,\"{note}\"\nGIFT-2x,a note\n");
+        assert!(read_column(table, "code").is_ok(), "{note}");
     }
 }
 
 #[test]
-fn no_second_column_of_codes_is_dropped_silently() {
-    let table = |header: &str, length, second: fn(usize) -> String| {
-        let row = |number| {
-            format!("A-{number:03},{}\n", if number < length { second(number) } else { String::new() })
-        };
-        header.to_owned() + &(0..20).map(row).collect::<String>()
-    };
-    for length in 1..=20 {
-        for header in ["code,code\n", "code,Code 2\n", "쿠폰1,쿠폰2\n", "code,\n", ""] {
-            let found = read(table(header, length, |number| format!("B-{number:03}")));
-            assert!(
-                found.as_ref().is_err_and(|why| why.contains("--column")),
-                "{header} {length}: {found:?}"
-            );
-        }
-        assert!(read(table("code,order\n", length, |number| format!("ORDER{number}"))).is_ok());
+fn the_user_chooses_among_several_columns_whatever_they_hold() {
+    let long_list: String = (0..SAMPLE_ROWS).map(|number| format!("A-{number},\n")).collect();
+    for table in [
+        "번호,교환권\n1,V7K2\n2,V9Q4\n4,V3M8\n",
+        "#,Link\n1,https://gift.example/a\n3,https://gift.example/b\n",
+        "coupon_no,picture\n2030001,\n2030417,\n",
+        "order,voucher\n2030001,SAME-1\n2030417,SAME-1\n",
+        "code,\nA-1,B-1\nA-2,\n",
+        &format!("{long_list}A-last,B-1\n"),
+    ] {
+        let unclear = CodeFile::read(table.as_bytes(), &CodeFileOptions::default()).unwrap_err();
+        assert_eq!((unclear.reason, unclear.choices.len()), ("column", 2), "{table:.40}");
     }
+}
+
+#[test]
+fn empty_columns_need_no_choice() {
+    assert!(read(",code,\n,A-1,\n,A-2,\n").unwrap().starts_with("A-1 A-2 |"));
 }
