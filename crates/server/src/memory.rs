@@ -114,8 +114,8 @@ pub(crate) fn check(config: &ServerConfig) -> anyhow::Result<()> {
 fn check_coupon_table(config: &ServerConfig) -> anyhow::Result<()> {
     if has_coupon_table(&config.data) && config.flow.is_checkout_in_shop.is_none() {
         bail!(
-            "{} fills a coupon table of your shop: set --coupon-table. With --coupon-table off, that table gets no more changes, and \
-             cancellations no longer ask it",
+            "{} fills a coupon table of your shop: set --coupon-table. To give that table up, start once with \
+             --coupon-table off --drop-protections. It then gets no more changes, and cancellations no longer ask it",
             config.data.display()
         );
     }

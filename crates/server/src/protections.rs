@@ -158,7 +158,8 @@ const PROTECTIONS: [Protection; 19] = [
         read: |setup| {
             line_if(setup.settings.coupon_table.as_ref().is_some_and(|file| file.as_os_str() != "off"))
         },
-        is_replaced: never,
+        // `memory` rejects a start without the setting, even with `--drop-protections`.
+        is_replaced: |_, setup| setup.settings.coupon_table.is_none(),
     },
     Protection {
         name: "issue_rate",

@@ -12,6 +12,7 @@ use std::{
 };
 
 use anyhow::{Context, bail};
+use dibs_api::hazards::Hazard;
 use dibs_rush::{DemoArgs, Row, ServerHandle, progress_for};
 use serde_json::json;
 
@@ -83,8 +84,10 @@ impl ServerProcess {
             .arg(data)
             .args(arguments)
             .envs(tables.iter().flat_map(|tables| tables.variables()))
-            .env("RUST_LOG", "warn")
-            .env("DIBS_ACCEPT", "no_login,no_admin_key")
+            // Nobody needs the notice that this server has no admin key.
+            .env("RUST_LOG", "warn,dibs_server::config=error")
+            // A rehearsal copies a campaign whose shop has accepted this.
+            .env("DIBS_ACCEPT", Hazard::StockInFirstRound.info().name)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .spawn()

@@ -21,7 +21,7 @@ use super::{
 const OTHER_FOLDER: &str = "Dibs would use a data directory in the current directory";
 const OTHER_LEDGER: &str = "Dibs would use ledger.db in the data directory instead of your database";
 const NO_TLS: &str = "Dibs would connect to Kafka without TLS and without a login";
-const NO_LOGIN: &str = "everybody could claim for any user";
+const NO_LOGIN: &str = "Dibs could not identify your customers";
 
 /// A variable, and what would happen without it. `None` if that is harmless.
 type Risk = (&'static str, Option<&'static str>);
@@ -146,8 +146,8 @@ fn server_risks(given: &ServerSettings) -> Vec<Risk> {
     // Who may call.
     let has_jwts =
         given.jwt_key.is_some() || given.jwt_hmac_secret_file.is_some() || given.jwt_issuer.is_some();
-    let has_login = has_jwts || given.user_header.is_some() || given.backend_only || given.demo_users;
-    let no_login = (!has_login).then_some(NO_LOGIN);
+    let has_login = has_jwts || given.user_header.is_some() || given.links_only || given.demo_users;
+    let no_login = (!has_login && !given.backend_only).then_some(NO_LOGIN);
     let no_key = given.admin_key.is_none().then_some("the API would need no key");
     let of_jwts = |setting: &Option<String>, risk| (has_jwts && setting.is_none()).then_some(risk);
     let has_open_broker = given.kafka_listen.is_some() && given.kafka_config.is_none();
@@ -170,7 +170,10 @@ fn server_risks(given: &ServerSettings) -> Vec<Risk> {
         ("DIBS_ADMIN_KEY", no_key),
         ("DIBS_ADMIN_KEY_FILE", no_key),
         ("DIBS_CONFIG", no_key),
-        ("DIBS_BACKEND_ONLY", (!given.backend_only).then_some("claims would need no API key")),
+        (
+            "DIBS_BACKEND_ONLY",
+            (has_login && !given.backend_only).then_some("customers could claim without your backend"),
+        ),
         ("DIBS_USER_HEADER", no_login),
         ("DIBS_JWT_KEY", no_login),
         ("DIBS_JWT_HMAC_SECRET", no_login),

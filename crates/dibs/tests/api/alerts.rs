@@ -202,7 +202,9 @@ fn every_kind_of_finding_has_one_alert_with_its_severity() {
         BTreeSet::from_iter(find_all(r#"kind!~"([\w|]+)""#, RULES).iter().flat_map(|list| list.split('|')));
     assert!(excluded.is_subset(&kinds) && find_all(r#"kind="(\w+)""#, RULES).is_subset(&excluded));
     // A shop may accept the warnings of a campaign and other rows, so their alert would never end.
-    for kind in kinds.into_iter().filter(|kind| !["check_warning", "table_rows"].contains(kind)) {
+    for kind in
+        kinds.into_iter().filter(|kind| !["check_warning", "table_rows", "unpaid_coupons"].contains(kind))
+    {
         let own = Vec::from_iter(rules.iter().filter(|rule| rule.contains(&format!("kind=\"{kind}\""))));
         assert_eq!(own.len(), usize::from(excluded.contains(kind)), "the rules of {kind}");
         let severity = find_all(&format!(r#"kind="{kind}",severity="(\w+)""#), metrics.text());

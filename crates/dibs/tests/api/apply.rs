@@ -140,13 +140,12 @@ fn a_publication_stays_and_a_new_stock_shows_the_restocks_that_it_replaces() {
 fn every_trial_the_checks_and_the_commands_show_the_same_plan() {
     let server = Server::start(&[]);
     let api = Api::new(&server.address);
-    let mut body =
-        json!({"id": "a", "stock": 9, "opens_at": "2099-01-01T00:00:00Z", "service_confirms": true});
+    let mut body = json!({"id": "a", "stock": 9, "opens_at": "2099-01-01T00:00:00Z", "limits": [{"per": ["user"], "max": 5}], "per_user_limit": 1});
     let plan = |path: &str, body: &Value| {
         api.post(&format!("/v1/campaigns{path}?dry_run=true"), body).expect_status(200)["plan"].take()
     };
     let expected = plan("", &body);
-    assert_eq!(expected["mistakes"][0]["kind"], "nothing_to_confirm");
+    assert_eq!(expected["mistakes"][0]["kind"], "limit_unreachable");
     assert_eq!(plan("/a/apply", &body), expected);
     body["draft"] = true.into();
     assert!(api.post("/v1/campaigns", &body).expect_status(201)["plan"].is_null());

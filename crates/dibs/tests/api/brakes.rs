@@ -10,7 +10,7 @@ use crate::support::{
     contract::Api,
     http::Response,
     ledger::wait_for_exact_ledger,
-    server::{Server, wait_until},
+    server::{ACCEPT_SHARED_STOCK, Server, wait_until},
 };
 
 const DAY: i64 = 86_400;
@@ -342,7 +342,7 @@ fn a_lean_campaign_lacks_only_what_grows_with_its_definition() {
 
 #[test]
 fn new_times_keep_the_rounds_and_periods_that_something_refers_to() {
-    let server = Server::start(&["--test-clock"]);
+    let server = Server::start(&[ACCEPT_SHARED_STOCK, "--test-clock"]);
     let api = Api::new(&server.address);
     let marks = [
         ("parts/close", json!({"per": {"round": 3}})),

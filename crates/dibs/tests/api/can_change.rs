@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::support::{
     contract::Api,
-    server::{ADMIN_KEY, Server},
+    server::{ACCEPT_SHARED_STOCK, ADMIN_KEY, Server},
 };
 
 const DAY: i64 = 86_400;
@@ -92,7 +92,7 @@ fn definition(api: &Api<'_>, id: &str, setting: Setting, kind: &str) -> Value {
 
 #[test]
 fn can_change_foretells_each_change_in_each_state() {
-    let server = Server::start(&["--test-clock"]);
+    let server = Server::start(&[ACCEPT_SHARED_STOCK, "--test-clock"]);
     let api = Api::new(&server.address);
     let states = [
         ("draft", 0, "draft"),

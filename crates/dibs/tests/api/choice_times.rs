@@ -2,7 +2,12 @@
 
 use serde_json::{Value, json};
 
-use crate::support::{contract::Api, http::Response, ledger::wait_for_exact_ledger, server::Server};
+use crate::support::{
+    contract::Api,
+    http::Response,
+    ledger::wait_for_exact_ledger,
+    server::{ACCEPT_SHARED_STOCK, Server},
+};
 
 fn may(day: u32) -> String {
     format!("2080-05-{day:02}T00:00:00.000Z")
@@ -153,7 +158,7 @@ fn times_that_cannot_be_right_are_rejected() {
 
 #[test]
 fn daily_rounds_skip_other_weekdays_and_the_hour_that_summer_time_removes() {
-    let server = Server::start(&[]);
+    let server = Server::start(&[ACCEPT_SHARED_STOCK]);
     let api = Api::new(&server.address);
     // 1 May 2080 is a Wednesday.
     let on = |weekdays| json!({"rounds": {"daily": ["09:00"], "zone": "Asia/Seoul", "from": "2080-05-01", "days": 7, "weekdays": weekdays}});

@@ -179,7 +179,7 @@ fn a_first_start_on_loopback_has_one_short_notice_until_it_gets_a_key() {
     let first = warnings(&[]);
     assert!(matches!(&first[..], [notice] if notice.split_whitespace().count() < 20), "{first:?}");
     let with_key = warnings(&["--admin-key", ADMIN_KEY]);
-    assert!(matches!(&with_key[..], [warning] if warning.ends_with("[no_login]")), "{with_key:?}");
+    assert!(with_key.is_empty(), "{with_key:?}");
 }
 
 #[test]
@@ -356,8 +356,8 @@ fn every_api_command_prints_json_and_text() {
     let changes = run(&["campaign", "changes", "d"])["changes"].clone();
     assert_eq!(changes.as_array().unwrap().last().unwrap()["api_key"], "admin");
     assert!(refused(&["campaign", "show", "none"]).contains("none"));
-    assert!(refused(&["claim", "d", "late"]).contains("Closed"));
-    assert!(refused(&["claim", "c", ""]).contains("empty"));
+    assert!(refused(&["claim", "d", "late", "--admin-key", ADMIN_KEY]).contains("Closed"));
+    assert!(refused(&["claim", "c", "", "--admin-key", ADMIN_KEY]).contains("empty"));
     assert_eq!(run(&["audit"])["differences"], 0);
     check_text_output(&url, code);
     let unreachable = run_dibs(&["campaign", "list", "--url", "http://127.0.0.1:1"]);
@@ -603,8 +603,7 @@ fn a_server_outlives_the_reader_of_its_addresses() {
 fn a_log_level_starts_no_empty_installation() {
     let folder = tempfile::tempdir().unwrap();
     let serve = |flag, value, code| {
-        let mut command =
-            dibs_command(&["serve", "--print-config", "--accept=no_login,no_admin_key", flag, value]);
+        let mut command = dibs_command(&["serve", "--print-config", "--admin-key", ADMIN_KEY, flag, value]);
         let output = command.current_dir(folder.path()).output().unwrap();
         expect_exit(&output, code);
         stderr(&output)

@@ -246,7 +246,9 @@ fn a_connection_of_nginx_with_its_defaults_ends_after_the_response() {
     let target = Target::new(&[]);
     for (user, head) in [("old", "HTTP/1.0\r\n"), ("new", "HTTP/1.1\r\nConnection: close\r\n")] {
         let mut connection = target.connect();
-        connection.send(format!("POST {CLAIM} {head}Content-Length: 14\r\n\r\n{{\"user\":\"{user}\"}}"));
+        connection.send(format!(
+            "POST {CLAIM} {head}Host: 127.0.0.1\r\nContent-Length: 14\r\n\r\n{{\"user\":\"{user}\"}}"
+        ));
         let response = connection.read_response().unwrap();
         assert_eq!(
             (&response.expect_status(201)["user"], response.header("connection")),

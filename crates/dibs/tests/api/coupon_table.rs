@@ -9,7 +9,7 @@ use crate::support::{
     commands::{erase, expect_exit, run_json, stderr, stdout},
     contract::Api,
     ledger::{CREATE, SETTINGS, shop},
-    server::{Server, dibs_command, run_dibs, wait_until},
+    server::{ACCEPT_SHARED_STOCK, Server, dibs_command, run_dibs, wait_until},
 };
 
 fn wait_for_rows(db: &Db, columns: &str, expected: &str) {
@@ -222,7 +222,7 @@ fn a_take_over_changes_no_row_of_the_table() {
     for code in [&early, &lost[0]] {
         run(&first, &format!("coupon redeem {code} --by till"));
     }
-    run(&first, r#"campaign create newer --stock 9 --data {"policy_id":17}"#);
+    run(&first, r#"campaign create newer --stock 9 --data {"policy_id":17} --accept key_shared,rows_exist"#);
     run(&first, "claim newer 4");
     wait_for_rows(db, "id, member_id, status", "1 1 USED, 2 2 USED, 3 3 ISSUED, 4 4 ISSUED");
     let same = "CREATE TRIGGER same BEFORE UPDATE ON member_coupon BEGIN SELECT RAISE(ABORT, 'changed'); END";
@@ -289,9 +289,14 @@ fn a_key_with_round_and_choice_gives_a_user_a_row_for_each_and_never_merges_two_
         .replace("data.policy_id", "choice.policy")
         .replace(r#""policy_id"]"#, r#""policy_id", "day"]"#);
     fs::write(&file, settings + "day = 'round'\nunits = 'quantity'").unwrap();
-    let server = Server::start_in(folder.path(), &["--coupon-table", &file]);
+
+    // With the table, Dibs would reject this campaign.
+    let mut server = Server::start_in(folder.path(), &[ACCEPT_SHARED_STOCK]);
     let options = r#"--rounds {"every_seconds":86400} --choices {"policy":[17,18]} --max-quantity 2 --per-user-limit 9"#;
     run(&server, &format!("campaign create c --stock 9 {options}"));
+    server.stop();
+
+    let server = Server::start_in(folder.path(), &["--coupon-table", &file]);
     for claim in ["--choice policy=17 --quantity 2", "--choice policy=18", "--choice policy=17"] {
         run(&server, &format!("claim c 1 {claim}"));
     }

@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::support::{
     contract::{Api, Coverage},
     http::{Connection, Response},
-    server::{ADMIN_KEY, Server, run_dibs, wait_until},
+    server::{ACCEPT_SHARED_STOCK, ADMIN_KEY, Server, run_dibs, wait_until},
 };
 
 /// Reads the status of campaigns in several states.
@@ -43,7 +43,7 @@ fn only_answers_that_no_cache_keeps_tell_the_time() {
 
 /// Sends the form of the page, as a browser without scripts does.
 fn press(server: &Server, path: &str, headers: &[(&str, &str)]) -> Response {
-    let form = [("content-type", "application/x-www-form-urlencoded"), ("origin", "http://dibs")];
+    let form = [("content-type", "application/x-www-form-urlencoded"), ("origin", "http://localhost")];
     Connection::open(&server.address).request("POST", path, &[&form, headers].concat(), b"")
 }
 
@@ -92,7 +92,7 @@ fn a_page_without_scripts_tells_why_a_limit_or_condition_refuses() {
 
 #[test]
 fn no_page_counts_down_to_a_round_without_stock() {
-    let server = Server::start(&["--admin-key", ADMIN_KEY, "--user-header", "x-user"]);
+    let server = Server::start(&[ACCEPT_SHARED_STOCK, "--admin-key", ADMIN_KEY, "--user-header", "x-user"]);
     let api = Api::new(&server.address);
     let rounds = json!({"every_seconds": 86_400, "count": 2});
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 1, "rounds": rounds})).expect_status(201);
@@ -185,4 +185,13 @@ fn the_shop_presents_its_page() {
     assert!(kept.header("cache-control").unwrap().contains("immutable") && kept.text().contains("#d9370f"));
     Connection::open(&server.address).request("POST", style, &[], b"").expect_problem(404, "no_such_route");
     assert_eq!(get("/dibs-logo").text(), "<svg/>");
+}
+
+#[test]
+fn a_page_without_a_button_fails_its_check() {
+    let server = Server::start(&[]);
+    crate::support::checks::create_campaign(&server);
+    crate::offers::put_page(&Api::new(&server.address), "summer", &json!({"benefit": "10% off"}))
+        .expect_status(200);
+    assert_eq!(crate::support::checks::check(&server, "page")["ok"], false);
 }

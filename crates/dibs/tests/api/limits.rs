@@ -8,7 +8,7 @@ use crate::support::{
     events::read_events,
     http::Response,
     ledger::wait_for_exact_ledger,
-    server::{Server, files_with, fixture, run_dibs, wait_until},
+    server::{ACCEPT_SHARED_STOCK, Server, files_with, fixture, run_dibs, wait_until},
     tokens::{hs256, signed, start_with_args, valid_claims},
 };
 
@@ -209,8 +209,9 @@ fn no_shape_of_a_fact_hides_a_forbidden_value() {
 
 #[test]
 fn a_repeated_name_in_a_claim_is_refused_at_every_depth() {
-    let server = start_with_args(&[]);
+    let server = Server::start(&[]);
     let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
     let twice = r#"{"a":"x","b":1,"\u0061":"y"}"#;
     for value in [twice.into(), format!(r#"{{"c":{twice}}}"#), format!(r#"{{"c":[[{twice}]]}}"#)] {
         for (field, query) in [("facts", ""), ("facts", "?utm=1"), ("choice", "")] {
@@ -344,7 +345,7 @@ fn a_receipt_proves_its_terms_and_a_standby_counts_them() {
 
 #[test]
 fn daily_rounds_keep_their_local_time_when_the_clocks_change() {
-    let server = Server::start(&[]);
+    let server = Server::start(&[ACCEPT_SHARED_STOCK]);
     let line = format!(
         "campaign create c --stock 5 --daily 9:00 --days 2 --from 2031-03-29 --zone Europe/Berlin --open-for 2h --json --url {}",
         server.url()
@@ -371,7 +372,7 @@ fn daily_rounds_keep_their_local_time_when_the_clocks_change() {
 
 #[test]
 fn the_last_daily_round_ends_when_another_would_begin() {
-    let server = Server::start(&[]);
+    let server = Server::start(&[ACCEPT_SHARED_STOCK]);
     let rounds = json!({"daily": ["10:00", "19:00"], "zone": "Asia/Seoul", "from": "2031-05-01", "days": 2});
     let created =
         Api::new(&server.address).post("/v1/campaigns", &json!({"id": "c", "stock": 5, "rounds": rounds}));
@@ -404,7 +405,7 @@ fn a_restock_keeps_its_store_through_retries_and_changes() {
 
 #[test]
 fn a_file_never_gives_other_rules_than_it_would_give_a_new_campaign() {
-    let server = Server::start(&[]);
+    let server = Server::start(&[ACCEPT_SHARED_STOCK]);
     let api = Api::new(&server.address);
     let mut definition = json!({"id": "c", "stock": 5, "opens_at": "2098-01-01T00:00:00Z"});
     api.post("/v1/campaigns", &definition).expect_status(201);

@@ -32,7 +32,7 @@ fn recorded(api: &Api<'_>, user: &str, verdict: &str) -> Value {
 
 /// Gets each answer of the routes for links.
 pub(crate) fn check_answers(coverage: &Coverage) {
-    let server = start(&["--public-url", "https://events.example.com/"]);
+    let server = start(&["--links-only", "--public-url", "https://events.example.com/"]);
     let api = Api::with_coverage(&server.address, coverage);
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
     api.post("/v1/campaigns", &json!({"id": "gold", "stock": 1, "require": {"grade": ["gold"]}}))
@@ -65,8 +65,7 @@ pub(crate) fn check_answers(coverage: &Coverage) {
 #[test]
 fn on_every_route_a_link_opens_only_the_coupons_of_its_person_in_its_event() {
     let secret = fixture("hs256.txt");
-    let logins =
-        [&["--links-only"][..], &["--user-header", "x-user"], &["--jwt-hmac-secret-file", &secret], &[]];
+    let logins = [&["--links-only"][..], &["--user-header", "x-user"], &["--jwt-hmac-secret-file", &secret]];
     for login in logins {
         let server = start(login);
         let api = Api::new(&server.address);
@@ -118,7 +117,8 @@ fn on_every_route_a_link_opens_only_the_coupons_of_its_person_in_its_event() {
 
 #[test]
 fn nobody_gets_a_link_without_the_shop() {
-    let (mut server, other) = (start(&["--links-only", "--public-listen", "127.0.0.1:0"]), start(&[]));
+    let (mut server, other) =
+        (start(&["--links-only", "--public-listen", "127.0.0.1:0"]), start(&["--links-only"]));
     let public = server.public_address();
     let (api, public, other) = (Api::new(&server.address), Api::new(&public), Api::new(&other.address));
     for api in [&api, &other] {
@@ -320,7 +320,11 @@ fn support_sees_an_expired_login_and_when_the_chosen_store_sold_out() {
 fn the_checks_follow_the_shared_link_and_warn_of_a_confirmation_without_payment() {
     let server = start(&["--jwt-hmac-secret-file", &fixture("hs256.txt")]);
     let api = Api::new(&server.address);
-    api.post("/v1/campaigns", &json!({"id": "summer", "stock": 5, "hold_seconds": 60})).expect_status(201);
+    api.post(
+        "/v1/campaigns",
+        &json!({"id": "summer", "stock": 5, "hold_seconds": 60, "service_confirms": false}),
+    )
+    .expect_status(201);
     api.post("/v1/campaigns", &json!({"id": "other", "stock": 5})).expect_status(201);
     assert_eq!(verdict(&check(&server, "confirmation")), (true, true));
     let set = |page: Value| put_page(&api, "summer", &page).expect_status(200);
@@ -342,8 +346,10 @@ fn a_page_that_was_saved_follows_a_new_public_url() {
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
     put_page(&api, "c", &api.get_as_admin("/v1/campaigns/c/page").json()).expect_status(200);
     server.kill();
-    let server =
-        Server::start_in(server.folder(), &["--test-clock", "--public-url", "https://new.example.com"]);
+    let server = Server::start_in(
+        server.folder(),
+        &["--admin-key", ADMIN_KEY, "--test-clock", "--public-url", "https://new.example.com"],
+    );
     assert_eq!(
         Api::new(&server.address).get("/v1/campaigns/c/page").json()["url"],
         "https://new.example.com/e/c"

@@ -72,7 +72,8 @@ fn known_keys_outlast_their_provider_and_a_restart() {
     claim(&Api::new(&server.address), &known).expect_status(201);
     server.stop();
 
-    let mut again = Server::start_in(server.folder(), &["--jwt-key", &provider.url]);
+    let mut again =
+        Server::start_in(server.folder(), &["--admin-key", ADMIN_KEY, "--jwt-key", &provider.url]);
     again.wait_for_log("responds with status 500. The former keys stay in use");
     let api = Api::new(&again.address);
     claim(&api, &unknown).expect_problem(503, "not_ready");
@@ -81,7 +82,10 @@ fn known_keys_outlast_their_provider_and_a_restart() {
     assert_metric(&api, "dibs_jwt_refusals_total{reason=\"keys_unavailable\"} 1");
     again.stop();
 
-    let other = Server::start_in(server.folder(), &["--jwt-key", &format!("{}/other", provider.url)]);
+    let other = Server::start_in(
+        server.folder(),
+        &["--admin-key", ADMIN_KEY, "--jwt-key", &format!("{}/other", provider.url)],
+    );
     let api = Api::new(&other.address);
     claim(&api, &known).expect_problem(503, "not_ready");
     let unready = api.get("/readyz").expect_problem(503, "not_ready");

@@ -2,7 +2,10 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::support::{contract::Api, server::Server};
+use crate::support::{
+    contract::Api,
+    server::{ACCEPT_SHARED_STOCK, Server},
+};
 
 const EXPIRIES: [&str; 4] = ["valid_days", "valid_until", "choice_times", "valid_for_round"];
 
@@ -33,7 +36,7 @@ fn attempts(own: &[&str]) -> Vec<Value> {
 
 #[test]
 fn a_rejected_expiry_names_the_settings_that_extend_the_coupons() {
-    let server = Server::start(&["--test-clock"]);
+    let server = Server::start(&[ACCEPT_SHARED_STOCK, "--test-clock"]);
     let api = Api::new(&server.address);
     api.post("/v1/clock/advance", &json!({"to": "2098-01-01T00:00:00Z"})).expect_status(200);
 

@@ -47,7 +47,9 @@ fn nothing_goes_on_without_the_ledger_and_the_table_until_others_are_named() {
         assert!(expect_exit(&erase, 2).contains("set --ledger"));
     }
     assert!(dibs_backup::is_copy(copy.as_ref()));
-    for flags in [&["--ledger", &format!("{data}/ledger.db"), "--coupon-table", "off"][..], &[]] {
+    for flags in
+        [&["--ledger", &format!("{data}/ledger.db"), "--coupon-table", "off", "--drop-protections"][..], &[]]
+    {
         Server::start_in(data.as_ref(), flags).stop();
     }
 }

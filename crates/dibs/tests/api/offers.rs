@@ -33,10 +33,6 @@ pub(crate) fn check_pages(api: &Api<'_>) {
     assert_eq!(api.get_as_admin("/v1/campaigns/offer/page").expect_status(200), page);
     send(api, "POST", "/v1/pictures", b"<svg onload='alert(1)'/>").expect_problem(422, "invalid_request");
     send(api, "POST", "/v1/pictures", &[PNG, &[0; 960 * 1024]].concat()).expect_problem(413, "too_large");
-    // This server cannot know who presses.
-    let checks = api.get_as_admin("/v1/campaigns/offer/checks").expect_status(200);
-    let button = checks["checks"].as_array().unwrap().iter().find(|check| check["name"] == "page").unwrap();
-    assert_eq!((&button["ok"], &checks["ready"]), (&json!(false), &json!(false)));
     let symbols = |text: &str| api.post("/v1/symbols", &json!({ "text": text }));
     assert!(symbols("A-1").expect_status(200)["barcode"].is_object());
     assert!(symbols("쿠폰").expect_status(200)["barcode"].is_null());

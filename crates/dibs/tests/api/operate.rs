@@ -37,7 +37,7 @@ fn sighup_reloads_the_configuration() {
     assert!(server.log().contains("500/s"), "{}", server.log());
     assert_eq!((pause(&server, "c", ADMIN_KEY), pause(&server, "c", other)), (200, 401));
     // `--in-flight` overrides the file, so the log must not list in_flight as changed.
-    write(&format!("admin_key = \"{other}\"\nissue_rate = \"unlimited\"\nconnections = 77\nin_flight = 9\n"));
+    write(&format!("admin_key = \"{other}\"\nissue_rate = \"900/s\"\nconnections = 77\nin_flight = 9\n"));
     server.send_sighup();
     server.wait_for_log("take effect after a restart: connections");
     assert!(server.log().contains("was reloaded: admin_key, issue_rate\n"), "{}", server.log());

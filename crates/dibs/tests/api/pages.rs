@@ -27,15 +27,11 @@ pub(crate) fn check_that_foreign_pages_change_nothing(coverage: &Coverage) {
     }
     assert_eq!(api.get("/v1/campaigns/c").expect_status(200)["won"], 0);
     // The server's own page may, and so may programs.
-    let own_page = [("origin", "http://dibs"), ("sec-fetch-site", "same-origin")];
+    let own_page = [("origin", "http://shop.example"), ("sec-fetch-site", "same-origin")];
     let body = br#"{"user":"u"}"#;
     api.call("POST", "/v1/campaigns/c/claims", &own_page, body).expect_status(201);
-    // An attacker can let the name "dibs" point to this machine. It matters only while everybody is an admin.
-    let rebound = [("origin", "http://dibs")];
-    api.call("POST", "/v1/campaigns/c/claims", &rebound, body).expect_problem(403, "foreign_origin");
-    let server = Server::start(&["--admin-key", ADMIN_KEY]);
-    let api = Api::with_coverage(&server.address, coverage);
-    api.call("POST", "/v1/campaigns/c/claims", &rebound, body).expect_problem(404, "unknown_campaign");
+    let same_host = [("origin", "http://localhost")];
+    api.call("POST", "/v1/campaigns/c/claims", &same_host, body).expect_status(200);
 }
 
 #[test]
@@ -43,6 +39,7 @@ fn an_allowed_page_can_claim() {
     let server = Server::start(&[
         "--admin-key",
         ADMIN_KEY,
+        "--user-header=x-user",
         "--allow-origin",
         "http://localhost:3000,https://Shop.example.com/",
     ]);
@@ -65,8 +62,8 @@ fn an_allowed_page_can_claim() {
     assert!(permission.header("access-control-allow-methods").unwrap().contains("POST"));
     assert_eq!(ask("https://other.example.com").header("access-control-allow-origin"), None);
 
-    let from_shop = [("origin", SHOP), ("sec-fetch-site", "cross-site")];
-    let won = api.call("POST", claims, &from_shop, br#"{"user":"u"}"#);
+    let from_shop = [("origin", SHOP), ("sec-fetch-site", "cross-site"), ("x-user", "u")];
+    let won = api.call("POST", claims, &from_shop, b"");
     assert_eq!((won.status, won.header("access-control-allow-origin")), (201, Some(SHOP)));
     assert_eq!(won.header("access-control-expose-headers"), Some("Retry-After, ETag, Dibs-Time"));
     let shown = api.call("GET", "/v1/campaigns/c", &from_shop, b"");

@@ -133,7 +133,7 @@ fn the_command_names_the_line_of_the_file_and_its_flag_allows_reuse() {
     create(&Api::new(&server.address), "old", &json!({}));
     let (file, url) = (folder.path().join("codes.csv"), server.url());
     std::fs::write(&file, "no,code\n1,N-1\n\n2,N-2\n3,old-2\n").unwrap();
-    let command = ["campaign", "import-codes", "new", file.to_str().unwrap(), "--url", &url];
+    let command = ["campaign", "import-codes", "new", file.to_str().unwrap(), "--column=code", "--url", &url];
     let refused = run_dibs(&command);
     let said = String::from_utf8_lossy(&refused.stderr);
     assert!(refused.status.code() == Some(1) && said.contains("old-2 in line 5"), "{said}");

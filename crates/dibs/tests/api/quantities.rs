@@ -6,7 +6,11 @@ mod setting;
 
 use serde_json::{Value, json};
 
-use crate::support::{contract::Api, http::Response, server::Server};
+use crate::support::{
+    contract::Api,
+    http::Response,
+    server::{ACCEPT_SHARED_STOCK, Server},
+};
 
 /// The campaign `e`, on a server whose clock is in March 2060.
 struct Event {
@@ -24,7 +28,7 @@ fn time(day: u64, hour: u64) -> String {
 
 impl Event {
     fn create(mut definition: Value) -> Event {
-        let event = Event { server: Server::start(&["--test-clock"]) };
+        let event = Event { server: Server::start(&[ACCEPT_SHARED_STOCK, "--test-clock"]) };
         event.advance_to(1, 9);
         definition["id"] = "e".into();
         event.api().post("/v1/campaigns", &definition).expect_status(201);

@@ -4,14 +4,14 @@ use serde_json::{Value, json};
 
 use crate::support::{
     contract::Api,
-    server::{Server, run_dibs},
+    server::{ACCEPT_SHARED_STOCK, Server, run_dibs},
 };
 
 const DAY: i64 = 86_400;
 
 /// Runs a story on the campaign `e`, and audits the result.
 fn with_campaign(definition: impl Fn(&Api<'_>) -> Value, story: impl Fn(&Api<'_>, &Server)) {
-    let mut server = Server::start(&["--test-clock"]);
+    let mut server = Server::start(&[ACCEPT_SHARED_STOCK, "--test-clock"]);
     let api = Api::new(&server.address);
     let mut definition = definition(&api);
     definition["id"] = "e".into();

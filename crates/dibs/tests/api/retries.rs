@@ -52,13 +52,13 @@ fn cancel_gives_up_the_waitlist_place_before_the_coupon() {
     let claims = "/v1/campaigns/c/claims";
     api.post_with_key(claims, "a", &json!({"user": "kim"})).expect_status(201);
     api.post_with_key(claims, "b", &json!({"user": "kim"})).expect_status(202);
-    let shown = api.get(&format!("{claims}/kim")).expect_status(200);
+    let shown = api.get_as_admin(&format!("{claims}/kim")).expect_status(200);
     assert_eq!((&shown["state"], &shown["waitlist_position"]), (&json!("won"), &json!(1)));
     for _ in 0..2 {
         let cancelled = api.post(&format!("{claims}/kim/cancel"), &Value::Null).expect_status(200);
         assert_eq!(cancelled, json!({"verdict": "cancelled", "campaign": "c", "user": "kim"}));
     }
-    let shown = api.get(&format!("{claims}/kim")).expect_status(200);
+    let shown = api.get_as_admin(&format!("{claims}/kim")).expect_status(200);
     assert_eq!((&shown["state"], shown.get("waitlist_position")), (&json!("won"), None));
 }
 
@@ -175,12 +175,12 @@ fn a_restock_with_the_key_of_another_one_is_refused() {
 
 #[test]
 fn service_confirms_requires_an_api_key_to_confirm() {
-    let server = Server::start(&["--admin-key", ADMIN_KEY]);
+    let server = Server::start(&["--admin-key", ADMIN_KEY, "--user-header=x-user"]);
     let api = Api::new(&server.address);
     create_campaign(&api, "c", &json!({"hold_seconds": 600, "service_confirms": true}));
     api.claim("c", "kim").expect_status(201);
     let confirm = "/v1/campaigns/c/claims/kim/confirm";
-    api.call("POST", confirm, &[], b"").expect_problem(401, "admin_key_required");
+    api.call("POST", confirm, &[("x-user", "kim")], b"").expect_problem(401, "admin_key_required");
     api.post(confirm, &Value::Null).expect_status(200);
 }
 

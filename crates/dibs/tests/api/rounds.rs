@@ -2,11 +2,14 @@
 
 use serde_json::{Value, json};
 
-use crate::support::{contract::Api, server::Server};
+use crate::support::{
+    contract::Api,
+    server::{ACCEPT_SHARED_STOCK, Server},
+};
 
 #[test]
 fn a_campaign_tells_the_number_and_the_end_of_its_rounds() {
-    let server = Server::start(&[]);
+    let server = Server::start(&[ACCEPT_SHARED_STOCK]);
     let api = Api::new(&server.address);
     let time = |hour: &str| json!(format!("2099-01-01T{hour}:00.000Z"));
     let daily = json!({ "daily": ["07:00", "09:00"], "zone": "Asia/Saigon", "from": "2099-01-01", "days": 1, "open_seconds": 60 });

@@ -107,7 +107,7 @@ fn the_coupon_of_a_failed_saga_goes_to_the_next_user_unless_it_was_replaced() {
     assert!(saga(&["compensate", "--state", "running"]).contains("applies to 1 sagas"));
     assert_eq!(saga(&["compensate", "--state", "running", "--execute"]), "compensate: 1 of 1 sagas\n");
     wait_until("the saga is compensated", || saga(&["list"]).contains("compensated").then_some(()));
-    let next = api.get("/v1/campaigns/summer/claims/second").expect_status(200);
+    let next = api.get_as_admin("/v1/campaigns/summer/claims/second").expect_status(200);
     assert_eq!(next["state"], "won", "{next}");
     let history = saga(&["show", &id]);
     assert!(history.contains("aborted") && history.contains("coupon"), "{history}");

@@ -224,7 +224,7 @@ fn a_secret_comes_from_its_variable_or_from_a_file() {
 fn a_variable_can_replace_each_file_of_a_server() {
     let pem = |name| fs::read_to_string(fixture(name)).unwrap();
     let files = [
-        ("--config", "events = 'https://127.0.0.1:1'".to_owned()),
+        ("--config", "events = 'https://127.0.0.1:1'\nledger = 'postgres://dibs@127.0.0.1:1/dibs'".to_owned()),
         ("--secret-file", "ab".repeat(32)),
         ("--ledger-password-file", MARKER.into()),
         ("--webhook-secret-file", format!("whsec_{}", "abcd".repeat(8))),
@@ -256,7 +256,8 @@ fn a_variable_can_replace_each_file_of_a_server() {
 fn no_variable_of_a_server_prints_a_secret_in_place_of_its_file() {
     let is_read = |name: &str| {
         let output = dibs_command(&["serve", "--print-config"]).env(name, MARKER).output().unwrap();
-        !output.status.success()
+        let stderr = crate::support::commands::stderr(&output);
+        !stderr.contains("is not a setting") && (!output.status.success() || name.contains("WEBHOOK"))
     };
     let names = crate::support::commands::documented_variables(&["server"]);
     let names = names.iter().map(String::as_str);
@@ -358,7 +359,8 @@ fn a_shared_folder_or_file_causes_a_warning() {
     Server::start_in(&data, &[]).stop();
     let share = |path: &Path| fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
     let warnings = || {
-        let mut server = Server::start_in(&data, &["--config", config.to_str().unwrap()]);
+        let mut server =
+            Server::start_in(&data, &["--config", config.to_str().unwrap(), "--drop-protections"]);
         server.stop();
         let stderr = server.log();
         stderr.lines().filter(|line| line.contains("chmod")).map(str::to_owned).collect::<Vec<_>>()
@@ -378,7 +380,7 @@ fn a_shared_folder_or_file_causes_a_warning() {
         let command = format!("chown 0 {0} && chmod 600 {0}", config.display());
         assert!(warnings().iter().any(|line| line.contains(&command)));
     }
-    fs::write(&config, "ledger_password = \"p\"").unwrap();
+    fs::write(&config, "kafka_listen = '127.0.0.1:0'\nkafka_set = ['ssl.key.password=p']").unwrap();
     assert!(warnings().iter().any(|line| line.contains("dibs.toml")));
     share(&data);
     fs::write(&config, "in_flight = 7").unwrap();

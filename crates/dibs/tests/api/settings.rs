@@ -167,7 +167,7 @@ fn mistakes_in_a_plan_get_a_warning_or_a_refusal_with_the_next_step() {
             0,
             "before the campaign closes",
         ),
-        ("create unpaid --stock 1 --service-confirms", 0, "no effect without hold_seconds"),
+        ("create unpaid --stock 1 --service-confirms", 1, "no effect without hold_seconds"),
     ] {
         let said = type_command(&server, line, code);
         assert!(said.contains(text), "{line}: {said}");

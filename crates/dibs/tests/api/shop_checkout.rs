@@ -208,8 +208,26 @@ impl Shop {
             == 1
     }
 
+    /// Creates a campaign, whatever rows and policies it shares with others.
     fn create(&self, campaign: &Value) {
-        self.api().post("/v1/campaigns", campaign).expect_status(201);
+        let mut campaign = campaign.clone();
+        campaign["accept"] = json!(["rows_exist", "key_shared", "stock_in_first_round", "not_enforced"]);
+        self.api().post("/v1/campaigns", &campaign).expect_status(201);
+    }
+
+    /// Creates campaigns that the table would reject, while the server runs without it.
+    fn create_before_mapping(&mut self, campaigns: &[Value]) {
+        self.give_table_up();
+        for campaign in campaigns {
+            self.create(campaign);
+        }
+        self.server.stop();
+        self.server = Shop::start(&self.folder);
+    }
+
+    fn give_table_up(&mut self) {
+        self.server.stop();
+        self.server = Shop::start_with(&self.folder, &["--coupon-table", "off", "--drop-protections"]);
     }
 
     fn get(&self, path: &str) -> Value {
@@ -287,7 +305,7 @@ fn only_an_unused_coupon_gives_its_unit_back_in_every_table_and_in_every_way() {
             let (what, mut campaign) =
                 (format!("{way} with {}", shape.settings), json!({ "id": way, "stock": 2 }));
             if way == "expiry" {
-                (campaign["valid_days"], campaign["unused_coupons"]) = (1.into(), "return".into());
+                (campaign["valid_days"], campaign["unused_coupons"]) = (1.into(), "forfeit".into());
             }
             api.post("/v1/campaigns", &campaign).expect_status(201);
             let [used, unused] = ["buyer", "idle"].map(|user| shop.win(way, user));
@@ -363,7 +381,15 @@ const UPHEAVALS: [fn(&mut Shop, &Shape); 8] = [
         // As on a new node of a cluster. The log remembers the table.
         fs::remove_file(shop.folder.path().join("coupon-table.used")).unwrap();
         let data = shop.folder.path().to_str().unwrap();
-        let start = run_dibs(&["serve", "--listen", "127.0.0.1:0", "--test-clock", "--data", data]);
+        let start = run_dibs(&[
+            "serve",
+            "--listen",
+            "127.0.0.1:0",
+            "--test-clock",
+            "--data",
+            data,
+            "--drop-protections",
+        ]);
         assert!(String::from_utf8_lossy(&start.stderr).contains("set --coupon-table"), "{start:?}");
         shop.server = Shop::start(&shop.folder);
     },
@@ -421,8 +447,7 @@ fn a_coupon_whose_row_has_left_does_not_cancel_the_next_row_with_its_key() {
 #[test]
 fn a_table_that_is_given_up_is_not_asked_and_a_new_one_gets_the_earlier_coupons() {
     let mut shop = Shop::open(SHAPES[0].settings);
-    shop.server.stop();
-    shop.server = Shop::start_with(&shop.folder, &["--coupon-table", "off"]);
+    shop.give_table_up();
     shop.api().post("/v1/campaigns", &json!({ "id": "c", "stock": 2 })).expect_status(201);
     let _codes = ["kim", "lee"].map(|user| shop.win("c", user));
     as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_status(200);

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::support::{
     contract::Api,
     links::{call, start},
-    server::wait_until,
+    server::{ACCEPT_SHARED_STOCK, wait_until},
 };
 
 fn send(api: &Api<'_>, action: &str, body: Value, status: u16) -> Value {
@@ -57,7 +57,7 @@ fn a_grant_and_a_link_go_to_one_person_in_either_order() {
 
 #[test]
 fn each_new_grant_without_a_link_is_found_in_another_spelling() {
-    let server = start(&[]);
+    let server = start(&["--user-header=x-user"]);
     let api = Api::new(&server.address);
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
     send(&api, "links", json!({"link_users": ["010-2000-0009"], "id_kind": "phone"}), 200);
@@ -71,7 +71,7 @@ fn each_new_grant_without_a_link_is_found_in_another_spelling() {
 
 #[test]
 fn a_campaign_sells_out_when_its_last_free_unit_goes() {
-    let server = start(&[]);
+    let server = start(&["--user-header=x-user"]);
     let api = Api::new(&server.address);
     let limits = json!([{"per": ["store"], "max": 1}]);
     let definition =
@@ -107,7 +107,7 @@ fn a_campaign_sells_out_when_its_last_free_unit_goes() {
 
 #[test]
 fn rounds_with_a_midnight_zone_give_nothing_at_the_weekend() {
-    let server = start(&[]);
+    let server = start(&[ACCEPT_SHARED_STOCK]);
     let api = Api::new(&server.address);
     let today = jiff::Timestamp::now().to_zoned(jiff::tz::TimeZone::UTC).date();
     let friday = today.nth_weekday(2, jiff::civil::Weekday::Friday).unwrap();
@@ -133,7 +133,7 @@ fn the_history_has_every_file_and_one_line_for_the_pages_of_a_list() {
 }
 
 fn check_downloads([first_page, second_page]: [&str; 2]) {
-    let server = start(&[]);
+    let server = start(&["--user-header=x-user"]);
     let api = Api::new(&server.address);
     crate::support::links::sheet(&api, "/v1/campaigns/c/codes", b"AB-1001\nAB-1002\nAB-1003\nAB-1004\n")
         .expect_status(200);

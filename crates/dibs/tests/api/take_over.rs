@@ -478,7 +478,11 @@ fn a_log_that_has_gone_on_without_the_records_deletes_them_only_on_request() {
         let (mounted, away) = (pair.folder.path().join("db"), pair.folder.path().join("away"));
         fs::rename(&mounted, &away).unwrap();
         if is_drill {
-            Server::start_in(&pair.copy, &["--ledger", text(&pair.copy.join("ledger.db"))]).stop();
+            Server::start_in(
+                &pair.copy,
+                &["--ledger", text(&pair.copy.join("ledger.db")), "--drop-protections"],
+            )
+            .stop();
         } else {
             pair.take_over(&["--missing-wins", "0"]).stop();
         }

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::support::{
     contract::Api,
-    server::{ADMIN_KEY, Server, dibs_command, wait_until},
+    server::{ACCEPT_SHARED_STOCK, ADMIN_KEY, Server, dibs_command, wait_until},
 };
 
 /// Runs `dibs` on a terminal of script(1), and types the answer. Returns whether it has succeeded, and the
@@ -291,7 +291,7 @@ fn lists_show_what_can_be_won_and_the_next_opening() {
 
 #[test]
 fn a_new_daily_time_that_has_passed_asks_first() {
-    let server = Server::start(&["--test-clock"]);
+    let server = Server::start(&[ACCEPT_SHARED_STOCK, "--test-clock"]);
     let api = Api::new(&server.address);
     api.post("/v1/clock/advance", &json!({"to": "2060-03-01T10:30:00Z"})).expect_status(200);
     let rounds =

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::support::{
     commands::{back_up, erase, expect_exit, produce, refused_start, run_json},
     contract::{Api, Coverage},
-    server::{ADMIN_KEY, Server, fixture, run_dibs},
+    server::{ACCEPT_SHARED_STOCK, ADMIN_KEY, Server, fixture, run_dibs},
     tokens::{claim, hs256, token, valid_claims},
 };
 
@@ -106,7 +106,8 @@ fn timed_campaigns(api: &Api<'_>) -> Vec<Value> {
 
 /// Lets four days pass in steps of this size. Returns the events and the coupons of the ledger.
 fn pass_four_days(step: i64) -> (Vec<String>, Vec<String>) {
-    let server = Server::start(&["--test-clock", "--events", "off", "--partitions", "2"]);
+    let server =
+        Server::start(&[ACCEPT_SHARED_STOCK, "--test-clock", "--events", "off", "--partitions", "2"]);
     let api = Api::new(&server.address);
     for (number, mut campaign) in timed_campaigns(&api).into_iter().enumerate() {
         let id = format!("c{number}");

@@ -61,7 +61,7 @@ impl Shop {
 
 fn win(server: &Server, user: &str) {
     let api = Api::new(&server.address);
-    api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 1, "accept": ["rows_exist"]})).expect_status(201);
     api.claim("c", user).expect_status(201);
     server.wait_for_ledger();
 }
@@ -90,14 +90,13 @@ fn a_test_server_waits_for_its_table_and_takes_the_ledger_of_a_stopped_or_killed
 #[test]
 fn a_test_server_rejects_the_rows_that_production_rejects_once_its_table_exists() {
     let shop = Shop::open();
-    let server =
-        shop.start(&[TEST, &["--strict=1", "--backend-only", "--accept=checkout_undeclared"]].concat());
+    let server = shop.start(TEST);
     let create = |id: &str| Api::new(&server.address).post("/v1/campaigns", &json!({"id": id, "stock": 1}));
     create("before-the-table").expect_status(201);
 
     shop.db.execute_batch("CREATE TABLE wallet (member TEXT, sale TEXT CHECK (sale <> 'wrong'))").unwrap();
     win(&server, "kim");
-    assert_eq!(create("wrong").expect_status(422)["hazards"], json!(["rows_rejected"]));
+    assert_eq!(create("wrong").expect_status(422)["mistake"]["kind"], "rows_rejected");
 }
 
 #[test]

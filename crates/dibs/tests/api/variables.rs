@@ -99,7 +99,6 @@ fn a_variable_without_effect_causes_a_warning_without_its_value() {
     let warnings = |line: &str, names: &str| {
         let mut command = dibs_command(&Vec::from_iter(line.split(' ')));
         command.envs(names.split(' ').map(|name| (format!("DIBS_{name}"), ADMIN_KEY)));
-        command.env("DIBS_ACCEPT", "no_login,no_admin_key,database_missing");
         let output = command.output().unwrap();
         assert!(!expect_exit(&output, 0).contains(ADMIN_KEY));
         stderr(&output)
@@ -110,8 +109,17 @@ fn a_variable_without_effect_causes_a_warning_without_its_value() {
     for name in ["BANANA", "PORT", "LOG_FILE"] {
         assert!(serve(name).contains(&format!("DIBS_{name} is not a setting")));
     }
-    assert_eq!(serve("SERVICE_HOST SERVICE_PORT_HTTP PORT PORT_80_TCP_ADDR LOG_SERVICE_HOST LOG_PORT"), "");
-    assert_eq!(warnings("serve --print-config --ledger-password-file env:DIBS_OWN", "OWN"), "");
+    assert_eq!(
+        serve("ADMIN_KEY SERVICE_HOST SERVICE_PORT_HTTP PORT PORT_80_TCP_ADDR LOG_SERVICE_HOST LOG_PORT"),
+        ""
+    );
+    assert_eq!(
+        warnings(
+            "serve --print-config --ledger postgres://dibs@127.0.0.1:1/dibs --ledger-password-file env:DIBS_OWN",
+            "ADMIN_KEY OWN"
+        ),
+        ""
+    );
     assert!(warnings("completions bash", "LOG_FROMAT").contains("Did you mean DIBS_LOG_FORMAT?"));
     assert_eq!(warnings("completions bash", "TILL_KEY"), "");
 }

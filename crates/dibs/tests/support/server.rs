@@ -13,6 +13,9 @@ use super::http::{Connection, TIMEOUT};
 
 pub(crate) const ADMIN_KEY: &str = "0123456789abcdef";
 
+/// For a test whose rounds need no limit of their own.
+pub(crate) const ACCEPT_SHARED_STOCK: &str = "--accept=stock_in_first_round";
+
 /// Creates a `dibs` command with an empty environment, so that no `DIBS_…` variable changes the test.
 pub(crate) fn dibs_command(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_dibs"));

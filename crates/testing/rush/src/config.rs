@@ -235,8 +235,9 @@ impl TryFrom<RushArgs> for RushConfig {
             None => vec![target.clone()],
         };
         let identity = Identity::new(&args.identity).map_err(ConfigError::Identity)?;
-        let identity = identity
-            .or_else(|| args.identity.backend_only.then(|| Identity::Backend(target.authorization())));
+        // A public port ignores API keys.
+        let is_backend = args.identity.backend_only || args.admin_key.is_some() && args.public_url.is_none();
+        let identity = identity.or_else(|| is_backend.then(|| Identity::Backend(target.authorization())));
         let campaign = CampaignId::new(&args.campaign).map_err(ConfigError::Campaign)?;
 
         let people = checked_count("users", args.users, MAX_USERS)?;

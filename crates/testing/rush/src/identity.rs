@@ -23,7 +23,8 @@ const TOKEN_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 /// Arguments that say how users identify themselves. They correspond to those of `dibs serve`.
 #[derive(Clone, Debug, Default, Args)]
 pub struct IdentityArgs {
-    /// Send the API key with each claim, as your backend does. For servers with --backend-only
+    /// Send the API key with each claim, as your backend does [default: with --admin-key, unless another
+    /// option identifies the users]
     #[arg(
         long,
         requires = "admin_key",

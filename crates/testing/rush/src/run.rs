@@ -236,7 +236,7 @@ fn load_report(rush: &Rush, monitor: &Monitor<'_>, tally: &Tally) -> Report {
     }
     if tally.statuses.contains_key(&401) {
         report.notes.push(
-            "the server does not know the users (status 401): identify them as your shop does, with --backend-only, --user-header, \
+            "the server does not know the users (status 401): identify them as your shop does, with --admin-key, --user-header, \
              --jwt-hmac-secret-file or --jwt-signing-key"
                 .to_owned(),
         );

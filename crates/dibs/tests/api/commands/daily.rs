@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::support::{
     contract::Api,
-    server::{Server, dibs_command},
+    server::{ACCEPT_SHARED_STOCK, Server, dibs_command},
 };
 
 /// A server with campaigns in Seoul, and a command line in UTC.
@@ -19,7 +19,7 @@ struct Shop {
 impl Shop {
     fn start() -> Shop {
         let first_day = Timestamp::now().to_zoned(TimeZone::UTC).date() + 2.days();
-        Shop { server: Server::start(&["--test-clock"]), first_day }
+        Shop { server: Server::start(&[ACCEPT_SHARED_STOCK, "--test-clock"]), first_day }
     }
 
     fn output(&self, line: &str) -> Output {

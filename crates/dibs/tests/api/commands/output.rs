@@ -69,7 +69,7 @@ fn status_reports_the_checks_of_a_scheduled_campaign() {
     let url = server.url();
     let later = format!("--stock 1 --opens-at 2099-01-01T00:00:00Z --url {url}");
     shell.run(&format!(r#"campaign create rehearsal --data {{"policy_id":17}} --stock 1 --url {url}"#));
-    shell.run(&format!(r#"campaign create sale --data {{"policy_id":17}} {later}"#));
+    shell.run(&format!(r#"campaign create sale --data {{"policy_id":17}} --accept key_shared {later}"#));
     let text = shell.retry(&format!("status --url {url}"));
     assert!(
         text.contains("`coupon_table` of sale warns") && text.contains("campaign is rehearsal"),
@@ -106,16 +106,18 @@ fn a_rush_fills_the_coupon_table_and_logs_no_lookups() {
     let rows = db.query_row("SELECT count(*) FROM member_coupon WHERE policy_id = 17", [], |row| row.get(0));
     assert_eq!(rows, Ok(3));
 
-    shell.run(&format!("campaign create no-data --stock 1 --url {url}"));
-    shell.run(&format!("claim no-data 1 --url {url}"));
+    db.execute_batch("INSERT INTO policy VALUES (18)").unwrap();
+    shell.run(&format!(r#"campaign create no-row --stock 1 --data {{"policy_id":18}} --url {url}"#));
+    db.execute_batch("DELETE FROM policy WHERE id = 18").unwrap();
+    shell.run(&format!("claim no-row 1 --url {url}"));
     wait_until("the status shows the rejected row", || {
         stdout(&run_dibs(&["status", "--url", &url]))
-            .contains("rejects: 1. The first is in no-data")
+            .contains("rejects: 1. The first is in no-row")
             .then_some(())
     });
     let status: Value =
         serde_json::from_slice(&run_dibs(&["status", "--json", "--url", &url]).stdout).unwrap();
-    assert_eq!(status["campaigns"][0]["id"], "no-data", "it is sold out, but its coupon is not written");
+    assert_eq!(status["campaigns"][0]["id"], "no-row", "it is sold out, but its coupon is not written");
     server.stop();
     assert!(!server.log().contains("no_claim"), "{}", server.log());
 }
@@ -168,28 +170,6 @@ fn a_rush_claims_as_the_backend_and_winners_have_their_choices() {
     shell.run(&format!(r#"campaign create c --stock 3 --choices {{"store":["mapo"]}} {at}"#));
     shell.run(&format!("rush --campaign c --users 10 --backend-only {at}"));
     assert_eq!(shell.run(&format!("campaign winners c {at}")).matches("store=mapo quantity=1").count(), 3);
-}
-
-#[test]
-fn create_warns_if_winners_can_confirm_without_paying() {
-    for (flags, expected) in [
-        (&["--user-header=x-user"][..], [true, true, false]),
-        (&["--user-header=x-user", "--admin-key", ADMIN_KEY], [true, false, false]),
-        (&["--backend-only", "--admin-key", ADMIN_KEY], [false; 3]),
-    ] {
-        let server = Server::start(flags);
-        let warns = |arguments: &str| {
-            let line = format!(
-                "campaign create {arguments} --stock 1 --url {} --admin-key {ADMIN_KEY}",
-                server.url()
-            );
-            let output = run_dibs(&Vec::from_iter(line.split(' ')));
-            assert!(output.status.success(), "{output:?}");
-            String::from_utf8_lossy(&output.stderr).contains("without paying")
-        };
-        let campaigns = ["a --hold-seconds 600", "b --hold-seconds 600 --service-confirms", "c"];
-        assert_eq!(campaigns.map(warns), expected, "{flags:?}");
-    }
 }
 
 #[test]

@@ -26,7 +26,7 @@ fn a_server_without_a_key_serves_only_localhost() {
     let renamed = ["host: shop.example", "host: shop.example\r\nconnection: te"].map(str::to_owned);
     for headers in forwarded.iter().chain(&renamed) {
         for line in [&*format!("POST {CLAIMS}"), "GET /v1/campaigns", "GET /console/", "GET /e/c"] {
-            let problem = send(line, headers).expect_problem(403, "forbidden");
+            let problem = send(line, headers).expect_problem(401, "admin_key_required");
             assert!(problem["detail"].as_str().unwrap().contains("--admin-key"), "{problem}");
         }
         assert_eq!(send("GET /readyz", headers).status, 200);

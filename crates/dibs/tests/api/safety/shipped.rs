@@ -19,7 +19,7 @@ const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 const SURROUNDINGS: &str = "^DIBS_(DATA|LISTEN|KAFKA_LISTEN|LOG|LEDGER.*|SECRET_FILE|GATE|COUPON_TABLE|PUBLIC_TLS_.*|JWT_HMAC_SECRET_BASE64)$";
 
 /// The routes that a stranger may call. They show nothing about a person, and change nothing.
-const PUBLIC: [&str; 14] = [
+const PUBLIC: [&str; 15] = [
     "get /healthz",
     "get /readyz",
     "get /metrics",
@@ -29,6 +29,7 @@ const PUBLIC: [&str; 14] = [
     "get /v1/session",
     "delete /v1/session",
     "post /v1/symbols",
+    "get /v1/campaigns",
     "get /v1/campaigns/{id}",
     "get /v1/campaigns/{id}/choices",
     "get /v1/campaigns/{id}/events",

@@ -60,7 +60,7 @@ fn a_row_with_its_id_can_be_cancelled_whatever_else_the_shop_has_changed() {
 
 #[test]
 fn an_extended_coupon_does_not_return_at_the_expiry_of_its_campaign() {
-    let shop = with_two_coupons(0, "return");
+    let shop = with_two_coupons(0, "forfeit");
     extend_kim(&shop);
     shop.api().advance(6 * 86_400);
     let winners = shop.get("campaigns/c/winners")["winners"].take();

@@ -146,9 +146,8 @@ fn a_plan_says_how_many_rows_exist_and_that_the_stock_comes_on_top() {
     let shop = open("'member', 'sale'", "data.policy");
     add_rows(&shop, "3", &["kim", "lee"]);
     let campaign = json!({"id": "tea", "stock": 10, "data": {"policy": 3}});
-    let mistake =
-        shop.api().post("/v1/campaigns?dry_run=true", &campaign).json()["plan"]["mistakes"][0].take();
-    let text = mistake["text"].as_str().unwrap();
+    let mistake = shop.api().post("/v1/campaigns?dry_run=true", &campaign).expect_problem(422, "hazardous");
+    let text = mistake["detail"].as_str().unwrap();
     assert!(text.contains("comes on top") && text.contains("2 rows now, and the stock adds 10"), "{mistake}");
     assert!(text.find("disaster-recovery") < text.find("new policy"), "{text}");
 }

@@ -96,7 +96,7 @@ fn an_extension_shows_the_date_that_the_shop_has_set() {
 
 #[test]
 fn the_plan_counts_a_returned_coupon_as_staying_expired() {
-    let (shop, _) = with_expired_coupons(EXPIRY, "return");
+    let (shop, _) = with_expired_coupons(EXPIRY, "forfeit");
     assert_eq!(
         counts(&shop, "change?dry_run=true", &json!({"valid_days": 9})),
         json!(["stay_expired", 0, 2])

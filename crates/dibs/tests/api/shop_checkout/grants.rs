@@ -66,9 +66,10 @@ fn a_grant_whose_row_the_table_would_refuse_changes_nothing() {
 #[test]
 fn a_refused_coupon_fails_the_audit_only_until_it_is_cancelled() {
     let shop = with_codes_as_key();
-    shop.win("c", "hong");
+    shop.reject_rows();
+    shop.win("c", "7");
     assert_eq!(shop.audit()["exact"], false);
-    as_customer(&shop.api(), "hong", "c/claims/me/cancel").expect_status(200);
+    as_customer(&shop.api(), "7", "c/claims/me/cancel").expect_status(200);
     let audit = shop.audit();
     assert_eq!(
         json!([audit["exact"], audit["rows"], audit["not_compared"]]),

@@ -3,10 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{HEAD, SHAPES, Shop};
-use crate::support::{
-    commands::stderr,
-    server::{ADMIN_KEY, run_dibs, wait_until},
-};
+use crate::support::server::wait_until;
 
 pub(super) fn table_check(shop: &Shop, id: &str) -> Value {
     let checks = shop.api().get_as_admin(&format!("/v1/campaigns/{id}/checks")).expect_status(200);
@@ -30,11 +27,9 @@ fn with_policies(key: &[&str]) -> Shop {
 
 #[test]
 fn a_campaign_without_the_data_for_the_table_is_not_ready_and_issues_its_coupons_when_it_gets_it() {
-    let shop = Shop::open(&format!("{}\ncode = \"data.policy\"", SHAPES[0].settings));
-    let url = shop.server.url();
-    let created =
-        run_dibs(&["campaign", "create", "c", "--stock", "1", "--url", &url, "--admin-key", ADMIN_KEY]);
-    assert!(stderr(&created).contains("reads data with policy"), "{created:?}");
+    let mut shop = Shop::open(&format!("{}\ncode = \"data.policy\"", SHAPES[0].settings));
+    shop.expect_output("campaign create c --stock 1", 1, r#""data": {"policy": VALUE}"#);
+    shop.create_before_mapping(&[json!({"id": "c", "stock": 1})]);
     assert_eq!(
         (&shop.get("campaigns/c/checks")["ready"], &table_check(&shop, "c")["ok"]),
         (&json!(false), &json!(false))
@@ -83,13 +78,16 @@ fn the_checks_foretell_for_every_key_and_limit_whether_a_second_win_gets_its_row
     for more in ["", r#", "used""#, r#", "state""#, r#", "used", "state""#, r#", "code""#] {
         let mut shop = Shop::open(columns);
         shop.restart_with(&(HEAD.replacen(']', &format!("{more}]"), 1) + columns));
-        let api = shop.api();
         let cases = limits.iter().flat_map(|per| [(per, 1, false), (per, 1, true), (per, 2, false)]);
-        for (number, (per, max, again)) in cases.enumerate() {
-            let id = format!("c{number}");
-            let campaign = json!({ "id": id, "stock": 99, "rounds": { "every_seconds": 600, "count": 3 },
-                "choices": { "item": ["a", "b"] }, "limits": [{ "per": per, "max": max }], "claim_again_after_cancel": again });
-            api.post("/v1/campaigns", &campaign).expect_status(201);
+        let campaigns = Vec::from_iter(cases.enumerate().map(|(number, (per, max, again))| {
+            json!({ "id": format!("c{number}"), "stock": 99, "rounds": { "every_seconds": 600, "count": 99 },
+                "choices": { "item": ["a", "b"] }, "limits": [{ "per": per, "max": max }], "claim_again_after_cancel": again })
+        }));
+        shop.create_before_mapping(&campaigns);
+
+        let api = shop.api();
+        for campaign in campaigns {
+            let id = campaign["id"].as_str().unwrap().to_owned();
             let path = format!("/v1/campaigns/{id}");
             let check = table_check(&shop, &id);
             let claim = |user, item| {
@@ -124,9 +122,7 @@ fn the_checks_foretell_whether_the_winner_of_another_campaign_gets_a_row() {
         for (id, policy) in
             [("first", json!(1)), ("other", json!(2)), ("copy", json!(1)), ("text", json!("2"))]
         {
-            shop.api()
-                .post("/v1/campaigns", &json!({ "id": id, "stock": 1, "data": { "policy": policy } }))
-                .expect_status(201);
+            shop.create(&json!({ "id": id, "stock": 1, "data": { "policy": policy } }));
             let check = table_check(&shop, id);
             shop.win(id, "kim");
             assert_eq!(
@@ -157,44 +153,14 @@ fn a_code_that_a_user_wins_in_two_campaigns_does_not_count_as_written_twice() {
 }
 
 #[test]
-fn a_creation_reports_what_the_table_cannot_hold() {
-    let shop = with_policies(&["member", "sale"]);
-    shop.run("INSERT INTO wallet (member, sale) VALUES ('kim', 'old')");
-    for (policy, per_user, errors) in
-        [("new", 1, json!([])), ("twice", 2, json!(["key_repeats"])), ("old", 1, json!(["rows_exist"]))]
-    {
-        let definition =
-            json!({"id": policy, "stock": 5, "per_user_limit": per_user, "data": {"policy": policy}});
-        for path in [&*format!("/{policy}/apply?dry_run=true"), "?dry_run=true", ""] {
-            // A busy machine can miss the time limit of the search.
-            let mistakes = wait_until("the table is searched", || {
-                let mistakes =
-                    shop.api().post(&format!("/v1/campaigns{path}"), &definition).json()["plan"]["mistakes"]
-                        .take();
-                (!mistakes.to_string().contains("rows_unknown")).then_some(mistakes)
-            });
-            let found =
-                mistakes.as_array().into_iter().flatten().filter(|mistake| mistake["is_error"] == true);
-            assert_eq!(
-                Value::from_iter(found.map(|mistake| mistake["kind"].clone())),
-                errors,
-                "{policy} {path}"
-            );
-        }
-    }
-    shop.win("new", "kim");
-    assert_eq!(["new", "old"].map(|id| table_check(&shop, id)["warning"] == true), [false, true]);
-}
-
-#[test]
 fn the_checks_test_the_data_of_a_campaign_against_constraints() {
     for kind in ["INT", "DECIMAL(5, 2)", "REAL"] {
-        let shop = Shop::open_with(
+        let mut shop = Shop::open_with(
             &format!("percent {kind} CHECK (percent BETWEEN 1 AND 90),"),
             "percent = 'data.percent'",
         );
         for (id, percent, is_ok) in [("fits", 10, true), ("breaks", 1_000, false)] {
-            shop.create(&json!({"id": id, "stock": 1, "data": {"percent": percent}}));
+            shop.create_before_mapping(&[json!({"id": id, "stock": 1, "data": {"percent": percent}})]);
             let check = table_check(&shop, id);
             assert_eq!(check["ok"], is_ok, "{kind}: {check}");
         }

@@ -80,8 +80,7 @@ fn a_rebuild_reports_a_missing_row_until_the_operator_decides() {
 #[test]
 fn a_new_ledger_with_a_new_mapping_inserts_all_rows() {
     let mut shop = Shop::open(COLUMNS);
-    shop.server.stop();
-    shop.server = Shop::start_with(&shop.folder, &["--coupon-table", "off"]);
+    shop.give_table_up();
     shop.create(&json!({"id": "c", "stock": 1}));
     shop.win("c", "kim");
     shop.rebuild_ledger();

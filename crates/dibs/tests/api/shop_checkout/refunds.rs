@@ -14,7 +14,7 @@ fn recall(shop: &Shop) {
 #[test]
 fn only_a_recall_cancels_a_refunded_row_and_it_leaves_the_time_of_the_use() {
     let mut shop = Shop::open(DECLARED);
-    shop.create(&json!({"id": "c", "stock": 1, "valid_days": 1, "unused_coupons": "return"}));
+    shop.create(&json!({"id": "c", "stock": 1, "valid_days": 1, "unused_coupons": "forfeit"}));
     let code = shop.win("c", "kim");
     shop.run("UPDATE wallet SET used_at = 5");
     shop.expect_output("audit", 0, "its status says unused, so its use is unknown");

@@ -13,9 +13,9 @@ fn no_unit_comes_back_until_the_mapping_has_the_lines_that_the_rejections_name()
     for (columns, missing) in [("", USE), (CANCELLATION, USE), (USE, CANCELLATION)] {
         let mut shop = Shop::open_declaring("", DECLARATION, columns);
         shop.create(&json!({"id": "d", "stock": 1}));
-        let campaign = json!({"id": "c", "stock": 1, "valid_days": 1, "unused_coupons": "return"});
+        let campaign = json!({"id": "c", "stock": 1, "valid_days": 1, "unused_coupons": "forfeit"});
         let created = shop.api().post("/v1/campaigns", &campaign).expect_status(201);
-        assert_eq!(created["plan"]["mistakes"][1]["kind"], "cannot_return");
+        assert_eq!(created["plan"]["mistakes"][0]["kind"], "cannot_return");
         assert!(table_check(&shop, "d").to_string().contains("Then restart Dibs"));
         let cancel = format!("/v1/coupons/{}/cancel", shop.win("c", "kim"));
         let replacement = json!({"user": "lee", "grant_reason": "transfer", "replaces_rank": 1});

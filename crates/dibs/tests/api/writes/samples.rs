@@ -101,7 +101,7 @@ impl World {
         let args = [
             &args[..],
             &["--events", &url, "--webhook-secret-file", &secret, "--public-url", &public],
-            &["--coupon-table", &table],
+            &["--coupon-table", &table, "--user-header=x-user"],
         ]
         .concat();
         let mut server = Server::start_in(&folder.path().join("data"), &args);

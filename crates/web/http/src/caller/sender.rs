@@ -23,7 +23,7 @@ impl App {
     pub(crate) fn check_sender<B>(&self, peer: Peer, request: &Request<B>) -> Result<(), Problem> {
         let headers = request.headers();
         if !self.has_keys() && !is_local(headers) && !HEALTH_CHECKS.contains(&request.uri().path()) {
-            return Err(Problem::forbidden(
+            return Err(Problem::key_required().detail(
                 "this server has no API key, so it serves only localhost, and nothing behind a reverse proxy. Start it with \
                  --admin-key (or DIBS_ADMIN_KEY)",
             ));

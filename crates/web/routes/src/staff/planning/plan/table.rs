@@ -64,7 +64,7 @@ fn repeated_keys(table: &CouponTable, spec: &CampaignSpec) -> Vec<PlanStatement>
     if wins_again && table.key.is_per_user() {
         let text = format!(
             "A user who wins again after a cancellation or a return gets no row in your coupon table, because the first has its \
-             key. Set `\"claim_again_after_cancel\": false`, and do not set unused_coupons to return. {OTHER_KEY}"
+             key. Set `\"claim_again_after_cancel\": false`, and give unused_coupons the value forfeit instead of return. {OTHER_KEY}"
         );
         found.push(state(Kind::KeyRepeatsAfterCancel, text, Value::default()));
     }
