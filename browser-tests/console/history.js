@@ -50,8 +50,8 @@ await test('each line of the history says who did what, to which coupon, and why
 });
 
 await test('a save is one entry without its generated preview, and an accepted hazard is named', async () => {
-  const server = await serve();
-  const risky = { hold_seconds: 60, service_cancels: true, accept: ['customers_confirm'] };
+  const server = await serve(['--erase-after-days=30']);
+  const risky = { accept: ['never_erased'] };
   await create(server, { id: 'sale', title: '특가', stock: 5, ...risky }, { benefit: '커피' });
   const editor = await openEditor(server, '#campaign=sale');
   await fill(editor, { '고객이 받는 것': '라떼' });
@@ -63,7 +63,7 @@ await test('a save is one entry without its generated preview, and an accepted h
   await server.api('campaigns/sale/page', { ...stored, description: '직접 쓴 설명' }, 'PUT');
 
   const page = await open(`${server.url}/console/campaigns#campaign=sale&tab=history`);
-  await see(page.locator('.log li').last(), '감수한 위험: 고객이 결제 없이 확정할 수 있습니다.');
+  await see(page.locator('.log li').last(), '감수한 위험: 끝나지 않는 이벤트라 보관 기간이 지나도 고객 ID가 파기되지 않습니다.');
   await see(page.locator('.log li', { hasText: /커피.* → .*라떼/ }), /5.* → 8/);
   equal(await page.locator('.log summary').count(), 1, 'only the typed preview');
   await page.locator('.log summary').click();

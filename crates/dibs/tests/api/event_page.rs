@@ -191,7 +191,7 @@ fn the_shop_presents_its_page() {
 fn a_page_without_a_button_fails_its_check() {
     let server = Server::start(&[]);
     crate::support::checks::create_campaign(&server);
-    crate::offers::put_page(&Api::new(&server.address), "summer", &json!({"benefit": "10% off"}))
+    crate::support::staff::put_page(&Api::new(&server.address), "summer", &json!({"benefit": "10% off"}))
         .expect_status(200);
     assert_eq!(crate::support::checks::check(&server, "page")["ok"], false);
 }

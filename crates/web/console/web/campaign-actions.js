@@ -7,7 +7,6 @@ import { lacksFacts, noFacts } from './campaign-facts.js';
 import { lacksPayPage, noPayPage } from './campaign-texts.js';
 import { acceptingSender, dryRun, HazardChecks } from './hazards.js';
 import { html, Icon, Select } from './html.js';
-import { readPlan, rejectErrors } from './plan.js';
 import { roundNames } from './round-names.js';
 import { listedIn } from './rules-limits.js';
 import { firstOpening, localTime } from './rules-rounds.js';
@@ -168,7 +167,6 @@ export async function askTo(action, id) {
       if (action === 'publish' && page && revisionOf(await api(`${path}/page`)) !== revisionOf(page)) {
         throw new Problem(412, { type: 'changed_meanwhile' });
       }
-      if (action === 'publish') rejectErrors(await readPlan(campaign));
       const unchangedSince = confirmsNumbers ? campaign : undefined;
       body = form?.body(fields) ?? {};
       if (action === 'delete') await api(path, { method: 'DELETE', key });

@@ -16,7 +16,7 @@ import { findMisfit, missingTimes, untimedSlots } from './editor-slots.js';
 import { exitOf, reflect, showProblem } from './editor-view.js';
 import { declined, HazardChecks } from './hazards.js';
 import { count, html } from './html.js';
-import { Plan, rejectErrors } from './plan.js';
+import { Plan } from './plan.js';
 import { firstOpening } from './rules-rounds.js';
 import { choiceTimeWords, details, sentence } from './rules.js';
 import { me } from './ui.js';
@@ -187,7 +187,6 @@ export async function finish(t, work) {
     await work.check();
     if (!isPublished && missingCodes(work)) throw refusal('file', 'codes_missing');
     await work.askOutline();
-    if (!isPublished) rejectErrors(work.outline);
   };
   if (work.isBusy || !(await attempt(t, work, check))) return;
   const isUnchanged = isPublished && !work.isUnsaved;

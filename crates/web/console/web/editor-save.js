@@ -284,12 +284,14 @@ export class Work {
     this.versions = { before: adjusted(this.campaign), after: adjusted(after) };
   }
 
-  /** A draft has no hazards or warnings before it is published. The publication itself reports a rejection.
+  /** A draft has no hazards or warnings before it is published. Only a mistake of its plan is reported at once.
    * @param {string} path @param {object} body */
   #dryRunPublication(path, body) {
     // The server would miss the codes of a file that is not imported yet.
     const codes = this.newFile && { imported_codes: false };
-    return dryRun(path, { ...body, ...codes, draft: false }).catch(() => undefined);
+    return dryRun(path, { ...body, ...codes, draft: false }).catch((problem) => {
+      if (problem.more?.mistake) throw problem;
+    });
   }
 
   // Codes come last, so they only ever reach a campaign that the server has accepted from this form.

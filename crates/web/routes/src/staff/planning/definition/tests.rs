@@ -84,7 +84,8 @@ fn an_accepted_closing_time_moves_the_end() {
             let definition =
                 json!({"id": "c", "stock": 9, "opens_at": at(0), "closes_at": at(from), "rounds": rounds});
             let change = serde_json::from_value::<Change>(json!({"closes_at": at(to)})).unwrap();
-            let changed = check_change(&change.spec().unwrap(), &created(definition, None).unwrap(), now());
+            let stored = created(definition, None).unwrap();
+            let changed = check_change(&change.spec(&stored).unwrap(), &stored, now());
             let is_useless = from != to && from >= last && to > last;
             assert_eq!(changed.is_err(), is_useless, "{rounds} from {from} to {to}");
         }
