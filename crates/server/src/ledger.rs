@@ -23,6 +23,7 @@ pub(crate) fn outbox_of(ledger: &LedgerUrl, password: Option<Password>) -> Outbo
         columns: Columns::default(),
         condition: None,
         mark: None,
+        confirms_deletion: false,
         time_zone: None,
         source: None,
         written: None,

@@ -114,6 +114,10 @@ struct OutboxArgs {
     #[arg(long, value_name = "SQL", global = true)]
     mark: Option<String>,
 
+    /// Delete published rows, although the table has a column that could mark them
+    #[arg(long, global = true, conflicts_with = "mark")]
+    delete: bool,
+
     /// Time zone of times that the database stores without one: a name such as Asia/Seoul, or +09:00
     /// [default: UTC, if the server has it]
     #[arg(long, value_name = "ZONE", global = true, value_parser = parse_time_zone)]
@@ -164,6 +168,7 @@ impl OutboxArgs {
             columns: self.columns.clone(),
             condition: self.condition.clone(),
             mark: self.mark.clone(),
+            confirms_deletion: self.delete,
             time_zone: self.time_zone.clone(),
             source: None,
             written: None,
@@ -205,13 +210,6 @@ async fn relay(command: RelayCommand, outbox: Outbox) -> anyhow::Result<Outcome>
     let target = open_target(&command, to).context(InvalidConfig)?;
     if let Some(address) = command.metrics {
         serve_metrics(address).await?;
-    }
-
-    if outbox.condition.is_some() && outbox.mark.is_none() {
-        tracing::warn!(
-            "the relay deletes each row that --where selects, after sending it. To keep the rows, add --mark, such as \
-             --mark \"published = true\""
-        );
     }
 
     let to = dibs_outbound::without_secrets(to);

@@ -168,7 +168,7 @@ fn the_relay_delivers_a_missing_row_from_each_form_of_outbox() {
             let mut relay = dibs_command(&["relay", "--from", &db.url, "--to", &kafka.bootstrap]);
             relay.args(["--table", &table, "--topic", &topic]);
             if columns.contains("published") {
-                relay.args(["--where", "published = false"]);
+                relay.args(["--where", "published = false", "--delete"]);
             }
             let _relay = RunningCommand::start(relay);
             wait_until(columns, || db.run(&format!("SELECT type FROM {table}")).is_empty().then_some(()));

@@ -2,28 +2,21 @@
 
 use std::collections::HashMap;
 
-use dibs_sql::{Connection, Dialect, Sql, SqlError, Value};
+use dibs_sql::{Connection, Dialect, Sql, SqlError};
 
 use crate::{
     Outbox, RelayError, cascade,
     column::Column,
     mark::Mark,
+    markers,
     order::{Order, Rows},
-    table::{PARTS, PAYLOAD, find_columns, simple},
+    schedule::Schedule,
+    table::{PARTS, PAYLOAD, find_columns, mentions, other_columns},
 };
 
 /// Largest payload in bytes that is read together with the other columns. So a batch of large ones does not
 /// fill the memory.
 pub(crate) const INLINE_BYTES: usize = 16 << 10;
-
-/// Columns that other relays set after publishing, or that tell the state of a row. Capitals and underscores
-/// do not matter.
-const MARKERS: [&str; 7] =
-    ["published", "processed", "sent", "delivered", "dispatched", "completed", "completion"];
-/// Strings in such a column for events that are not published.
-const UNPUBLISHED: [&str; 7] = ["", "0", "f", "false", "n", "no", "\0"];
-/// Parts of the strings for events that are published.
-const PUBLISHED: [&str; 7] = ["publish", "process", "sent", "done", "complete", "deliver", "success"];
 
 /// An outbox table.
 pub(crate) struct Layout {
@@ -47,6 +40,9 @@ pub(crate) struct Layout {
     pub(crate) mark: Option<Mark>,
     /// Whether the times of events have no time zone.
     pub(crate) has_local_times: bool,
+    /// Whether the relay reads or compares any times without a time zone.
+    pub(crate) needs_zone: bool,
+    pub(crate) schedule: Schedule,
 }
 
 impl Layout {
@@ -67,10 +63,12 @@ impl Layout {
 
         // `outbox.table` is `None` for Dibs' own outbox, which needs none of these checks.
         let is_shop_table = outbox.table.is_some();
-        match &outbox.condition {
-            Some(condition) => check_condition(db, &table, condition).await?,
-            None if is_shop_table => check_markers(db, &table, outbox.name(), &table_columns).await?,
-            None => {}
+        let others = other_columns(dialect, &table_columns, &columns);
+        if let Some(condition) = &outbox.condition {
+            check_condition(db, &table, condition).await?;
+        }
+        if is_shop_table {
+            markers::check(db, outbox, &table_columns, &others).await?;
         }
         if is_shop_table && mark.is_none() {
             cascade::check(db, outbox).await?;
@@ -95,7 +93,13 @@ impl Layout {
             is_shop_table.then(|| content_hash(dialect, &columns))
         };
 
+        let is_unconditional = is_shop_table && outbox.condition.is_none();
+        let schedule = if is_unconditional { Schedule::new(dialect, &others) } else { Schedule::default() };
+        let has_local_times = columns.get("time").is_some_and(|column| is_local_time(dialect, column));
+
         Ok(Layout {
+            needs_zone: has_local_times || compares_local_times(dialect, outbox, &others, &schedule),
+            schedule,
             dialect,
             select: select(dialect, &columns, version.as_deref().unwrap_or("NULL"), &payload, &size),
             version,
@@ -106,7 +110,7 @@ impl Layout {
             order,
             mark,
             payload,
-            has_local_times: columns.get("time").is_some_and(|column| has_local_times(dialect, column)),
+            has_local_times,
             condition: outbox.condition.as_ref().map(|condition| format!("({condition})")),
         })
     }
@@ -198,14 +202,14 @@ fn payload(dialect: Dialect, column: &Column) -> (String, String) {
 /// Expression for a time. If the database stores no time zone, it is returned as if it were UTC.
 fn time(dialect: Dialect, column: &Column) -> String {
     match dialect {
-        Dialect::Postgres if has_local_times(dialect, column) => {
+        Dialect::Postgres if is_local_time(dialect, column) => {
             format!("timezone('UTC', {}::timestamp)", column.quoted)
         }
         Dialect::Postgres if column.kind.starts_with("timestamp") => {
             format!("{}::timestamptz", column.quoted)
         }
         Dialect::Mysql | Dialect::MariaDb if column.is_number() => column.quoted.clone(),
-        // A session that marks rows can have the user's zone.
+        // The session can have the user's zone.
         Dialect::Mysql | Dialect::MariaDb if column.kind.starts_with("timestamp") => {
             format!("CONVERT_TZ({}, @@session.time_zone, '+00:00')", column.quoted)
         }
@@ -214,13 +218,33 @@ fn time(dialect: Dialect, column: &Column) -> String {
 }
 
 /// Whether the column has times without a time zone.
-fn has_local_times(dialect: Dialect, column: &Column) -> bool {
+fn is_local_time(dialect: Dialect, column: &Column) -> bool {
     match dialect {
         Dialect::Postgres => {
             column.kind.starts_with("timestamp") && column.kind.ends_with("without time zone")
         }
         Dialect::Mysql | Dialect::MariaDb => column.kind.starts_with("datetime"),
         Dialect::Sqlite => false,
+    }
+}
+
+/// Whether the schedule or the condition compares times without a zone with the clock. In PostgreSQL, a
+/// condition sees the server's zone, as the user's own sessions do.
+fn compares_local_times(
+    dialect: Dialect,
+    outbox: &Outbox,
+    others: &[dibs_sql::Column],
+    schedule: &Schedule,
+) -> bool {
+    let is_local = |column: &dibs_sql::Column| {
+        let is_date = dialect != Dialect::Sqlite && column.kind == "date";
+        is_date || is_local_time(dialect, &Column::new(dialect, column))
+    };
+    match &outbox.condition {
+        None => schedule.columns().iter().any(is_local),
+        Some(condition) => {
+            dialect.is_mysql() && others.iter().any(|column| is_local(column) && mentions(condition, column))
+        }
     }
 }
 
@@ -250,114 +274,4 @@ async fn warn_of_missing_transactions(db: &mut Connection, outbox: &Outbox) -> R
         );
     }
     Ok(())
-}
-
-/// Fails if the table keeps rows that another relay has published, because this one would send them again. A
-/// marker is a column in which relays note what they have published. Its smallest and largest values show
-/// whether any has.
-async fn check_markers(
-    db: &mut Connection,
-    table: &str,
-    name: &str,
-    all: &[dibs_sql::Column],
-) -> Result<(), RelayError> {
-    let dialect = db.dialect();
-    for column in all.iter().filter(|column| is_marker(column)) {
-        let quoted = dialect.quote(&column.name);
-        let value = match dialect {
-            Dialect::Postgres | Dialect::Sqlite => format!("CAST({quoted} AS text)"),
-            // The text of a bit is a control character.
-            _ if column.base_kind() == "bit" => format!("CAST({quoted} + 0 AS CHAR)"),
-            _ => format!("CAST({quoted} AS CHAR)"),
-        };
-        let sql = Sql::new(format!("SELECT MIN({value}), MAX({value}) FROM {table}"));
-        let values = db.query(&sql).await?.into_iter().flatten();
-        let values: Vec<String> = values.filter_map(Value::into_text).collect();
-
-        if let [first, last] = &values[..]
-            && marks_published(first, last, is_state(column))
-        {
-            let unpublished = example_condition(column);
-            return Err(RelayError::Table(format!(
-                "the column {0} of the table {name} has the value {last}, so the table keeps events that were published \
-                 before. Say which rows to publish, such as --where \"{0} {unpublished}\", and keep them with --mark. \
-                 --where 1=1 publishes all",
-                column.name
-            )));
-        }
-    }
-    Ok(())
-}
-
-/// What probably selects the unpublished rows by this column.
-fn example_condition(column: &dibs_sql::Column) -> &'static str {
-    match column.base_kind() {
-        "boolean" | "bool" => "= false",
-        "tinyint" | "smallint" | "int" | "integer" | "bigint" | "bit" => "= 0",
-        kind if kind.starts_with("timestamp") || kind.starts_with("date") => "IS NULL",
-        _ => "= 'PENDING'",
-    }
-}
-
-fn is_state(column: &dibs_sql::Column) -> bool {
-    simple(&column.name).ends_with("status") || column.name.eq_ignore_ascii_case("state")
-}
-
-/// Whether relays use the column to remember what they have published.
-pub fn is_marker(column: &dibs_sql::Column) -> bool {
-    let name = simple(&column.name);
-    let stem = name.strip_prefix("is").unwrap_or(&name);
-    let stem = ["at", "on", "date", "time"].iter().find_map(|end| stem.strip_suffix(end)).unwrap_or(stem);
-    MARKERS.contains(&stem) || is_state(column)
-}
-
-/// Whether the smallest and largest value of a marker mean that some rows are published.
-fn marks_published(first: &str, last: &str, is_state: bool) -> bool {
-    let first = first.to_lowercase();
-    let last = last.to_lowercase();
-    if UNPUBLISHED.contains(&&*first) && UNPUBLISHED.contains(&&*last) {
-        return false;
-    }
-    // As long as nobody publishes, all rows have the same state.
-    let is_done = |state: &str| {
-        !state.starts_with("un")
-            && !state.starts_with("not")
-            && PUBLISHED.iter().any(|done| state.contains(done))
-    };
-    !is_state || first != last || is_done(&last)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_marker_is_a_column_that_relays_set_after_publishing() {
-        let is_marker = |name: &str| is_marker(&dibs_sql::Column { name: name.into(), kind: "text".into() });
-        for name in [
-            "published",
-            "is_sent",
-            "publishedAt",
-            "PROCESSED_ON",
-            "completion_date",
-            "event_status",
-            "state",
-        ] {
-            assert!(is_marker(name), "{name}");
-        }
-        for name in ["id", "payload", "created_at", "type", "version", "sender"] {
-            assert!(!is_marker(name), "{name}");
-        }
-    }
-
-    #[test]
-    fn a_state_that_all_rows_share_marks_nothing() {
-        assert!(!marks_published("PENDING", "PENDING", true));
-        assert!(!marks_published("UNPROCESSED", "UNPROCESSED", true));
-        assert!(marks_published("PENDING", "PUBLISHED", true));
-        assert!(marks_published("SENT", "SENT", true));
-        assert!(!marks_published("0", "0", false));
-        assert!(marks_published("0", "1", false));
-        assert!(marks_published("2026-12-01 10:00:00", "2026-12-02 10:00:00", false));
-    }
 }

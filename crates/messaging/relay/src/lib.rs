@@ -5,8 +5,8 @@
 //!
 //! - [`Outbox`] and [`Columns`] (`table`): where the events are.
 //! - `layout`: what the database tells about the table. `order` finds the column that sorts the events,
-//!   `column` compares values, and `zone` knows what times mean. Where this is not clear, the relay does not
-//!   start.
+//!   `column` compares values, and `zone` knows what times mean. `markers` looks for rows that the table keeps,
+//!   and `schedule` for events that are due later. Where any of this is not clear, the relay stops.
 //! - `source`: reads events, deletes or marks them (`completion`, `mark`), and waits for new ones (`wait`).
 //!   `lock`, `transaction` and `lease` make one relay the active one, and `identity` makes the ids of events
 //!   unique.
@@ -30,10 +30,12 @@ mod layout;
 mod lease;
 mod lock;
 mod mark;
+mod markers;
 mod order;
 mod refused;
 mod refused_events;
 mod relay;
+mod schedule;
 mod skip;
 mod source;
 mod table;
@@ -45,7 +47,7 @@ mod zone;
 pub use errors::{BlockedEvent, Doubt, Errors, RefusalCause};
 pub use event::Event;
 pub use kafka::{AGGREGATE_TYPE, Envelope, KafkaTarget, RecordKey};
-pub use layout::is_marker;
+pub use markers::is_marker;
 pub use refused_events::{RefusedEvents, RetriedEvent, Retry};
 pub use relay::{MAX_DUPLICATES, Relay, Target};
 pub use table::{Columns, Outbox, recognize_column};

@@ -24,6 +24,8 @@ pub struct Outbox {
     /// SQL assignments that mark a published row, so that `condition` no longer selects it. `None` deletes
     /// the row.
     pub mark: Option<String>,
+    /// Whether the user has said to delete published rows, although a column could mark them.
+    pub confirms_deletion: bool,
     /// Time zone of times that the database stores without one.
     pub time_zone: Option<TimeZone>,
     /// Attribute `source` of CloudEvents. By default, it is the name of the table with a random part.
@@ -161,6 +163,27 @@ pub(crate) fn find_columns(
     Ok(found)
 }
 
+/// The columns that hold no part of an event. `found` is the result of [`find_columns`].
+pub(crate) fn other_columns(
+    dialect: Dialect,
+    all: &[dibs_sql::Column],
+    found: &HashMap<&'static str, Column>,
+) -> Vec<dibs_sql::Column> {
+    let is_part = |column: &dibs_sql::Column| {
+        let quoted = dialect.quote(&column.name);
+        found.iter().any(|(part, found)| *part != ORDER && found.quoted == quoted)
+    };
+    all.iter().filter(|column| !is_part(column)).cloned().collect()
+}
+
+/// Whether the user's SQL has the name of a column as a whole word.
+pub(crate) fn mentions(sql: &str, column: &dibs_sql::Column) -> bool {
+    let sql = sql.to_lowercase();
+    let is_word = |char: char| char.is_alphanumeric() || char == '_';
+    sql.match_indices(&column.name.to_lowercase())
+        .any(|(at, name)| !sql[..at].ends_with(is_word) && !sql[at + name.len()..].starts_with(is_word))
+}
+
 /// Finds the column for a part of an event, such as `aggregateid`, by its usual names.
 ///
 /// # Errors
@@ -240,6 +263,7 @@ mod tests {
             columns: columns.parse().unwrap(),
             condition: None,
             mark: None,
+            confirms_deletion: false,
             time_zone: None,
             source: None,
             written: None,

@@ -13,12 +13,12 @@ use crate::{Outbox, RelayError};
 pub(crate) async fn time_zone(
     db: &mut Connection,
     outbox: &Outbox,
-    has_local_times: bool,
+    needs_zone: bool,
 ) -> Result<TimeZone, RelayError> {
     if let Some(zone) = &outbox.time_zone {
         return Ok(zone.clone());
     }
-    if !has_local_times {
+    if !needs_zone {
         return Ok(TimeZone::UTC);
     }
 
@@ -46,10 +46,9 @@ pub(crate) async fn time_zone(
     }
 }
 
-/// A statement after which `now()` in a mark is the time in the user's zone. It has the current offset,
-/// because MySQL often has no names of zones.
+/// A statement after which `now()` in a condition or a mark is the time in the user's zone. It has the
+/// current offset, because MySQL often has no names of zones.
 pub(crate) fn set_zone_statement(dialect: Dialect, outbox: &Outbox) -> Option<String> {
-    outbox.mark.as_ref()?;
     let zone = outbox.time_zone.clone()?;
     let offset = jiff::Timestamp::now().to_zoned(zone).strftime("%:z").to_string();
     match dialect {

@@ -480,7 +480,7 @@ async fn marks_spare_reading_old_rows() {
 
 #[tokio::test]
 async fn marks_write_local_times() {
-    for (server, kind) in [(postgres(), "timestamp"), (mariadb(), "DATETIME"), (mysql(), "DATETIME")] {
+    for (server, kind) in servers_with_local_times() {
         checks::marks::write_local_times(&server, kind).await;
     }
 }
@@ -493,4 +493,28 @@ async fn marks_wait_for_no_open_transaction() {
             .await;
     })
     .await;
+}
+
+#[tokio::test]
+async fn marks_that_are_missing_delete_no_row_unless_confirmed() {
+    on_each_server(checks::marks::that_are_missing_delete_no_row_unless_confirmed).await;
+}
+
+/// Each server with its type for times without a zone.
+fn servers_with_local_times() -> [(Database, &'static str); 3] {
+    [(postgres(), "timestamp"), (mariadb(), "DATETIME"), (mysql(), "DATETIME")]
+}
+
+#[tokio::test]
+async fn schedules_stop_a_relay_without_a_condition() {
+    for (server, kind) in servers_with_local_times() {
+        checks::schedules::stop_a_relay_without_a_condition(&server, kind).await;
+    }
+}
+
+#[tokio::test]
+async fn schedules_compare_with_the_time_in_the_named_zone() {
+    for (server, kind) in servers_with_local_times() {
+        checks::schedules::compare_with_the_time_in_the_named_zone(&server, kind).await;
+    }
 }

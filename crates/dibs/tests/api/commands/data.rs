@@ -87,7 +87,7 @@ pub(super) fn relay_an_outbox(shell: &Shell) {
 }
 
 #[test]
-fn a_relay_marks_rows_and_exports_metrics_or_warns_that_it_deletes() {
+fn a_relay_marks_rows_and_exports_metrics_and_deletes_them_only_if_told() {
     let shell = Shell::new();
     let sql = "CREATE TABLE outbox (id INTEGER PRIMARY KEY, payload TEXT, status TEXT);
                INSERT INTO outbox VALUES (1, '{}', 'NEW'), (2, 'not JSON', 'NEW')";
@@ -107,13 +107,19 @@ fn a_relay_marks_rows_and_exports_metrics_or_warns_that_it_deletes() {
         let line = format!("dibs_relay_{series}\n");
         wait_until(&line, || Api::new(&address).get("/metrics").text().contains(&line).then_some(()));
     }
-    assert!(!running.log().contains("deletes"));
     running.stop();
     shell.expect(&format!("relay skip 2 {from} --mark status='SKIPPED'"), "was marked");
     assert_eq!(select(&shell, "shop.db", "SELECT status FROM outbox"), ["SENT", "SKIPPED"]);
 
-    let running = shell.start(&relay);
-    wait_until("it warns", || running.log().contains("deletes each row").then_some(()));
+    let mut unconfirmed = shell.start(&relay);
+    assert!(unconfirmed.wait_for_rejection().contains("To delete them, add --delete"));
+    Connection::open(shell.path("shop.db"))
+        .unwrap()
+        .execute_batch("INSERT INTO outbox VALUES (3, '{}', 'NEW')")
+        .unwrap();
+    let running = shell.start(&format!("{relay} --delete"));
+    let statuses = || select(&shell, "shop.db", "SELECT status FROM outbox");
+    wait_until("the new row is deleted", || (statuses() == ["SENT", "SKIPPED"]).then_some(()));
     running.stop();
 }
 

@@ -148,6 +148,13 @@ impl Running<'_> {
         fs::read_to_string(self.log.path()).unwrap_or_default()
     }
 
+    /// Waits until the command ends because of its settings. Returns its standard error.
+    pub(super) fn wait_for_rejection(&mut self) -> String {
+        let status = wait_until("the command exits", || self.process.try_wait().unwrap());
+        assert_eq!(status.code(), Some(2), "dibs {}", self.line);
+        self.log()
+    }
+
     /// Sends SIGTERM. The command must end with success.
     pub(super) fn stop(mut self) {
         kill_process(Pid::from_child(&self.process), Signal::TERM).unwrap();

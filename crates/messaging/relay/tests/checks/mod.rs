@@ -5,6 +5,7 @@ pub(crate) mod marks;
 pub(crate) mod open_transactions;
 pub(crate) mod postgres;
 pub(crate) mod rights;
+pub(crate) mod schedules;
 pub(crate) mod shapes;
 pub(crate) mod shared_ids;
 
@@ -77,6 +78,7 @@ impl World {
             columns: Columns::default(),
             condition: marks.then(|| "published = false".into()),
             mark: marks.then(|| "published = true".into()),
+            confirms_deletion: false,
             time_zone: None,
             source: None,
             written: None,

@@ -16,7 +16,7 @@ pub(crate) struct Shape {
     pub(crate) before: &'static str,
     /// `--columns`
     pub(crate) columns: &'static str,
-    /// `--where`
+    /// `--where`, together with `--delete`
     pub(crate) condition: Option<&'static str>,
     /// Whether the relay logs in as the user `TABLE_`, whom `before` creates.
     pub(crate) has_own_user: bool,
@@ -77,6 +77,7 @@ async fn check(database: &Database, shape: &Shape) {
     let mut world = World::new(database, "shape").await;
     world.outbox.columns = shape.columns.parse().unwrap();
     world.outbox.condition = shape.condition.map(str::to_owned);
+    world.outbox.confirms_deletion = shape.condition.is_some();
     if !shape.create.to_lowercase().replace('_', "").contains("aggregatetype") {
         world.topic = super::TOPIC;
     }

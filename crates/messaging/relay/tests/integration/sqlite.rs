@@ -103,6 +103,14 @@ async fn every_common_outbox_works_or_is_refused() {
             expected: Refused("--where \"published = false\""),
             ..SHAPE
         },
+        Shape {
+            create: "CREATE TABLE TABLE_ (id INTEGER PRIMARY KEY, aggregate_type TEXT, aggregate_id TEXT, event_type TEXT, payload \
+                     TEXT, relayed BOOLEAN DEFAULT 0)",
+            before: "INSERT INTO TABLE_ (relayed) VALUES (1)",
+            insert,
+            expected: Refused("--where \"relayed = false\""),
+            ..SHAPE
+        },
     ];
     run(async |database| every_event_arrives_once_or_the_table_is_refused(&database.url, &shapes).await)
         .await;
@@ -160,4 +168,16 @@ async fn marks_keep_a_skipped_row() {
 #[tokio::test]
 async fn marks_spare_reading_old_rows() {
     run(checks::marks::spare_reading_old_rows).await;
+}
+
+#[tokio::test]
+async fn marks_that_are_missing_delete_no_row_unless_confirmed() {
+    run(checks::marks::that_are_missing_delete_no_row_unless_confirmed).await;
+}
+
+#[tokio::test]
+async fn schedules_stop_a_relay_without_a_condition() {
+    for kind in ["DATETIME", "TEXT"] {
+        run(async |database| checks::schedules::stop_a_relay_without_a_condition(database, kind).await).await;
+    }
 }

@@ -120,6 +120,7 @@ async fn outbox(folder: &tempfile::TempDir, events: usize) -> (Outbox, Connectio
         columns,
         condition: None,
         mark: None,
+        confirms_deletion: false,
         time_zone: None,
         source: None,
         written: None,
