@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use dibs_broker::{Broker, BrokerConfig};
 use dibs_server::{
     add_scram_users,
@@ -23,7 +23,8 @@ pub(crate) struct BrokerCommand {
     #[arg(long, env = "DIBS_DATA", default_value = "dibs-broker-data", value_name = "DIR")]
     data: PathBuf,
 
-    /// Address for Kafka clients. Port 0 selects a free port. Same as --set listeners=PLAINTEXT://HOST:PORT
+    /// Loopback address for Kafka clients. Port 0 selects a free port. For other addresses, set listeners
+    /// in --config
     #[arg(long, env = "DIBS_BROKER_LISTEN", value_name = "HOST:PORT")]
     listen: Option<String>,
 
@@ -48,10 +49,30 @@ pub(crate) struct BrokerCommand {
 pub(crate) fn run(command: &BrokerCommand) -> anyhow::Result<()> {
     // SIGHUP is received and ignored. The settings of a running broker are changed with kafka-configs.sh.
     let (runtime, _hangup) = server_runtime()?;
-    let settings = kafka_settings(command.config.as_deref(), &command.settings, command.listen.as_deref());
-    let config = settings.and_then(|settings| Ok(BrokerConfig::new(settings)?)).context(InvalidConfig)?;
+    let config = read_config(command).context(InvalidConfig)?;
     limit_stop_time(Duration::ZERO)?;
     runtime.block_on(serve(command, config))
+}
+
+/// Reads the settings. A listener beyond loopback needs a login, unless the properties file declares it.
+fn read_config(command: &BrokerCommand) -> anyhow::Result<BrokerConfig> {
+    let of_flags = kafka_settings(None, &command.settings, command.listen.as_deref())?;
+    let flags_set_listeners = of_flags.iter().any(|(name, _)| name == "listeners");
+    let config = BrokerConfig::new(kafka_settings(
+        command.config.as_deref(),
+        &command.settings,
+        command.listen.as_deref(),
+    )?)?;
+
+    let open = config.listeners.iter().find(|listener| !listener.is_loopback() && !listener.protocol.sasl);
+    if flags_set_listeners && let Some(open) = open {
+        bail!(
+            "anyone who can reach {open} could read, write and delete all topics: listen on 127.0.0.1, or require a login \
+             (a SASL_SSL listener). If you trust the network, write listeners={open} in a file, and pass it with \
+             --config instead"
+        );
+    }
+    Ok(config)
 }
 
 /// Runs the broker until SIGINT or SIGTERM.

@@ -192,3 +192,31 @@ fn completions_contain_the_kafka_flags() {
         assert!(script.contains(word), "{word}");
     }
 }
+
+#[test]
+fn a_broker_listens_beyond_loopback_only_with_a_login_or_by_its_properties_file() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "listeners=PLAINTEXT://192.0.2.1:0").unwrap();
+    let file = file.path().to_str().unwrap();
+    for (flags, is_rejected) in [
+        (&["--listen", "192.0.2.1:0"][..], true),
+        (&["--set", "listeners=PLAINTEXT://kafka.example:0"], true),
+        (&["--config", file, "--listen", "192.0.2.2:0"], true),
+        (&["--config", file], false),
+        (
+            &[
+                "--set",
+                "listeners=SASL_PLAINTEXT://192.0.2.1:0",
+                "--set",
+                "sasl.enabled.mechanisms=SCRAM-SHA-256",
+            ],
+            false,
+        ),
+    ] {
+        // A file is no data directory, so even an accepted broker ends before it listens.
+        let output = dibs_command(&[&["broker", "--data", file], flags].concat()).output().unwrap();
+        let error = String::from_utf8(output.stderr).unwrap();
+        let expected = if is_rejected { "require a login" } else { file };
+        assert!(!output.status.success() && error.contains(expected), "{flags:?}: {error}");
+    }
+}
