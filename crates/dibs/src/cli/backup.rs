@@ -49,10 +49,14 @@ pub(crate) struct BackupCommand {
     #[arg(long, value_name = "PATH", required_unless_present = "verify")]
     to: Option<PathBuf>,
 
-    /// Checkpoint file for incremental backups. The backup contains the changes since the last backup, or on
-    /// standard output since the last full backup. The first backup creates the file
+    /// Checkpoint file for incremental backups. A backup to a file contains the changes since the last
+    /// backup. One to standard output is full, and writes the checkpoint for --base
     #[arg(long, value_name = "FILE")]
     since: Option<PathBuf>,
+
+    /// With --to -: checkpoint of a backup that has arrived. The backup contains the changes since that one
+    #[arg(long, value_name = "FILE", conflicts_with = "since")]
+    base: Option<PathBuf>,
 
     /// Replicate continuously until Ctrl-C. Adds new records four times a second
     #[arg(long)]
@@ -60,7 +64,7 @@ pub(crate) struct BackupCommand {
 
     /// Test a backup instead of making one. Restores a folder, files or - into a temporary folder, and audits
     /// the result
-    #[arg(long, value_name = "PATH", num_args = 1.., conflicts_with_all = ["to", "since", "follow", "ledger"])]
+    #[arg(long, value_name = "PATH", num_args = 1.., conflicts_with_all = ["to", "since", "base", "follow", "ledger"])]
     verify: Vec<PathBuf>,
 
     #[command(flatten)]
@@ -68,6 +72,12 @@ pub(crate) struct BackupCommand {
 
     #[command(flatten, next_help_heading = "With --verify")]
     secret: InstallationSecret,
+}
+
+impl BackupCommand {
+    fn checkpoint(&self) -> Option<&Path> {
+        self.since.as_deref().or(self.base.as_deref())
+    }
 }
 
 pub(crate) fn back_up(command: &BackupCommand) -> anyhow::Result<()> {
@@ -81,6 +91,15 @@ pub(crate) fn back_up(command: &BackupCommand) -> anyhow::Result<()> {
     if !command.data.join(SECRET_FILE).exists() {
         eprintln!(
             "warning: the backup lacks the secret of --secret or --secret-file, and is useless without it. Back that up separately"
+        );
+    }
+
+    if let Some(base) = &command.base {
+        ensure!(to.as_os_str() == "-", "--base needs `--to -`. For a backup to a file, use --since");
+        ensure!(
+            base.is_file(),
+            "there is no checkpoint {}. A full backup writes one with --since",
+            base.display()
         );
     }
 
@@ -98,7 +117,7 @@ pub(crate) fn back_up(command: &BackupCommand) -> anyhow::Result<()> {
 /// Adds advice if the earlier backups belong to another log.
 fn explain_mismatch(error: anyhow::Error, command: &BackupCommand) -> anyhow::Error {
     let Some(BackupError::Mismatch(mismatch)) = error.downcast_ref() else { return error };
-    let delete_checkpoint = command.since.as_ref().map(|file| format!(", and delete {}", file.display()));
+    let delete_checkpoint = command.checkpoint().map(|file| format!(", and delete {}", file.display()));
     anyhow!(
         "{mismatch}. Nothing was overwritten. If {} is the right folder, keep the earlier backups, back up to a new place{}",
         command.data.display(),
@@ -125,18 +144,21 @@ impl Backup<'_> {
         Ok(())
     }
 
-    /// An upload from the pipe can fail unnoticed. So each incremental backup depends only on the full
-    /// backup.
+    /// An upload from the pipe can fail unnoticed. So a backup depends only on the one that the user names.
     fn copy_to_stdout(&self) -> anyhow::Result<()> {
         ensure!(
             !io::stdout().is_terminal(),
             "a backup is not text. Write it to a file or into another program: dibs backup --to - | aws s3 cp - s3://…"
         );
         let mut base = self.load_note()?;
+        if self.command.base.is_none() {
+            base.forget_files();
+        }
         let mut writer = Writer::new(BufWriter::with_capacity(BUFFER_BYTES, io::stdout().lock()));
         self.run(self.source(base.clone()), &mut |step| writer.write(step), &mut |known| {
             if base.is_empty() {
                 base = known.clone();
+                base.is_piped = true;
             }
             base.note_unconfirmed(known);
             self.save_checkpoint(&base)
@@ -200,6 +222,9 @@ impl Backup<'_> {
     /// Returns a source that covers everything in the backup file that will be overwritten.
     fn source_replacing(&self, file: &Path) -> anyhow::Result<Source> {
         let mut known = self.load_note()?;
+        if known.is_piped {
+            known.forget_files();
+        }
         let Some(old) = read::open_file(file)?.and_then(dibs_backup::Reader::last_round) else {
             return Ok(self.source(known));
         };
@@ -226,11 +251,11 @@ impl Backup<'_> {
     }
 
     fn load_note(&self) -> Result<Known, BackupError> {
-        self.command.since.as_deref().map_or(Ok(Known::default()), Known::load)
+        self.command.checkpoint().map_or(Ok(Known::default()), Known::load)
     }
 
     fn save_checkpoint(&self, known: &Known) -> anyhow::Result<()> {
-        Ok(self.command.since.as_deref().map_or(Ok(()), |file| known.save(file))?)
+        Ok(self.command.checkpoint().map_or(Ok(()), |file| known.save(file))?)
     }
 
     /// Copies one round of changes or, with `--follow`, one after the other until a signal. `send` writes

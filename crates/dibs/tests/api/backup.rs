@@ -223,7 +223,7 @@ fn another_log_replaces_no_copy() {
     for (source, why) in
         [("empty", "another installation"), ("older", "older"), ("restored", "different records")]
     {
-        for to in ["folder", "file", "- --since since"] {
+        for to in ["folder", "file", "- --since since", "- --base since"] {
             assert_eq!(place.run(&format!("backup --data {source} --to {to}"), 3, why), b"");
         }
         place.pipe(&place.follow(source), "restore - --data folder", 3, why);
@@ -232,10 +232,26 @@ fn another_log_replaces_no_copy() {
 }
 
 #[test]
+fn a_backup_to_a_pipe_builds_on_no_upload_that_it_does_not_name() {
+    let place = Place::new();
+    let _failed_upload = place.run("backup --data data --to - --since piped", 0, "");
+    place.claim("data", "later");
+    let next = place.run("backup --data data --to - --since piped", 0, "");
+    place.pipe(&next, "restore - --data new", 0, "8 records");
+    place.run("backup --data data --to filed --since piped", 0, "");
+    place.run("restore filed --data other", 0, "8 records");
+
+    assert_eq!(place.run("backup --data data --to - --base missing", 3, "no checkpoint missing"), b"");
+    place.run("backup --data data --to file --base piped", 3, "use --since");
+}
+
+#[test]
 fn increments_survive_a_lost_upload_a_repeated_name_and_an_erasure() {
     let place = Place::new();
     let upload = |name: &str| {
-        fs::write(place.path(name), place.run("backup --data data --to - --since piped", 0, "")).unwrap();
+        let checkpoint = if name == "whole" { "--since piped" } else { "--base piped" };
+        let backup = place.run(&format!("backup --data data --to - {checkpoint}"), 0, "");
+        fs::write(place.path(name), backup).unwrap();
         place.run("backup --data data --to latest --since filed", 0, "");
     };
     upload("whole");

@@ -29,6 +29,9 @@ pub struct Known {
     pub(crate) ledger: Vec<u64>,
     /// The longest log that was copied. The source must continue it.
     pub(crate) history: History,
+    /// Whether the backup went into a pipe, and so may never have arrived.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_piped: bool,
     #[serde(skip)]
     first_format: Option<FirstFormat>,
 }
