@@ -153,12 +153,13 @@ fn a_draw_is_verified_only_with_the_signature_of_its_round() {
         let get = |path: &str| api.get(&format!("/v1/campaigns/{id}{path}")).expect_status(200);
         [get("")["draw"]["verification"].clone(), get("/status")["draw_verification"].clone()]
     };
-    for (id, code) in [("bare", 0), ("chosen", 0), ("forged", 1)] {
+    for id in ["bare", "chosen", "forged"] {
         assert_eq!(shown(id), ["not_verified"; 2], "{id}");
-        assert!(audit(&server, id, code).to_lowercase().contains("not verified"), "{id}");
+        assert!(audit(&server, id, 1).contains("NOT verified"), "{id}");
     }
     expect_exit(&run_dibs(&["campaign", "draw", "bare", "--signature", SIGNATURE, "--url", &url]), 0);
     assert_eq!(shown("bare"), ["verified"; 2]);
+    audit(&server, "bare", 0);
 }
 
 #[test]
@@ -166,7 +167,7 @@ fn the_audit_accepts_cancels_and_new_claims_after_the_draw() {
     let folder = folder_with(&[("c", json!({"waitlist": 2}))]);
     let server = Server::start_in(folder.path(), &[]);
     let api = Api::new(&server.address);
-    api.post("/v1/campaigns/c/draw", &json!({"seed": RANDOMNESS})).expect_status(200);
+    api.post("/v1/campaigns/c/draw", &json!({"signature": SIGNATURE})).expect_status(200);
     let cancel = |member: &str, value: u32| {
         let claim = |user: &str| {
             serde_json::from_str::<Value>(api.get(&format!("/v1/campaigns/c/claims/{user}")).text()).unwrap()
@@ -185,7 +186,9 @@ fn the_audit_accepts_cancels_and_new_claims_after_the_draw() {
 fn the_audit_checks_a_draw_whose_winners_have_not_paid_yet() {
     let folder = folder_with(&[("c", json!({"hold_seconds": 3_600}))]);
     let server = Server::start_in(folder.path(), &[]);
-    Api::new(&server.address).post("/v1/campaigns/c/draw", &json!({"seed": RANDOMNESS})).expect_status(200);
+    Api::new(&server.address)
+        .post("/v1/campaigns/c/draw", &json!({"signature": SIGNATURE}))
+        .expect_status(200);
     let report = audit(&server, "c", 0);
     assert!(report.lines().any(|line| line.starts_with("reservations") && line.ends_with(" 2")), "{report}");
 }
@@ -197,7 +200,7 @@ fn a_draw_after_the_end_of_its_coupons_keeps_its_list_and_is_no_success() {
     let server = Server::start_in(folder.path(), &[]);
     let list = || Api::new(&server.address).get("/v1/campaigns/c/draw/entries").text().to_owned();
     let published = list();
-    expect_exit(&run_dibs(&["campaign", "draw", "c", "--seed", RANDOMNESS, "--url", &server.url()]), 1);
+    expect_exit(&run_dibs(&["campaign", "draw", "c", "--signature", SIGNATURE, "--url", &server.url()]), 1);
     assert!(published.starts_with("room 2\n") && list() == published, "{published}");
     assert!(audit(&server, "c", 1).contains("nobody has won"));
 }

@@ -17,9 +17,8 @@ use crate::cli::{
 pub(super) const TOO_LATE: &str =
     "the draw came after the end of its coupons or reservations, so nobody has won with it";
 
-/// Audits the draw of a campaign, and prints the result. It fails for a wrong signature of the seed, a wrong
-/// order of the wins, or a draw that was too late. A draw without a signature passes, but is reported as not
-/// verified.
+/// Audits the draw of a campaign, and prints the result. It fails for a wrong or missing signature of the
+/// seed, a wrong order of the wins, or a draw that was too late.
 pub(crate) fn run(api: &ApiClient, id: &str, round: Option<u32>) -> anyhow::Result<Outcome> {
     let path = format!("/v1/campaigns/{}", encode_segment(id));
     let campaign = api.get(&format!("{path}{}", round_query(round)))?.read::<Campaign>()?;
@@ -60,7 +59,8 @@ pub(crate) fn run(api: &ApiClient, id: &str, round: Option<u32>) -> anyhow::Resu
     println!("coupons          {coupons}");
     println!("reservations     {reservations}");
     println!("differences      {differences}");
-    Ok(if differences == 0 { Outcome::Success } else { Outcome::Failure })
+    let is_signed = verification != Verification::NotVerified;
+    Ok(if is_signed && differences == 0 { Outcome::Success } else { Outcome::Failure })
 }
 
 fn round_query(round: Option<u32>) -> String {
@@ -124,7 +124,8 @@ fn describe_origin(verification: Verification, is_forged: bool) -> &'static str 
         }
         Verification::NotVerified if is_forged => "NOT verified: the beacon has not made this signature",
         Verification::NotVerified => {
-            "not verified: the seed has no signature, so somebody may have chosen it"
+            "NOT verified: the seed has no signature, so somebody may have chosen it. Add the beacon's with \
+             `dibs campaign draw CAMPAIGN --signature`"
         }
     }
 }
