@@ -44,8 +44,7 @@ pub(crate) struct MigrateCommand {
     #[arg(long = "move", conflicts_with = "export")]
     is_move: bool,
 
-    /// Leave the log in the database of --from to its nodes. Without --move or --export, it moves if no node
-    /// has a lease
+    /// Leave the log in the database of --from to its nodes. A database in --from needs --move or --export
     #[arg(long)]
     export: bool,
 
@@ -176,38 +175,31 @@ fn copy_from_database(
     url: DatabaseUrl,
     data: &str,
 ) -> anyhow::Result<()> {
+    let transfer = command.transfer().context(InvalidConfig)?;
     let secret = command.secret()?.context("the log in a database is encrypted: set --secret-file");
     let database = command.database(url, secret.context(InvalidConfig)?)?;
 
-    let mut has_moved = false;
     fill_folder(Path::new(data), |store| {
-        let copied;
-        (copied, has_moved) =
-            copying.run(dibs_cluster::copy_from_database(&database, store, command.transfer()))?;
-        Ok(copied)
+        copying.run(dibs_cluster::copy_from_database(&database, store, transfer))
     })?;
 
-    if has_moved {
+    if transfer == Transfer::Move {
         println!(
             "The log has moved, and nodes no longer start. Start one server with --data {data}, and their secret and ledger"
         );
-    } else if !command.export {
-        println!("Nodes are still running. To move to this folder, stop them, and run this command again");
     }
     Ok(())
 }
 
 impl MigrateCommand {
-    fn transfer(&self) -> Transfer {
+    fn transfer(&self) -> anyhow::Result<Transfer> {
         match (self.is_move, self.export) {
-            (true, _) => Transfer::Move,
-            (_, true) => Transfer::Export,
-            _ => {
-                tracing::warn!(
-                    "add --move or --export. Without them, the log also moves away from nodes that only stall"
-                );
-                Transfer::MoveIfUnused
-            }
+            (true, _) => Ok(Transfer::Move),
+            (_, true) => Ok(Transfer::Export),
+            _ => bail!(
+                "say what becomes of the log in the database: --export leaves it to its nodes, and --move seals it, \
+                 which stops them for good"
+            ),
         }
     }
 

@@ -422,12 +422,20 @@ fn an_installation_moves_into_a_database_and_back() {
     );
     assert!(expect_exit(&stray, 2).1.contains("give this URL to --log"));
     check(&node, "third", 3);
-    assert!(cluster.migrate(&cluster.log, &back, 0).contains("still running"));
+    let copy_back = |flag| {
+        expect_exit(
+            &run_dibs(&["migrate", flag, "--from", &cluster.log, "--to", &back, "--secret", SECRET]),
+            0,
+        )
+        .0
+    };
+    assert!(!copy_back("--export").contains("has moved"));
     refuses_single(&back);
     assert!(node.stop().success());
     refuses_single(&cluster.path("node"));
     assert!(cluster.migrate(&old, &cluster.log, 3).contains("nothing was copied"));
-    assert!(cluster.migrate(&cluster.log, &back, 0).contains("has moved"));
+    assert!(cluster.migrate(&cluster.log, &back, 2).contains("--move seals it"));
+    assert!(copy_back("--move").contains("has moved"));
     assert!(cluster.fail_to_start("node", SECRET).contains("moved back"));
     let server = Server::start_in(back.as_ref(), &single);
     server.wait_for_log("PROTECTION LOST");

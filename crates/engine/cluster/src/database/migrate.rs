@@ -23,7 +23,7 @@ use super::{
     reader::Position,
     restore::set_loss_time,
     session::Database,
-    storage::{Lease, LogState, LogStorage},
+    storage::{LogState, LogStorage},
     tables::Tables,
     writer::CopyWriter,
 };
@@ -176,18 +176,16 @@ pub enum Transfer {
     Export,
     /// It is sealed, which stops all nodes.
     Move,
-    /// It moves if all leases have expired.
-    MoveIfUnused,
 }
 
 /// Copies the log into a folder. It can be interrupted and repeated.
 ///
-/// Returns the number of copied records, and whether the log has moved.
+/// Returns the number of copied records.
 pub fn copy_from_database<'a>(
     database: &'a Database,
     store: &'a Store,
     transfer: Transfer,
-) -> LocalBoxFuture<'a, Result<(u64, bool), ClusterError>> {
+) -> LocalBoxFuture<'a, Result<u64, ClusterError>> {
     Box::pin(async move {
         if identity::copied_id(store)?.is_some() {
             return Err(ClusterError::UsedFolder);
@@ -203,12 +201,7 @@ pub fn copy_from_database<'a>(
         let records_before: Offset = copy.logs.iter().map(|log| log.high_watermark()).sum();
         catch_up(&mut copy, &mut tables).await?;
 
-        let has_moved = match transfer {
-            Transfer::Export => false,
-            Transfer::Move => true,
-            Transfer::MoveIfUnused => tables.members().await?.iter().all(Lease::has_expired),
-        };
-        if has_moved {
+        if transfer == Transfer::Move {
             // Refuse to move a log that this release cannot read. Sealing it would stop the nodes that can.
             check_log_version(store).map_err(ClusterError::Unreadable)?;
             seal_as_moved(&mut tables).await?;
@@ -224,7 +217,7 @@ pub fn copy_from_database<'a>(
             // an erasure.
             save_position(store, &copy.position)?;
         }
-        Ok((copy.position.records() - records_before, has_moved))
+        Ok(copy.position.records() - records_before)
     })
 }
 
