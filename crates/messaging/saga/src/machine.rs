@@ -17,6 +17,7 @@ use crate::{
     queues::{FirstReply, QueuedCommand, Queues},
     record::{Correlation, Input},
     reply::{Reply, RulesVersion},
+    reply_times::{self, ReplyTimes},
     saga::{Awaited, Saga, Version},
     stored::{EventKind, Mark, StoredSaga, Task},
     timeline::Timeline,
@@ -37,6 +38,7 @@ pub struct Machine {
     /// When sagas must be looked at, apart from the timeouts in `queues`.
     pub(crate) timers: BTreeSet<Timer>,
     pub(crate) queues: Queues,
+    pub(crate) reply_times: ReplyTimes,
     pub(crate) holds: Holds,
     pub(crate) rules: RulesVersion,
     /// Offset after the last record.
@@ -113,11 +115,12 @@ impl Machine {
         [self.next_timer().map(|(due, _)| due), self.holds.due()].into_iter().flatten().min()
     }
 
-    /// The tick for this machine at `now`, in ms. The commands of all partitions share their topics, so it
-    /// tells which replies the `others` have had.
-    pub fn next_tick<'m>(&self, now: u64, others: impl Iterator<Item = &'m Machine>) -> LogRecord {
-        let replies = others.flat_map(|other| self.queues.find_replies_in(&other.queues, now));
-        LogRecord::tick_after(&Vec::from_iter(replies))
+    /// The tick for this machine at `now`, in ms. It names the commands that still wait for their turn. The
+    /// commands of all partitions share their topics, so the replies in the `others` count too.
+    pub fn next_tick<'m>(&'m self, now: u64, others: impl Iterator<Item = &'m Machine>) -> LogRecord {
+        let partitions = Vec::from_iter(others.chain([self]).map(|machine| &machine.reply_times));
+        let timeout_start = |topic: &str, sent_at| reply_times::timeout_start(&partitions, topic, sent_at);
+        LogRecord::tick_after(&self.queues.find_restarts(now, timeout_start))
     }
 
     /// When the next saga must be looked at, and its number.
@@ -232,10 +235,11 @@ impl Machine {
         // This comes last. Otherwise the command's own reply would count as waiting for its turn.
         if let Some((topic, sent_at)) = topic.zip(sent_at) {
             self.queues.add_reply(topic, sent_at, self.now);
+            self.reply_times.add(topic, sent_at, self.now);
         }
     }
 
-    /// Handles everything whose time has come, oldest first. `replies` are those of other partitions.
+    /// Handles everything whose time has come, oldest first. Before that, `replies` start timeouts again.
     fn tick(&mut self, replies: Vec<FirstReply>, mut out: Out<'_>) {
         for FirstReply { topic, sent_at, replied_at } in replies {
             if self.rules >= RulesVersion::V5 {

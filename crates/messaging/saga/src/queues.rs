@@ -4,15 +4,19 @@
 //! Example: 1,000 commands leave at 0 s, with a timeout of 30 s. The service replies to one every 250 ms,
 //! and dies at 100 s. The remaining 600 commands time out at 130 s.
 //!
+//! A tick can start timeouts again too. `reply_times` says when it must.
+//!
 //! All times are in ms.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 use serde::{Deserialize, Serialize};
 
-/// How much later a command of another partition can be, and still come first in its topic. The commands of
-/// one partition leave together.
-const ORDER_TOLERANCE_MS: u64 = 1_000;
+/// How much later than its node's clock the log may stamp a tick. Commands become due meanwhile too.
+const TICK_DELAY_MS: u64 = 1_000;
 
 /// The queues of one partition, by topic.
 #[derive(Clone, Debug, Default)]
@@ -76,6 +80,13 @@ impl Queue {
             let oldest = QueuedCommand::unpack(commands.first()?);
             Some((self.timeout_start(oldest.sent_at).saturating_add(*timeout), *timeout, oldest))
         })
+    }
+
+    /// When the first command with this timeout was sent, from a time on.
+    fn next_sent_at(&self, timeout: u64, from: u64) -> Option<u64> {
+        let first = QueuedCommand { sent_at: from, row: 0, step: 0 }.pack();
+        let next = self.waiting.get(&timeout)?.range(first..).next()?;
+        Some(QueuedCommand::unpack(next).sent_at)
     }
 
     fn add_reply(&mut self, sent_at: u64, replied_at: u64) {
@@ -152,27 +163,43 @@ impl Queues {
         }
     }
 
-    /// Finds the replies in another partition that keep commands of this one from timing out at `now`.
-    pub(crate) fn find_replies_in(&self, other: &Queues, now: u64) -> Vec<FirstReply> {
-        let mut found = Vec::new();
+    /// Finds the replies that a tick must name at `now`, so that no command times out while it waits for its
+    /// turn. `timeout_start` gets a topic and the time at which a command was sent.
+    pub(crate) fn find_restarts(
+        &self,
+        now: u64,
+        timeout_start: impl Fn(&str, u64) -> u64,
+    ) -> Vec<FirstReply> {
+        let mut restarts = Vec::new();
         for (topic, queue) in &self.0 {
-            let Some(other) = other.0.get(topic) else { continue };
+            for tick_at in [now, now.saturating_add(TICK_DELAY_MS)] {
+                for (_, timeout, oldest) in queue.heads().filter(|(due, ..)| *due <= tick_at) {
+                    // The oldest commands may time out while later ones still wait for their turn.
+                    let waits = |sent_at| timeout_start(topic, sent_at).saturating_add(timeout) > tick_at;
+                    let waits_from = bisect(oldest.sent_at..now, waits);
+                    let Some(sent_at) = queue.next_sent_at(timeout, waits_from) else { continue };
 
-            for (_, timeout, oldest) in queue.heads().filter(|(due, ..)| *due <= now) {
-                // The oldest commands may time out while later ones still wait for their turn.
-                let is_recent = |replied_at: u64| replied_at.saturating_add(timeout) > now;
-                let Some((first, _)) = other.replies.iter().find(|(_, time)| is_recent(**time)) else {
-                    continue;
-                };
-                let sent_at = oldest.sent_at.max(first.saturating_sub(ORDER_TOLERANCE_MS));
-                let latest = other.latest_reply_before(sent_at.saturating_add(ORDER_TOLERANCE_MS));
-                found.extend(latest.map(|replied_at| FirstReply {
-                    topic: topic.clone(),
-                    sent_at,
-                    replied_at,
-                }));
+                    let replied_at = timeout_start(topic, sent_at);
+                    if replied_at > queue.timeout_start(sent_at) {
+                        restarts.push(FirstReply { topic: topic.clone(), sent_at, replied_at });
+                    }
+                }
             }
         }
-        found
+        restarts.dedup();
+        restarts
     }
+}
+
+/// The first time from which a condition holds, or the end of the range.
+fn bisect(mut times: Range<u64>, holds: impl Fn(u64) -> bool) -> u64 {
+    while !times.is_empty() {
+        let middle = times.start.midpoint(times.end);
+        if holds(middle) {
+            times.end = middle;
+        } else {
+            times.start = middle + 1;
+        }
+    }
+    times.end
 }

@@ -114,7 +114,7 @@ impl LogRecord {
         LogRecord::new("tick", "", Vec::new())
     }
 
-    /// A tick that first tells of replies in other partitions.
+    /// A tick that first starts timeouts again, as these replies would.
     pub(crate) fn tick_after(replies: &[FirstReply]) -> LogRecord {
         if replies.is_empty() {
             return LogRecord::tick();

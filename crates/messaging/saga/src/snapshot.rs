@@ -8,6 +8,7 @@ use crate::{
     machine::Table,
     queues::FirstReply,
     reply::RulesVersion,
+    reply_times::ReplyTimes,
     saga::Version,
     stored::{Reader, StoredSaga, put_field},
 };
@@ -39,6 +40,9 @@ struct Head {
     rules: RulesVersion,
     #[serde(default)]
     replies: Vec<FirstReply>,
+    /// It changes the meaning of no record, so it needs no format of its own.
+    #[serde(default)]
+    reply_times: ReplyTimes,
     free: Vec<u32>,
 }
 
@@ -65,6 +69,7 @@ impl Machine {
             holds: self.holds.clone(),
             rules: self.rules,
             replies: self.queues.replies(),
+            reply_times: self.reply_times.clone(),
             free: self.table.free.clone(),
         };
 
@@ -129,6 +134,7 @@ impl Machine {
             table: Table::restore(rows, head.free).ok_or(SnapshotError::Damaged)?,
             holds: head.holds,
             rules: head.rules,
+            reply_times: head.reply_times,
             next_offset: head.next_offset,
             now: head.now,
             ..Machine::default()

@@ -53,7 +53,7 @@ fn find_timed_out(attempts: &[Attempt], now: u64) -> Vec<String> {
 }
 
 #[test]
-fn a_command_times_out_exactly_when_no_earlier_one_has_had_its_first_reply_for_its_timeout() {
+fn an_empty_tick_times_a_command_out_exactly_when_no_earlier_one_has_had_its_first_reply_for_its_timeout() {
     for seed in dibs_cases::seeds(300) {
         let mut rng = Rng::with_seed(seed);
         let mut partition = Partition::new();
@@ -143,4 +143,152 @@ fn commands_behind_those_of_other_partitions_wait_until_the_service_dies() {
     partitions.iter().for_each(|partition| partition.machine.add_queues(&mut queues));
     assert_eq!((queues["t"].commands, queues["t"].timed_out[&("s".into(), "charge".into())]), (100, 100));
     assert_eq!(partitions[3].machine.count_overdue(now + 61_000)["s"], 100);
+}
+
+/// The partitions of `dibs.sagas`, and the partitions of a service's topic.
+struct Shop {
+    sagas: [Partition; 4],
+    /// The commands that no consumer has fetched, each with the number of its saga's partition.
+    topic: Vec<VecDeque<(usize, Command)>>,
+    started: usize,
+    rng: Rng,
+}
+
+impl Shop {
+    fn new(seed: u64, partitions: usize) -> Shop {
+        let sagas = [(); 4].map(|()| Partition::new());
+        Shop { sagas, topic: vec![VecDeque::new(); partitions], started: 0, rng: Rng::with_seed(seed) }
+    }
+
+    /// Starts a saga, whose command goes to this partition of the topic.
+    fn start(&mut self, now: u64, partition: usize) {
+        let number = self.rng.usize(..self.sagas.len());
+        let start = LogRecord::start("s", &self.started.to_string(), b"{}".into());
+        self.started += 1;
+        let commands = self.sagas[number].apply(now, &start);
+        self.topic[partition].extend(commands.into_iter().map(|command| (number, command)));
+    }
+
+    fn reply(&mut self, now: u64, (number, command): (usize, Command)) {
+        self.sagas[number].apply(now, &LogRecord::reply(&command.correlation, b"{}".into()));
+    }
+
+    fn restart(&mut self) {
+        for Partition { machine, .. } in &mut self.sagas {
+            *machine = Machine::restore(&machine.snapshot(10_000).concat()).unwrap();
+        }
+    }
+}
+
+/// Like Kafka's consumer, it handles all that it has fetched of one partition before the next.
+struct Consumer {
+    partitions: Vec<usize>,
+    fetched: VecDeque<(usize, Command)>,
+    /// Time for one command, in ms.
+    pace: u64,
+    /// Whether it fetches a partition again as soon as it has handled it, as clients before Kafka 4 do.
+    prefetches: bool,
+    /// The partition of each fetched command.
+    origins: VecDeque<usize>,
+    next_reply_at: u64,
+}
+
+impl Consumer {
+    fn work(&mut self, now: u64, shop: &mut Shop) {
+        if now < self.next_reply_at {
+            return;
+        }
+        if let Some(command) = self.fetched.pop_front() {
+            self.origins.pop_front();
+            shop.reply(now, command);
+        }
+
+        let is_idle = self.fetched.is_empty();
+        for &partition in &self.partitions {
+            if is_idle || (self.prefetches && !self.origins.contains(&partition)) {
+                self.fetched.extend(shop.topic[partition].drain(..));
+                self.origins.resize(self.fetched.len(), partition);
+            }
+        }
+        if !self.fetched.is_empty() {
+            self.next_reply_at = now + self.pace;
+        }
+    }
+}
+
+#[test]
+fn no_command_times_out_while_consumers_work_through_one_partition_after_the_other() {
+    const COMMANDS: usize = 300;
+    const STEP_MS: u64 = 250;
+
+    for seed in dibs_cases::seeds(200) {
+        let mut rng = Rng::with_seed(seed);
+        let partitions = rng.usize(2..=6);
+        let mut shop = Shop::new(seed, partitions);
+        let count = rng.usize(1..=2);
+        let consumer = |number| Consumer {
+            partitions: (number..partitions).step_by(count).collect(),
+            fetched: VecDeque::new(),
+            pace: rng.choice([250, 1_000, 3_000, 8_000]).unwrap(),
+            prefetches: rng.bool(),
+            origins: VecDeque::new(),
+            next_reply_at: rng.choice([0, 20_000]).unwrap(),
+        };
+        let mut consumers = Vec::from_iter((0..count).map(consumer));
+        let starts_in_eight_steps = rng.choice([1, 4, 8, 32]).unwrap();
+
+        let mut now = 0;
+        while shop.started < COMMANDS || consumers.iter().any(|consumer| !consumer.fetched.is_empty()) {
+            now += STEP_MS;
+            for _ in 0..starts_in_eight_steps {
+                if shop.started < COMMANDS && rng.u8(..8) == 0 {
+                    shop.start(now, rng.usize(..partitions));
+                }
+            }
+            consumers.iter_mut().for_each(|consumer| consumer.work(now, &mut shop));
+            if rng.u16(..1_000) == 0 {
+                shop.restart();
+            }
+            assert_eq!(tick(&mut shop.sagas, now), [], "seed {seed}, at {now}");
+        }
+    }
+}
+
+#[test]
+fn a_lost_command_times_out_while_new_commands_get_their_replies() {
+    // With a backlog, it waits for the earlier commands, and then as long as the later ones do.
+    for (backlog, latest) in [(0, TIMEOUT_MS + 2_000), (200, TIMEOUT_MS + 102_000)] {
+        let mut shop = Shop::new(1, 2);
+        (0..backlog).for_each(|_| shop.start(0, 0));
+        shop.start(0, 1);
+        let (_, lost) = shop.topic[1].pop_front().unwrap();
+
+        let mut now = 0;
+        let repeated = loop {
+            now += 250;
+            assert!(now <= latest, "with a backlog of {backlog}");
+            shop.start(now, 0);
+            let next = shop.topic[0].pop_front().unwrap();
+            shop.reply(now, next);
+            let repeated = tick(&mut shop.sagas, now);
+            if !repeated.is_empty() {
+                break repeated;
+            }
+        };
+        assert_eq!(Vec::from_iter(repeated.into_iter().map(|command| command.saga)), [lost.saga]);
+    }
+}
+
+#[test]
+fn a_tick_that_reaches_the_log_late_spares_a_command_that_has_become_due_meanwhile() {
+    let mut shop = Shop::new(1, 2);
+    shop.start(0, 0);
+    shop.start(5_000, 1);
+    let (number, _) = shop.topic[0].pop_front().unwrap();
+    let later = shop.topic[1].pop_front().unwrap();
+    shop.reply(25_000, later);
+
+    let others = shop.sagas.iter().map(|partition| &partition.machine);
+    let tick = shop.sagas[number].machine.next_tick(TIMEOUT_MS - 5, others);
+    assert_eq!(shop.sagas[number].apply(TIMEOUT_MS + 5, &tick), []);
 }
