@@ -110,6 +110,8 @@ impl Services {
 
         // Everything that reads or writes topics: events, sagas, attempts and intake.
         let (broker, kafka) = start_broker(store, cluster.as_ref(), &config).await?;
+        let definitions = std::mem::take(&mut config.sagas);
+        let sagas = start_sagas(definitions, kafka.clone(), &flow, stopped.clone()).await?;
         let log_in_database = cluster.as_ref().and_then(SharedLog::database);
         let source = log_in_database.map(|log| event_source(log.id()));
         let relaying = publish_events(&flow, &config, source, kafka.clone(), stopped.clone())?;
@@ -122,8 +124,6 @@ impl Services {
             tokio::spawn(gate.run(secret.fingerprint(), flow.clone(), stopped.clone()));
         }
 
-        let definitions = std::mem::take(&mut config.sagas);
-        let sagas = start_sagas(definitions, kafka.clone(), &flow, stopped.clone());
         let saga_names = sagas.as_ref().map_or(&[][..], |(names, ..)| names);
         let server_ledger = ServerLedger { ledger: ledger.clone(), flow: flow.clone(), risks };
         let host = build_host(
@@ -409,14 +409,14 @@ async fn start_broker(
 type RunningSagas = (Vec<String>, Sagas, JoinHandle<()>);
 
 /// Starts the sagas. `None` without definitions.
-fn start_sagas(
+async fn start_sagas(
     definitions: Vec<Definition>,
     client: ClientConfig,
     flow: &Arc<Flow>,
     stopped: watch::Receiver<bool>,
-) -> Option<RunningSagas> {
+) -> anyhow::Result<Option<RunningSagas>> {
     if definitions.is_empty() {
-        return None;
+        return Ok(None);
     }
     let names = definitions.iter().map(|definition| definition.name.to_string()).collect();
     let config = SagaConfig {
@@ -426,8 +426,8 @@ fn start_sagas(
         read_coupons: read_coupons(flow.clone()),
         health: flow.health().clone(),
     };
-    let (sagas, running) = dibs_saga::runtime::start(config, stopped);
-    Some((names, sagas, running))
+    let (sagas, running) = dibs_saga::runtime::start(config, stopped).await.context(InvalidConfig)?;
+    Ok(Some((names, sagas, running)))
 }
 
 /// Fails if the ledger can never be written. Examples are a file that is no database, tables of a newer

@@ -75,7 +75,7 @@ fn main() -> anyhow::Result<()> {
             }),
             cancel_coupon: Arc::new(|_| Box::pin(async { Ok(()) })),
         };
-        let (running, task) = start(config, stopped);
+        let (running, task) = start(config, stopped).await.unwrap();
         for round in 0..3 {
             let plain = exchange(&cluster, sagas * STEPS).await?;
             let finished = run_sagas(&cluster, &running, round * sagas, sagas).await?;

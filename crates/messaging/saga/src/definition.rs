@@ -23,6 +23,8 @@ pub(crate) const ISSUED: &str = "issued";
 const MAX_NAME: usize = 40;
 /// Longest period, in ms: ten years.
 const MAX_PERIOD_MS: u64 = 3_650 * 86_400_000;
+/// How long finished sagas are kept by default: 30 days. A replayed event would run a forgotten saga again.
+const DEFAULT_KEEP: Period = Period(30 * 86_400_000);
 
 /// What a saga does. A running saga keeps the version that it started with.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -39,6 +41,9 @@ pub struct Definition {
     pub reply: ReplyRules,
     /// How long finished sagas are kept.
     pub keep: Period,
+    /// Whether `keep` is the default, because the file omits it. The log stores only the value.
+    #[serde(skip)]
+    omits_keep: bool,
     /// Age from which an unfinished saga counts as overdue.
     pub expected: Period,
     /// Whether a failed saga gives up its coupon, so that the next user on the waitlist gets it.
@@ -388,7 +393,8 @@ impl SagaTable {
             version: self.version.into_inner(),
             start: self.start.map(Spanned::into_inner),
             reply: self.reply.map(Spanned::into_inner).unwrap_or_default().or(&DEFAULT_RULES),
-            keep: self.keep.unwrap_or(Period(3_600_000)),
+            keep: self.keep.unwrap_or(DEFAULT_KEEP),
+            omits_keep: self.keep.is_none(),
             expected: self.expected.unwrap_or(Period(longest_ms)),
             cancels_coupon: self.failed.is_some_and(|failed| failed.coupon.is_some()),
             steps,
@@ -397,6 +403,13 @@ impl SagaTable {
 }
 
 impl Definition {
+    /// Whether this definition of a file says the same as a stored one. An omitted `keep` equals any, because
+    /// the stored one may have had another default.
+    pub(crate) fn matches_stored(&self, stored: &Definition) -> bool {
+        let keep = if self.omits_keep { stored.keep } else { self.keep };
+        *stored == Definition { keep, omits_keep: false, ..self.clone() }
+    }
+
     /// The steps that run one after the other, as ranges of step numbers. Steps of one range run in parallel.
     pub fn stages(&self) -> Vec<Range<u8>> {
         let mut stages: Vec<Range<u8>> = Vec::new();
@@ -490,7 +503,7 @@ coupon = "cancel"
         assert_eq!(definition.steps[1].timeout.ms(), 7_200_000);
         assert_eq!(definition.steps_without_compensation(), ["ship"]);
         let json = serde_json::to_string(&definition).unwrap();
-        assert_eq!(serde_json::from_str::<Definition>(&json).unwrap(), definition);
+        assert!(definition.matches_stored(&serde_json::from_str(&json).unwrap()));
     }
 
     #[test]
@@ -510,9 +523,17 @@ coupon = "cancel"
             r#""error":{"field":null,"header":"x","equals":null}},"keep":"1h","expected":"2m","cancels_coupon":false}"#
         );
         let file = "[saga.s]\nreply = { error = { header = 'x' } }\nstep = [{ name = 'a', command = 't' }]";
-        let [definition] = parse_definitions(file).unwrap().try_into().unwrap();
-        assert_eq!(serde_json::from_str::<Definition>(stored).unwrap(), definition);
-        assert_eq!(serde_json::to_string(&definition).unwrap(), stored);
+        let parse = |keep: &str| parse_definitions(&format!("{file}\n{keep}")).unwrap().remove(0);
+        assert_eq!(serde_json::to_string(&parse("keep = '1h'")).unwrap(), stored);
+        for (keep, matches) in [("", true), ("keep = '1h'", true), ("keep = '30d'", false)] {
+            assert_eq!(parse(keep).matches_stored(&serde_json::from_str(stored).unwrap()), matches, "{keep}");
+        }
+    }
+
+    #[test]
+    fn a_new_definition_stores_that_it_keeps_finished_sagas_for_30_days() {
+        let stored = serde_json::to_value(&parse_definitions(VALID).unwrap()[0]).unwrap();
+        assert_eq!(stored["keep"], "30days");
     }
 
     /// The definition is stored as JSON, which has the same limits as the file.
@@ -522,7 +543,7 @@ coupon = "cancel"
         let [definition] = parse_definitions(&endless).unwrap().try_into().unwrap();
         assert_eq!(definition.expected.ms(), MAX_PERIOD_MS);
         let json = serde_json::to_string(&definition).unwrap();
-        assert_eq!(serde_json::from_str::<Definition>(&json).unwrap(), definition);
+        assert!(definition.matches_stored(&serde_json::from_str(&json).unwrap()));
     }
 
     #[test]

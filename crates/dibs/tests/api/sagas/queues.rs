@@ -1,12 +1,12 @@
-//! A busy service costs nobody a coupon, and an ignored saga file is reported.
+//! A busy service costs nobody a coupon, and no change of a saga file goes unnoticed.
 
 use serde_json::json;
 
 use crate::support::{
     checks::expect_finding,
-    commands::stdout,
+    commands::{expect_exit, stdout},
     saga_shop::{Shop, documented_definition},
-    server::run_dibs,
+    server::{Server, run_dibs},
 };
 
 const PAYMENTS: &str = "payments.commands";
@@ -49,8 +49,31 @@ fn a_file_that_new_sagas_do_not_follow_is_reported() {
             .replace("2h", timeout)
     };
     let mut shop = Shop::start(&with(2, "2h"));
-    for (file, is_ignored) in [(with(1, "2h"), true), (with(2, "3h"), true), (with(3, "3h"), false)] {
+    let without_keep = with(3, "3h").replace("keep = \"30d\"", "");
+    let with_keep = with(3, "3h").replace("30d", "1h");
+    for (file, is_ignored) in [(with(1, "2h"), true), (with_keep, false), (without_keep, false)] {
         shop = shop.crash_and_restart(&file);
         expect_finding(&shop.server, "saga_file", is_ignored);
     }
+}
+
+#[test]
+fn a_change_in_the_same_version_stops_the_start() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("sagas.toml");
+    let data = folder.path().join("data");
+    let flags = ["--sagas", file.to_str().unwrap()];
+    let definition = documented_definition("saga.md");
+    std::fs::write(&file, &definition).unwrap();
+    let mut server = Server::start_in(&data, &flags);
+    server.wait_for_log("running sagas");
+    assert!(server.stop().success());
+
+    std::fs::write(&file, definition.replace("2h", "3h")).unwrap();
+    let serve = ["serve", "--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()];
+    let error = expect_exit(&run_dibs(&[&serve[..], &flags].concat()), 2);
+    assert!(error.contains("fulfil was changed") && error.contains("set version = 2"), "{error}");
+
+    std::fs::write(&file, definition.replace("2h", "3h").replace("version = 1", "version = 2")).unwrap();
+    Server::start_in(&data, &flags).wait_for_log("running sagas");
 }

@@ -198,7 +198,10 @@ impl Sagas {
 
     /// Explains each definition of this node that new sagas do not follow, because the log has another one.
     pub fn describe_ignored_definitions(&self) -> BoxFuture<'_, Result<Vec<String>, SagaError>> {
-        Box::pin(async move { Ok(self.node().await?.describe_ignored_definitions()) })
+        Box::pin(async move {
+            let ignored = self.node().await?.find_ignored_definitions();
+            Ok(ignored.iter().map(ToString::to_string).collect())
+        })
     }
 
     /// Applies an action to one saga, if its state permits it. `None` if there is no saga with this id.

@@ -57,7 +57,7 @@ pub(crate) async fn define(node: &Node, definitions: &[Definition]) -> Result<()
     }
     node.reach(&node.append_all(records).await?).await;
 
-    for problem in node.describe_ignored_definitions() {
+    for problem in node.find_ignored_definitions() {
         tracing::error!("{problem}");
     }
     Ok(())

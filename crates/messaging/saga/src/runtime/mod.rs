@@ -28,19 +28,20 @@ mod topics;
 pub use self::{
     coupons::{CancelCoupon, CancelError, Coupon, CouponState, ReadCoupons},
     erasure::replace_texts,
+    node::IgnoredDefinition,
     settle::Settled,
     snapshots::convert_snapshots,
     topics::SNAPSHOTS_TOPIC,
 };
 
-use std::{sync::Arc, time::Duration};
+use std::{ops::ControlFlow, sync::Arc, time::Duration};
 
 use dibs_client::{ClientConfig, ClientError, Cluster};
 use dibs_health::{Health, Task, TaskKind};
 use tokio::{
-    sync::{mpsc, watch},
+    sync::{mpsc, oneshot, watch},
     task::{JoinHandle, JoinSet},
-    time::sleep,
+    time::{sleep, timeout},
 };
 
 use crate::Definition;
@@ -51,6 +52,8 @@ use node::Node;
 const RETRY: Duration = Duration::from_secs(1);
 /// How long the last commit may take when the server stops. Kafka may be unreachable.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a start waits for the stored definitions. Claims must not wait for a slow Kafka.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 /// Batches of commands that wait for the sender.
 const QUEUED_BATCHES: usize = 16;
 
@@ -68,10 +71,25 @@ pub struct SagaConfig {
     pub health: Health,
 }
 
+/// Rejects the start. Dropping it lets the start go on.
+type RejectStart = oneshot::Sender<IgnoredDefinition>;
+
 /// Starts the sagas of a node. The task ends after `stop` becomes true.
-pub fn start(config: SagaConfig, stop: watch::Receiver<bool>) -> (Sagas, JoinHandle<()>) {
+///
+/// # Errors
+/// If a definition differs from the stored one of the same version. Nothing is written then. If the log of
+/// the sagas cannot be read now, [`Sagas::describe_ignored_definitions`] reports that later.
+pub async fn start(
+    config: SagaConfig,
+    stop: watch::Receiver<bool>,
+) -> Result<(Sagas, JoinHandle<()>), IgnoredDefinition> {
     let (publish, node) = watch::channel(None);
-    (Sagas::new(node), tokio::spawn(run(config, now(), publish, stop)))
+    let (reject, rejected) = oneshot::channel();
+    let running = tokio::spawn(run(config, now(), publish, reject, stop));
+    match timeout(CHECK_TIMEOUT, rejected).await {
+        Ok(Ok(changed)) => Err(changed),
+        _ => Ok((Sagas::new(node), running)),
+    }
 }
 
 /// Runs the sagas until the stop, and starts over after each error. `started` is the start time of this
@@ -80,8 +98,10 @@ async fn run(
     config: SagaConfig,
     started: u64,
     publish: watch::Sender<Option<Arc<Node>>>,
+    reject: RejectStart,
     mut stop: watch::Receiver<bool>,
 ) {
+    let mut reject = Some(reject);
     let task = config.health.register(TaskKind::Sagas, "");
     let _running = task.running();
 
@@ -92,7 +112,7 @@ async fn run(
             sleep(STOP_TIMEOUT).await;
         };
         let ended = tokio::select! {
-            ended = run_node(&config, started, &task, &publish, &mut stop) => ended,
+            ended = run_node(&config, started, &task, &publish, reject.take(), &mut stop) => ended,
             // It is safe to give up on a stop that takes too long. Another node repeats what was not
             // committed.
             () = stop_is_overdue => Ok(()),
@@ -120,6 +140,7 @@ async fn run_node(
     started: u64,
     task: &Task,
     publish: &watch::Sender<Option<Arc<Node>>>,
+    reject: Option<RejectStart>,
     stop: &mut watch::Receiver<bool>,
 ) -> Result<(), ClientError> {
     task.begin();
@@ -150,10 +171,15 @@ async fn run_node(
             // Waits until the log is applied up to its present end. That has no time limit, because the
             // backlog can be long.
             task.rest(node.reach(&node.ends().await?)).await;
-            duty::define(&node, &config.definitions).await
+            if reject.is_some_and(|reject| rejects_start(&node, reject)) {
+                return Ok(ControlFlow::Break(()));
+            }
+            duty::define(&node, &config.definitions).await.map(ControlFlow::Continue)
         };
         tokio::select! {
-            read = reading => read?,
+            read = reading => if read?.is_break() {
+                return Ok(());
+            },
             _ = stop.wait_for(|stop| *stop) => return Ok(()),
         }
         // The API can use the node only now that it has the whole log.
@@ -167,6 +193,12 @@ async fn run_node(
             Err(ended.unwrap_or_else(|error| ClientError::Malformed(format!("a task of the sagas failed: {error}"))))
         }
     }
+}
+
+/// Rejects the start if a definition was changed without a new version, unless the start has already gone on.
+fn rejects_start(node: &Node, reject: RejectStart) -> bool {
+    let changed = node.find_ignored_definitions().into_iter().find(IgnoredDefinition::is_unversioned_change);
+    changed.is_some_and(|changed| reject.send(changed).is_ok())
 }
 
 /// The current time, in ms.

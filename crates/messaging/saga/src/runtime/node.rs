@@ -1,8 +1,8 @@
 //! What the tasks of a node share.
 
 use std::{
-    cmp::Ordering as Order,
     collections::{BTreeMap, BTreeSet},
+    fmt,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
         atomic::{AtomicU64, Ordering},
@@ -18,7 +18,7 @@ use dibs_trace::Recent;
 use tokio::{sync::watch, time::timeout};
 
 use super::log_writer::LogWriter;
-use crate::{Definition, LogRecord, Machine, Replica, SAGAS_TOPIC};
+use crate::{Definition, LogRecord, Machine, Name, Replica, SAGAS_TOPIC};
 
 /// How long a caller waits until this node has read the end of the log.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -44,6 +44,39 @@ pub(crate) struct Node {
     /// Number of these attempts that have ended.
     pub(crate) cancellations_ended: AtomicU64,
 }
+
+/// A definition of the file that differs from the stored one, and has no higher version.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IgnoredDefinition {
+    name: Name,
+    version: u32,
+    stored_version: u32,
+}
+
+impl IgnoredDefinition {
+    /// Whether somebody has changed the file, but not its version. A lower version is no mistake: the old
+    /// nodes of a rolling deployment have one.
+    pub(crate) fn is_unversioned_change(&self) -> bool {
+        self.version == self.stored_version
+    }
+}
+
+impl fmt::Display for IgnoredDefinition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let IgnoredDefinition { name, version, stored_version } = self;
+        if self.is_unversioned_change() {
+            write!(f, "The saga {name} was changed, but not its version")?;
+        } else {
+            write!(
+                f,
+                "The saga {name} has version {version} in its file. New sagas follow the stored version {stored_version}"
+            )?;
+        }
+        write!(f, ". To use the file, set version = {}", u64::from(*stored_version) + 1)
+    }
+}
+
+impl std::error::Error for IgnoredDefinition {}
 
 /// How far the events have led to sagas, by partition.
 #[derive(Clone, Default)]
@@ -134,24 +167,19 @@ impl Node {
         own.machine.next_tick(now, others.iter().map(|other| &other.machine))
     }
 
-    /// Explains each definition of this node that new sagas do not follow.
-    pub(crate) fn describe_ignored_definitions(&self) -> Vec<String> {
+    /// The definitions of this node that new sagas do not follow.
+    pub(crate) fn find_ignored_definitions(&self) -> Vec<IgnoredDefinition> {
         let replica = self.partitions[0].read();
-        let describe = |own: &Definition| {
-            let stored = replica.machine.definition(&own.name).filter(|stored| *stored != own)?;
-            let cause = match own.version.cmp(&stored.version) {
-                Order::Less => format!("has version {} in its file", own.version),
-                Order::Equal => "was changed, but not its version".to_owned(),
-                Order::Greater => return None,
-            };
-            Some(format!(
-                "The saga {} {cause}. New sagas follow the stored version {}. To use the file, set version = {}",
-                own.name,
-                stored.version,
-                u64::from(stored.version) + 1
-            ))
+        let find = |own: &Definition| {
+            let stored = replica.machine.definition(&own.name)?;
+            let is_ignored = own.version <= stored.version && !own.matches_stored(stored);
+            is_ignored.then(|| IgnoredDefinition {
+                name: own.name.clone(),
+                version: own.version,
+                stored_version: stored.version,
+            })
         };
-        self.definitions.iter().filter_map(describe).collect()
+        self.definitions.iter().filter_map(find).collect()
     }
 
     /// Begins new positions after a rebalance. Those of partitions that this node has lost must not be

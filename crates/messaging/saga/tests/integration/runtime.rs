@@ -135,7 +135,7 @@ async fn events_and_callers_start_sagas_that_survive_their_node() {
     let (broker, client) = broker().await;
     let cancelled = Arc::default();
     let (stop, stopped) = watch::channel(false);
-    let (sagas, running) = start(config(&client, &cancelled), stopped);
+    let (sagas, running) = start(config(&client, &cancelled), stopped).await.unwrap();
     tokio::spawn(serve(client.clone(), "payments", |command| match command["input"]["user"].as_str() {
         Some("poor") => r#"{"refused":"not enough points"}"#.to_owned(),
         _ => r#"{"points":500}"#.to_owned(),
@@ -171,7 +171,7 @@ async fn events_and_callers_start_sagas_that_survive_their_node() {
     stop.send_replace(true);
     running.await.unwrap();
     let (stop, stopped) = watch::channel(false);
-    let (sagas, running) = start(config(&client, &cancelled), stopped);
+    let (sagas, running) = start(config(&client, &cancelled), stopped).await.unwrap();
     let waiting = Filter { step: Some("ship".into()), ..Filter::default() };
     let page = sagas.list(&waiting, None, 10).await.unwrap();
     assert_eq!((page.matching, &*page.sagas[0].id), (1, "fulfil:a"));
@@ -192,12 +192,11 @@ async fn events_and_callers_start_sagas_that_survive_their_node() {
 async fn every_node_answers_for_all_sagas_and_goes_on_for_the_others() {
     let (broker, client) = broker().await;
     let cancelled = Arc::default();
-    let nodes: Vec<_> = (0..3)
-        .map(|_| {
-            let (stop, stopped) = watch::channel(false);
-            (start(config(&client, &cancelled), stopped), stop)
-        })
-        .collect();
+    let start_node = async |_| {
+        let (stop, stopped) = watch::channel(false);
+        (start(config(&client, &cancelled), stopped).await.unwrap(), stop)
+    };
+    let nodes = futures_util::future::join_all((0..3).map(start_node)).await;
     let ids: Vec<String> = (0..30).map(|i| format!("fulfil:many-{i}")).collect();
     for (i, id) in ids.iter().enumerate() {
         let key = id.strip_prefix("fulfil:").unwrap();
@@ -228,7 +227,7 @@ async fn every_node_answers_for_all_sagas_and_goes_on_for_the_others() {
 async fn an_event_that_cannot_start_a_saga_becomes_a_dead_letter() {
     let (broker, client) = broker().await;
     let (stop, stopped) = watch::channel(false);
-    let (sagas, running) = start(config(&client, &Arc::default()), stopped);
+    let (sagas, running) = start(config(&client, &Arc::default()), stopped).await.unwrap();
     // Events from before the definition start nothing.
     sagas.start("fulfil", "first", b"{}".to_vec()).await.unwrap();
     let cluster = Cluster::connect(client).await.unwrap();
@@ -274,7 +273,7 @@ async fn the_log_is_deleted_after_a_snapshot_and_waiting_sagas_stay() {
     let (broker, client) = broker().await;
     let cancelled = Arc::default();
     let (stop, stopped) = watch::channel(false);
-    let (sagas, running) = start(config(&client, &cancelled), stopped);
+    let (sagas, running) = start(config(&client, &cancelled), stopped).await.unwrap();
     let log = TopicPartition::new("dibs.sagas", 0);
     let in_partition = |key: &String| partition_for_key(format!("short:{key}").as_bytes(), 4) == 0;
     let mut keys = (0..).map(|i| format!("k-{i}")).filter(in_partition);
@@ -294,7 +293,7 @@ async fn the_log_is_deleted_after_a_snapshot_and_waiting_sagas_stay() {
     stop.send_replace(true);
     running.await.unwrap();
     let (stop, stopped) = watch::channel(false);
-    let (sagas, running) = start(config(&client, &cancelled), stopped);
+    let (sagas, running) = start(config(&client, &cancelled), stopped).await.unwrap();
     let found = sagas.history(&format!("short:{waiting}")).await.unwrap().unwrap();
     assert_eq!((&*found.input, found.entries.len()), ("{\"stays\":true}", 1));
     sagas.act(Action::Done, &found.summary.id, "kim").await.unwrap();
@@ -307,7 +306,7 @@ async fn the_log_is_deleted_after_a_snapshot_and_waiting_sagas_stay() {
 async fn an_event_between_the_start_and_the_first_definition_starts_a_saga() {
     let (broker, client) = broker().await;
     let (stop, stopped) = watch::channel(false);
-    let (sagas, running) = start(config(&client, &Arc::default()), stopped);
+    let (sagas, running) = start(config(&client, &Arc::default()), stopped).await.unwrap();
     // This runtime has one thread, so nothing is defined before the next `await`.
     let now = || std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
     let won_at = now();

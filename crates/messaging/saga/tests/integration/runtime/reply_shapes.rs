@@ -61,7 +61,8 @@ async fn walk(topic: &'static str, protocol: ReplyProtocol, shapes: Vec<Shape>) 
     let definitions = parse_definitions(&String::from_iter(shapes.iter().enumerate().map(define))).unwrap();
     let (broker, client) = broker().await;
     let (stop, stopped) = watch::channel(false);
-    let (sagas, running) = start(SagaConfig { definitions, ..config(&client, &Arc::default()) }, stopped);
+    let (sagas, running) =
+        start(SagaConfig { definitions, ..config(&client, &Arc::default()) }, stopped).await.unwrap();
     let script = shapes.clone();
     tokio::spawn(serve(client.clone(), "accepts", |_| "{}".to_owned()));
     tokio::spawn(serve_with(client, topic, protocol, move |command| {
