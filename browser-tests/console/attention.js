@@ -145,9 +145,14 @@ await test('a replay names its consumer groups first, and sends each record once
 
 await test('an unknown outcome shows its late reply, offers no retry, and is resolved alone', async () => {
   const file = join(server.folder, 'sagas.toml');
-  const start = "start = { topic = 'dibs.coupons', type = 'issued' }";
-  writeFileSync(file, `[saga.gift]\n${start}\nstep = [{ name = 'ship', command = 'parcels', retries = 0 }]`);
-  const shop = await serve(['--test-clock', '--sagas', file, '--kafka-listen', '127.0.0.1:0']);
+  writeFileSync(
+    file,
+    `[saga.gift]
+start = { topic = 'dibs.coupons', type = 'issued', campaigns.field = 'campaign', grants = true, replacements = true }
+step = [{ name = 'ship', command = 'parcels', retries = 0, reply.success.field = 'parcel' }]`,
+  );
+  const sagas = ['--sagas', file, '--accept', 'saga_compensation_undeclared'];
+  const shop = await serve(['--test-clock', ...sagas, '--kafka-listen', '127.0.0.1:0']);
   const tool = (line, input) =>
     execFileSync(process.env.DIBS, [...line.split(' '), '--bootstrap-server', shop.kafka], { input });
   await create(shop, { id: 'mug', stock: 2 });

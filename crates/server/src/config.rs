@@ -49,7 +49,7 @@ pub use log::{LOG_LEVEL_ADVICE, LogPlace, LogSetting};
 use redacted::is_secret_name;
 pub use redacted::{KafkaSetting, LedgerSetting, Redacted};
 pub(crate) use retention::Retention;
-pub use saga_start::{check_saga_starts, saga_hazards};
+pub use saga_start::check_sagas;
 pub use settings::{EVENTS_TOPIC, ServerSettings};
 use spelling::suggest_field;
 
@@ -272,9 +272,7 @@ impl ServerConfig {
         let gate = cluster::gate(&settings)?;
 
         let sagas = settings.sagas.as_deref().map(read_sagas).transpose()?.unwrap_or_default();
-        warnings.extend(check_saga_starts(&sagas, settings.events.as_deref().expect("has a default"))?);
-        let events_setting = settings.events.as_deref().expect("has a default");
-        warnings.extend(sagas.iter().flat_map(|saga| saga_hazards(saga, events_setting)));
+        warnings.extend(check_sagas(&sagas, settings.events.as_deref().expect("has a default"), &accepted)?);
         let trusted_proxies = users::trusted_proxies(&settings)?;
 
         Ok(ServerConfig {

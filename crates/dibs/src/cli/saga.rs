@@ -6,7 +6,7 @@ use anyhow::Context;
 use clap::{Subcommand, builder::PossibleValuesParser};
 use dibs_api::sagas::{self as api, PausedTopic, Saga, SagaAction, SagaPage, SagaSelection, SagaStep};
 use dibs_saga::SagaState;
-use dibs_server::config::{EVENTS_TOPIC, check_saga_starts, read_sagas, saga_hazards};
+use dibs_server::config::{EVENTS_TOPIC, accepted_hazards, check_sagas, read_sagas};
 use serde_json::{Value, json};
 
 use super::{
@@ -28,6 +28,9 @@ pub(crate) enum SagaCommand {
         /// Destination of coupon events, as for `dibs serve`
         #[arg(long, env = "DIBS_EVENTS", value_name = "TOPIC|URL|off", default_value = EVENTS_TOPIC)]
         events: String,
+        /// Allow these hazards, as for `dibs serve`
+        #[arg(long, env = "DIBS_ACCEPT", value_name = "HAZARD", value_delimiter = ',')]
+        accept: Vec<String>,
     },
     /// Print the definitions of a file as Mermaid diagrams
     Draw {
@@ -129,7 +132,7 @@ impl FilterArgs {
 /// Runs a subcommand of `dibs saga`.
 pub(crate) fn run(command: &SagaCommand, api: &ApiClient) -> anyhow::Result<()> {
     match command {
-        SagaCommand::Check { file, events } => check(file, events)?,
+        SagaCommand::Check { file, events, accept } => check(file, events, accept).context(InvalidConfig)?,
         SagaCommand::Draw { file, saga } => draw(file, saga.as_deref())?,
         SagaCommand::Start { saga, input, key } => {
             let input: Value =
@@ -158,16 +161,13 @@ fn print<T>(api: &ApiClient, answer: &Answer<T>, as_text: impl FnOnce(&T)) {
     if api.json { println!("{}", answer.json) } else { as_text(answer) }
 }
 
-fn check(file: &std::path::Path, events: &str) -> anyhow::Result<()> {
-    let definitions = read_sagas(file).context(InvalidConfig)?;
-    for warning in check_saga_starts(&definitions, events).context(InvalidConfig)? {
+fn check(file: &std::path::Path, events: &str, accept: &[String]) -> anyhow::Result<()> {
+    let definitions = read_sagas(file)?;
+    for warning in check_sagas(&definitions, events, &accepted_hazards(accept)?)? {
         eprintln!("warning: {warning}");
     }
     for definition in definitions {
         println!("{} version {}: {} steps", definition.name, definition.version, definition.steps.len());
-        for warning in saga_hazards(&definition, events) {
-            eprintln!("warning: {warning}");
-        }
     }
     Ok(())
 }

@@ -29,8 +29,9 @@ const FAILURE_MODEL: &str = include_str!("../../../../docs/failure-model.md");
 const FAILURE_REFERENCE: &str = include_str!("../../../../docs/reference/failures.md");
 const SAGAS: &str = r#"
 [saga.fulfil]
-start = { topic = "dibs.coupons", type = "issued" }
-step = [{ name = "charge", command = "payments.commands", timeout = "1h" }]
+start = { topic = "dibs.coupons", type = "issued", campaigns.field = "campaign", grants = true, replacements = true }
+reply.success.field = "ok"
+step = [{ name = "charge", command = "payments.commands", compensate = false, timeout = "1h" }]
 "#;
 
 /// The names of the labels of each metric that a server has served.

@@ -16,8 +16,9 @@ const GONE: &str = "김철수@example.com";
 const STAYS: &str = "stays@example.com";
 const SAGAS: &str = r#"
 [saga.fulfil]
-start = { topic = "dibs.coupons", type = "issued" }
-step = [{ name = "charge", command = "payments.commands", timeout = "1h" }]
+start = { topic = "dibs.coupons", type = "issued", campaigns.field = "campaign", grants = true, replacements = true }
+reply.success.field = "ok"
+step = [{ name = "charge", command = "payments.commands", compensate = false, timeout = "1h" }]
 "#;
 
 /// A stopped server whose events are in the outbox. `GONE` has won in a closed campaign, `STAYS` in an open

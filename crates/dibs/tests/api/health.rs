@@ -71,7 +71,8 @@ fn the_brokers_of_events_are_missed_before_the_next_event() {
 #[test]
 fn lost_sagas_stay_reported_after_their_topic_was_created_again() {
     let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&file, "[saga.bill]\nstep = [{ name = 'debit', command = 'wallet' }]").unwrap();
+    let step = "{ name = 'debit', command = 'wallet', compensate = false, reply.success.field = 'ok' }";
+    std::fs::write(&file, format!("[saga.bill]\nstep = [{step}]")).unwrap();
     let shop = Shop::on(Server::start(&[KAFKA, ["--sagas", file.path().to_str().unwrap()]].concat()));
     let wait_for_sagas = || {
         wait_until("the sagas run", || {

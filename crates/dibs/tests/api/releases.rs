@@ -44,7 +44,8 @@ fn a_server_gives_the_answers_of_earlier_releases() {
     for release in releases() {
         let data = release.folder.path().join("data");
         let sagas = data.join("sagas.toml");
-        fs::write(&sagas, "[saga.other]\nstep = [{ name = \"wait\", command = \"nobody\" }]\n").unwrap();
+        let step = "{ name = 'wait', command = 'nobody', compensate = false, reply.success.field = 'ok' }";
+        fs::write(&sagas, format!("[saga.other]\nstep = [{step}]")).unwrap();
         // Events and records of users are older than a week.
         let args = ["--admin-key", ADMIN_KEY, "--sagas", sagas.to_str().unwrap(), "--confirm-time", "always"];
         let kafka = ["--kafka-listen", "127.0.0.1:0", "--kafka-set", "log.retention.ms=-1"];

@@ -12,12 +12,14 @@ use crate::support::{
     commands::expect_exit,
     contract::{Api, Coverage},
     producer::{Producer, message},
+    saga_shop::documented_definition,
     server::{ADMIN_KEY, Server, run_dibs, wait_until},
 };
 
 const DEFINITIONS: &str = r#"
 [saga.fulfil]
-start = { topic = "dibs.coupons", type = "issued" }
+start = { topic = "dibs.coupons", type = "issued", campaigns.field = "campaign", grants = true, replacements = true }
+reply.success.field = "ok"
 step = [{ name = "charge", command = "payments.commands", compensate = false, timeout = "1h" }]
 failed = { coupon = "cancel" }
 "#;
@@ -125,18 +127,29 @@ fn the_coupon_of_a_failed_saga_goes_to_the_next_user_unless_it_was_replaced() {
 }
 
 #[test]
-fn the_check_and_the_start_warn_about_a_step_without_a_declared_success() {
-    let (server, _folder, file) = start();
-    let warning = "The saga fulfil declares no success for charge";
-    server.wait_for_log(warning);
-    let check = || {
-        let out = run_dibs(&["saga", "check", file.to_str().unwrap()]);
-        assert_eq!((out.status.code(), &*out.stdout), (Some(0), &b"fulfil version 1: 1 steps\n"[..]));
-        String::from_utf8(out.stderr).unwrap()
-    };
-    assert!(check().contains(warning));
-    std::fs::write(&file, format!("{DEFINITIONS}reply.success = {{ field = \"paid\" }}")).unwrap();
-    assert!(!check().contains(warning));
+fn the_check_and_the_server_name_each_missing_declaration_and_its_line() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let path = file.path().to_str().unwrap();
+    let definition = documented_definition("saga.md");
+    for (line, expected, code_if_accepted) in [
+        ("reply.success", ["The step ship of the saga fulfil", "`reply.success = {"], 2),
+        (
+            "campaigns =",
+            ["The saga fulfil", r#"`campaigns = { field = "data.saga", equals = "fulfil" }`"#],
+            2,
+        ),
+        ("grants =", ["The saga fulfil", "`grants = false`"], 2),
+        ("replacements =", ["The saga fulfil", "`replacements = false`"], 2),
+        ("compensate", ["fulfil cannot undo charge, ship", "--accept saga_compensation_undeclared"], 0),
+    ] {
+        std::fs::write(&file, definition.replace(&format!("\n{line}"), "\n#")).unwrap();
+        for command in [&["saga", "check", path][..], &["serve", "--print-config", "--sagas", path]] {
+            let error = expect_exit(&run_dibs(command), 2);
+            assert!(expected.iter().all(|text| error.contains(text)), "{line}: {error}");
+            let accepting = [command, &["--accept", "saga_compensation_undeclared"]].concat();
+            expect_exit(&run_dibs(&accepting), code_if_accepted);
+        }
+    }
 }
 
 #[test]
@@ -151,7 +164,7 @@ fn invalid_definitions_stop_the_server_with_line_and_reason() {
         let out = run_dibs(args);
         let error = String::from_utf8(out.stderr).unwrap();
         assert_eq!(out.status.code(), Some(2), "{error}");
-        assert!(error.contains("line 4: \"soon\" is not a duration"), "{error}");
+        assert!(error.contains("line 5: \"soon\" is not a duration"), "{error}");
     }
 }
 
@@ -171,10 +184,11 @@ fn the_check_and_the_server_report_a_start_that_cannot_occur() {
         ("dibs.coupons", "round_opened", "dibs.coupons", 0, None),
         ("orders", "won", "dibs.coupons", 0, None),
     ] {
-        let origins = if kind == "issued" { ", grants = true, replacements = true" } else { "" };
-        let entries = format!("'{kind}', campaigns = {{ field = 'campaign' }}{origins}");
-        std::fs::write(&file, DEFINITIONS.replace("dibs.coupons", topic).replace("\"issued\"", &entries))
-            .unwrap();
+        let mut definition = DEFINITIONS.replace("dibs.coupons", topic).replace("issued", kind);
+        if kind != "issued" {
+            definition = definition.replace(", grants = true, replacements = true", "");
+        }
+        std::fs::write(&file, definition).unwrap();
         for command in [&["saga", "check"][..], &["serve", "--print-config", "--sagas"]] {
             let message = expect_exit(&run_dibs(&[command, &[path, "--events", events]].concat()), code);
             let is_expected = expected.map_or(!message.contains("start"), |text| message.contains(text));
@@ -187,8 +201,8 @@ fn the_check_and_the_server_report_a_start_that_cannot_occur() {
 fn a_command_topic_exists_from_the_start_and_can_be_created_until_it_is_used() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("sagas.toml");
-    let steps = "[{ name = 'a', command = 'more', compensate = 'fewer' }, { name = 'b', command = 'used' }]";
-    std::fs::write(&file, format!("[saga.bill]\nstep = {steps}")).unwrap();
+    let steps = "[{ name = 'a', command = 'more', compensate = 'fewer' }, { name = 'b', command = 'used', compensate = false }]";
+    std::fs::write(&file, format!("[saga.bill]\nreply.success.field = 'ok'\nstep = {steps}")).unwrap();
     let flags = [
         "--kafka-listen",
         "127.0.0.1:0",

@@ -145,8 +145,9 @@ fn a_saga_times_out_and_its_coupon_goes_to_the_next_user() {
     let file = folder.path().join("sagas.toml");
     let definition = r#"
         [saga.fulfil]
-        start = { topic = "dibs.coupons", type = "issued" }
-        step = [{ name = "charge", command = "payments.commands", timeout = "1h", retries = 1 }]
+        start = { topic = "dibs.coupons", type = "issued", campaigns.field = "campaign", grants = true, replacements = true }
+        reply.success.field = "ok"
+        step = [{ name = "charge", command = "payments.commands", compensate = false, timeout = "1h", retries = 1 }]
         failed = { coupon = "cancel" }
     "#;
     fs::write(&file, definition).unwrap();

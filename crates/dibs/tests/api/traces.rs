@@ -32,8 +32,12 @@ fn a_sampled_claim_is_one_trace_up_to_its_event() {
     let (collector, spans) = start_collector();
     let folder = tempfile::tempdir().unwrap();
     let sagas = folder.path().join("sagas.toml");
-    let definition = "[saga.fulfil]\nversion = 1\nstart = { topic = \"dibs.coupons\", type = \"issued\" }\n\
-                      [[saga.fulfil.step]]\nname = \"pay\"\ncommand = \"payments\"\ncompensate = \"payments\"\n";
+    let definition = r#"
+        [saga.fulfil]
+        start = { topic = "dibs.coupons", type = "issued", campaigns.field = "campaign", grants = true, replacements = true }
+        reply.success.field = "ok"
+        step = [{ name = "pay", command = "payments", compensate = "payments" }]
+    "#;
     std::fs::write(&sagas, definition).unwrap();
     let args = ["--kafka-listen", "127.0.0.1:0", "--sagas", sagas.to_str().unwrap()];
     let mut server =

@@ -55,7 +55,8 @@ impl Shop {
     fn start_in(folder: TempDir, definition: &str) -> Shop {
         let file = folder.path().join("sagas.toml");
         std::fs::write(&file, definition).unwrap();
-        let flags = [&KAFKA[..], &["--test-clock", "--sagas", file.to_str().unwrap()]].concat();
+        let sagas = ["--sagas", file.to_str().unwrap(), "--accept", "saga_compensation_undeclared"];
+        let flags = [&KAFKA[..], &["--test-clock"], &sagas].concat();
         let mut server = Server::start_in(&folder.path().join("data"), &flags);
         let api = Api::new(&server.address);
         server.wait_until_ready();

@@ -71,7 +71,8 @@ pub struct StartEvent {
 }
 
 impl StartEvent {
-    fn includes_issued(&self) -> bool {
+    /// Whether events of the type `issued` start the saga.
+    pub fn includes_issued(&self) -> bool {
         self.event_type.as_deref().is_none_or(|name| name == ISSUED)
     }
 
@@ -90,16 +91,6 @@ impl StartEvent {
             return Err(format!("start.grants and start.replacements apply only to the type {ISSUED}"));
         }
         Ok(())
-    }
-
-    /// The entries that a start by coupon events has not declared.
-    pub fn missing_entries(&self) -> Vec<&'static str> {
-        let entries = [
-            (self.campaigns.is_none(), "campaigns"),
-            (self.grants.is_none() && self.includes_issued(), "grants"),
-            (self.replacements.is_none() && self.includes_issued(), "replacements"),
-        ];
-        entries.into_iter().filter_map(|(is_missing, entry)| is_missing.then_some(entry)).collect()
     }
 }
 

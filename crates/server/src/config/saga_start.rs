@@ -1,8 +1,8 @@
-//! Checks that the events which start a saga can occur.
+//! Checks that a saga declares what Dibs must not guess, and that the events which start it can occur.
 //!
 //! This applies only to the file of `--sagas`. Definitions in the log must replay as they are.
 
-use anyhow::bail;
+use anyhow::{bail, ensure};
 use dibs_api::hazards::Hazard;
 use dibs_client::{batch::DEAD_LETTER_SUFFIX, similar::closest};
 use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC};
@@ -21,9 +21,27 @@ enum Finding {
     Doubt(String),
 }
 
-/// Rejects a saga that cannot start, and returns warnings about those that may not. `events` is the value of
-/// `--events`.
-pub fn check_saga_starts(definitions: &[Definition], events: &str) -> anyhow::Result<Vec<String>> {
+/// Rejects sagas that lack a declaration or cannot start, and returns warnings about those that may not
+/// start. `events` is the value of `--events`.
+pub fn check_sagas(
+    definitions: &[Definition],
+    events: &str,
+    accepted: &[Hazard],
+) -> anyhow::Result<Vec<String>> {
+    let warnings = check_starts(definitions, events)?;
+
+    // All at once, because each attempt costs the user a start.
+    let undeclared = definitions.iter().flat_map(|saga| find_undeclared(saga, Destination::of(events)));
+    let mut problems = Vec::from_iter(undeclared);
+    if !problems.is_empty() {
+        problems.push("If a server has already run the saga, increase its version too.".to_owned());
+    }
+    problems.extend(definitions.iter().filter_map(|saga| check_compensations(saga, accepted).err()));
+    ensure!(problems.is_empty(), "{}", problems.join("\n"));
+    Ok(warnings)
+}
+
+fn check_starts(definitions: &[Definition], events: &str) -> anyhow::Result<Vec<String>> {
     let mut warnings = Vec::new();
     for Definition { name, start, .. } in definitions {
         match start.as_ref().and_then(|start| check(start, Destination::of(events))) {
@@ -79,37 +97,45 @@ fn check_topic(topic: &str, event_topics: &[String]) -> Option<Finding> {
     })
 }
 
-/// What a saga leaves undeclared. `events` is the value of `--events`.
-pub fn saga_hazards(saga: &Definition, events: &str) -> Vec<String> {
-    let has_coupons = |topic: &str| {
-        topic == EVENTS_TOPIC || Destination::of(events).topics().iter().any(|name| name == topic)
-    };
+/// Says for each declaration that a saga lacks what would go wrong, and which line to add.
+fn find_undeclared(saga: &Definition, events: Destination<'_>) -> Vec<String> {
     let name = &saga.name;
     let mut found = Vec::new();
 
-    let steps = saga.steps_without_success().join(", ");
-    if !steps.is_empty() {
+    for step in saga.steps_without_success() {
         found.push(format!(
-            "The saga {name} declares no success for {steps}, so an unknown reply such as {{\"success\":false}} completes it. Give \
-             the step a line such as `reply.success = {{ field = \"status\", equals = \"OK\" }}`, and increase the saga's version."
+            "The step {step} of the saga {name} declares no success, so even the reply {{\"success\":false}} would complete it. \
+             Add a line such as `reply.success = {{ field = \"status\", equals = \"OK\" }}` to the step."
         ));
     }
 
-    let start = saga.start.as_ref().filter(|start| has_coupons(&start.topic));
-    let entries = start.map(StartEvent::missing_entries).unwrap_or_default().join(", ");
-    if !entries.is_empty() {
+    let has_coupons = |topic: &str| topic == EVENTS_TOPIC || events.topics().iter().any(|name| name == topic);
+    let Some(start) = saga.start.as_ref().filter(|start| has_coupons(&start.topic)) else { return found };
+    if start.campaigns.is_none() {
         found.push(format!(
-            "The saga {name} lacks {entries}, so it also runs for other campaigns, grants or replaced codes. Add the missing entries \
-             of `campaigns = {{ field = \"data.saga\", equals = \"NAME\" }}, grants = false, replacements = false` to its start, and \
-             increase its version. Give its campaigns that data."
+            "The saga {name} does not say which campaigns start it. Add `campaigns = {{ field = \"data.saga\", equals = \"{name}\" }}` \
+             to its start, and give its campaigns that data. For all campaigns, add `campaigns = {{ field = \"campaign\" }}`."
         ));
     }
-
-    let steps = saga.steps_without_compensation().join(", ");
-    if !steps.is_empty() {
-        found.push(
-            Hazard::SagaCompensationUndeclared.at(format!("The saga {name} cannot undo {steps}")).to_string(),
-        );
+    for (entry, value, coupon) in [
+        ("grants", start.grants, "a coupon that staff have granted"),
+        ("replacements", start.replacements, "a coupon that replaces another one"),
+    ] {
+        if value.is_none() && start.includes_issued() {
+            found.push(format!(
+                "The saga {name} does not say whether {coupon} starts it. Add `{entry} = false` or `{entry} = true` to its start."
+            ));
+        }
     }
     found
+}
+
+fn check_compensations(saga: &Definition, accepted: &[Hazard]) -> Result<(), String> {
+    let steps = saga.steps_without_compensation().join(", ");
+    if steps.is_empty() {
+        return Ok(());
+    }
+    Hazard::SagaCompensationUndeclared
+        .at(format!("The saga {} cannot undo {steps}", saga.name))
+        .check(accepted)
 }

@@ -11,7 +11,8 @@ use crate::support::{
 
 const SAGAS: &str = r#"
 [saga.fulfil]
-step = [{ name = "charge", command = "payments.commands", timeout = "1h" }]
+reply.success.field = "ok"
+step = [{ name = "charge", command = "payments.commands", compensate = false, timeout = "1h" }]
 "#;
 
 pub(super) fn try_it_out(shell: &Shell) {

@@ -25,41 +25,41 @@ fn charged_users(shop: &Shop, saga: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_start_includes_all_coupons_that_it_does_not_exclude() {
+fn a_start_selects_the_coupons_that_it_declares() {
+    let all = r#"campaigns.field = "campaign""#;
     let cases = [
-        ("released", "", "buyer friend guest visitor"),
-        ("all", ", campaigns = { field = 'campaign' }", "buyer friend guest visitor"),
-        ("id", ", campaigns = { field = 'campaign', equals = 'free' }", "visitor"),
-        ("data", ", campaigns = { field = 'data.saga', equals = 'fulfil' }", "buyer friend guest"),
-        ("grants", ", grants = true, replacements = false", "buyer guest visitor"),
-        ("replacements", ", grants = false, replacements = true", "buyer friend visitor"),
+        ("all", all, all, "buyer friend guest visitor"),
+        ("id", all, "campaigns = { field = 'campaign', equals = 'free' }", "visitor"),
+        ("data", all, "campaigns = { field = 'data.saga', equals = 'fulfil' }", "buyer friend guest"),
+        ("grants", "replacements = true", "replacements = false", "buyer guest visitor"),
+        ("replacements", "grants = true", "grants = false", "buyer friend visitor"),
     ];
-    let definitions = cases.map(|(name, entries, _)| {
-        DEFINITIONS.replace("fulfil", name).replace("\"issued\"", &format!("'issued'{entries}"))
-    });
+    let definitions =
+        cases.map(|(name, entry, own, _)| DEFINITIONS.replace("fulfil", name).replace(entry, own));
     let shop = Shop::start(&definitions.concat());
     shop.sell("mug", &["buyer"]);
     shop.replace("mug");
     shop.grant("mug");
     shop.give_away("free");
-    for (name, _, users) in cases {
+    for (name, .., users) in cases {
         assert_eq!(charged_users(&shop, name).join(" "), users, "{name}");
     }
-    shop.server.wait_for_log("saga released lacks campaigns, grants, replacements");
 }
 
 #[test]
 fn a_late_event_starts_no_saga_for_a_cancelled_coupon_and_reports_a_replaced_one() {
-    let shop = Shop::start("[saga.other]\nstep = [{ name = 'wait', command = 'nobody' }]");
+    let shop = Shop::start(
+        "[saga.other]\nreply.success.field = 'ok'\nstep = [{ name = 'wait', command = 'nobody' }]",
+    );
     shop.sell("mug", &["replaced", "cancelled", "holder"]);
     shop.replace("mug");
     shop.api.post("/v1/campaigns/mug/claims/cancelled/cancel", &Value::Null).expect_status(200);
     shop.settle();
-    let definitions = documented_definition("saga.md") + &DEFINITIONS.replace("fulfil", "released");
+    let definitions = documented_definition("saga.md") + &DEFINITIONS.replace("fulfil", "all");
     let shop = shop.crash_and_restart(&definitions);
     shop.replay(EVENTS, |_| true);
     assert_eq!(charged_users(&shop, "fulfil"), ["holder"]);
-    assert_eq!(charged_users(&shop, "released"), ["friend", "holder"]);
+    assert_eq!(charged_users(&shop, "all"), ["friend", "holder"]);
     let status = run_dibs(&["status", "--url", &shop.server.url()]);
     assert_eq!(status.status.code(), Some(1), "{status:?}");
     assert!(stdout(&status).contains("dibs.ReplacedCoupon"), "{status:?}");
@@ -94,23 +94,11 @@ fn an_event_with_a_known_id_and_another_value_is_dead_lettered() {
 }
 
 #[test]
-fn the_check_warns_about_each_missing_declaration() {
-    let definition = documented_definition("saga.md");
-    for (line, expected) in [
-        ("campaigns =", "lacks campaigns."),
-        ("grants =", "lacks grants."),
-        ("replacements =", "lacks replacements."),
-        ("compensate", "charge, ship"),
-    ] {
-        let found = warnings(&definition.replace(&format!("\n{line}"), "\n#"));
-        assert!(found.contains("fulfil") && found.contains(expected), "{line}: {found}");
-    }
-}
-
-#[test]
 fn documented_definitions_get_no_warning() {
     for page in ["saga.md", "saga.ko.md", "from-redis-and-kafka.md", "from-redis-and-kafka.ko.md"] {
         assert_eq!(warnings(&documented_definition(page)), "", "{page}");
     }
-    assert_eq!(warnings(&read_repository_file("interop/sagas/sagas.toml")), "");
+    for file in ["interop/sagas/sagas.toml", "examples/whole-shop/sagas.toml"] {
+        assert_eq!(warnings(&read_repository_file(file)), "", "{file}");
+    }
 }

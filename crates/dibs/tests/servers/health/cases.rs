@@ -168,7 +168,9 @@ fn unreachable_webhook() -> Case {
 
 fn saga(start: &str) -> String {
     format!(
-        "[saga.bill]\nstart = {{ topic = '{start}' }}\nstep = [{{ name = 'debit', command = 'wallet', timeout = '1h' }}]"
+        "[saga.bill]\nreply.success.field = 'ok'\n\
+         start = {{ topic = '{start}', campaigns.field = 'campaign', grants = true, replacements = true }}\n\
+         step = [{{ name = 'debit', command = 'wallet', compensate = false, timeout = '1h' }}]"
     )
 }
 
