@@ -5,8 +5,8 @@
 //!
 //! - [`Outbox`] and [`Columns`] (`table`): where the events are.
 //! - `layout`: what the database tells about the table. `order` finds the column that sorts the events,
-//!   `column` compares values, and `zone` knows what times mean. `markers` looks for rows that the table keeps,
-//!   and `schedule` for events that are due later. Where any of this is not clear, the relay stops.
+//!   `column` compares values, and `zone` knows what times mean. `markers` looks for rows that the table
+//!   keeps, and `schedule` for events that are due later. Where any of this is not clear, the relay stops.
 //! - `source`: reads events, deletes or marks them (`completion`, `mark`), and waits for new ones (`wait`).
 //!   `lock`, `transaction` and `lease` make one relay the active one, and `identity` makes the ids of events
 //!   unique.

@@ -17,8 +17,8 @@
 //!   them.
 //! - [`LogRecord`]: the records of `dibs.sagas`.
 //! - [`Machine`]: all sagas of one partition. `saga` has the rules of one saga, `stored` its bytes, `holds`
-//!   the paused topics, and `queues` the commands that wait for a reply. `reply_times` tells which of them wait
-//!   for their turn. `texts` replaces inputs and replies for an erasure.
+//!   the paused topics, and `queues` the commands that wait for a reply. `reply_times` tells which of them
+//!   wait for their turn. `texts` replaces inputs and replies for an erasure.
 //! - [`Replica`]: a machine on a node, which sends commands only while the node runs the partition.
 //! - [`runtime`]: reads the log, sends commands, and takes snapshots.
 //!

@@ -7,7 +7,7 @@
 //!
 //! Example: a command leaves at 0 s, and the last earlier one gets its reply at 20 s. A command of another
 //! partition leaves at 15 s, and gets its reply at 80 s. So the timeout of the first one starts at 80 s.
-//! A command that leaves at 70 s and gets its reply at 71 s has waited 1 s, and moves that start only to 21 s.
+//! A command that leaves at 70 s and gets its reply at 71 s would move that start only to 21 s.
 //!
 //! All times are in ms.
 
