@@ -233,7 +233,7 @@ fn a_variable_can_replace_each_file_of_a_server() {
         ("--tls-key", pem("p256.pem")),
         ("--jwt-key", pem("rsa.pub.pem")),
         ("--kafka-config", "listeners=PLAINTEXT://127.0.0.1:0".into()),
-        ("--sagas", "[saga.s]\nstep = [{ name = 'a', command = 't' }]".into()),
+        ("--sagas", "[saga.s]\nstep = [{ name = 'a', command = 't', compensate = false, reply.success.field = 'ok' }]".into()),
         (
             "--coupon-table",
             "table = 't'\nkey = ['code']\ncheckout_in_shop = false\ncolumns = { code = 'code', member = 'user' }".into(),
