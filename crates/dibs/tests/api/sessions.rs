@@ -74,11 +74,16 @@ fn a_session_works_on_every_server_with_the_same_secret_and_key() {
 }
 
 #[test]
-fn the_cookie_of_an_older_release_becomes_a_token_that_is_no_key() {
+fn a_key_is_no_cookie_and_a_cookie_is_no_key() {
     let server = Server::start(&["--admin-key", ADMIN_KEY]);
     let api = Api::new(&server.address);
     let encoded = BASE64URL_NOPAD.encode(ADMIN_KEY.as_bytes());
-    let cookie = renew(&api, &format!("dibs_key={encoded}")).unwrap();
+    for value in [ADMIN_KEY, &encoded, &format!("1.{encoded}")] {
+        let forged = format!("dibs_key={value}");
+        assert_eq!((status(&api, &forged), renew(&api, &forged)), (401, None), "{value}");
+    }
+
+    let cookie = sign_in(&api, ADMIN_KEY);
     assert!(!cookie.contains(&encoded));
     assert_eq!((status(&api, &cookie), status(&api, &cookie[..cookie.len() - 4])), (200, 401));
     let bearer = cookie.replace("dibs_key=", "Bearer ");

@@ -14,7 +14,7 @@ use hyper::HeaderMap;
 
 use super::{own_page::is_from_own_page, user::bearer};
 
-/// Version of the format. A cookie without it is from 0.4.0 or earlier, and is the key in base64url.
+/// Version of the format.
 const PREFIX: &str = "1.";
 const PURPOSE: &str = "sessions";
 const LIFETIME_MS: i64 = cookie::SIGN_IN_DAYS as i64 * 86_400_000;
@@ -53,12 +53,8 @@ fn read(secret: &Secret, headers: &HeaderMap) -> Option<SessionToken> {
         return None;
     }
 
-    let decode = |text: &str| BASE64URL_NOPAD.decode(text.as_bytes()).ok();
-    let Some(sealed) = value.strip_prefix(PREFIX) else {
-        return Some(SessionToken { key: String::from_utf8(decode(value)?).ok()?, needs_renewal: true });
-    };
-
-    let bytes = Cipher::new(secret, PURPOSE).open(PREFIX, decode(sealed)?)?;
+    let sealed = BASE64URL_NOPAD.decode(value.strip_prefix(PREFIX)?.as_bytes()).ok()?;
+    let bytes = Cipher::new(secret, PURPOSE).open(PREFIX, sealed)?;
     let (issued_at, key) = bytes.split_first_chunk()?;
     let age = now().0.saturating_sub(i64::from_be_bytes(*issued_at));
     let key = String::from_utf8(key.to_vec()).ok()?;
