@@ -1,8 +1,8 @@
-//! Warnings about `DIBS_…` variables that have no effect. They never stop a command.
+//! Finds `DIBS_…` variables that have no effect.
 
 use std::{collections::BTreeSet, env, ffi::OsStr};
 
-use clap::{ArgMatches, Command};
+use clap::{ArgMatches, Command, error::ErrorKind};
 use dibs_client::similar::closest;
 use dibs_setting_file::VARIABLE_PREFIX;
 
@@ -15,13 +15,16 @@ const PREFIX: &str = "DIBS_";
 
 /// Returns the warnings for a command line.
 ///
-/// A service reports every unknown variable. Other commands share a shell with scripts that have `DIBS_…`
-/// variables of their own, so they report only misspellings of those that they read.
-pub(super) fn warnings(matches: &ArgMatches, is_service: bool) -> Vec<String> {
+/// A service reports every unknown variable. It fails for a typo of one of its own, because it would run
+/// without that setting. With `DIBS_LOGS` for `DIBS_LOG`, each node would sell the whole stock.
+///
+/// Other commands share a shell with scripts that have `DIBS_…` variables of their own. So they only warn,
+/// and only of misspellings of those that they read.
+pub(super) fn check(matches: &ArgMatches, is_service: bool) -> Result<Vec<String>, clap::Error> {
     let names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     let given: BTreeSet<String> = names.filter(|name| name.starts_with(PREFIX)).collect();
     if given.is_empty() {
-        return Vec::new();
+        return Ok(Vec::new());
     }
 
     // A variable of any command is known.
@@ -38,14 +41,28 @@ pub(super) fn warnings(matches: &ArgMatches, is_service: bool) -> Vec<String> {
         if is_service_link(name, &given) || replaces_file(name) {
             continue;
         }
-        let advice = match find_meant(&name[PREFIX.len()..], &suggestions, is_service) {
+
+        let typed = &name[PREFIX.len()..];
+        if is_service && let Some(meant) = suggestions.iter().find(|own| is_typo_of(typed, own)) {
+            let message = format!(
+                "the variable {name} is not a setting of Dibs. Did you mean {PREFIX}{meant}? Rename or remove it\n"
+            );
+            return Err(clap::Error::raw(ErrorKind::UnknownArgument, message));
+        }
+
+        let advice = match find_meant(typed, &suggestions, is_service) {
             Some(meant) => format!("Did you mean {PREFIX}{meant}?"),
             None if is_service => "--help lists the variables".to_owned(),
             None => continue,
         };
         warnings.push(format!("the variable {name} is not a setting of Dibs. {advice}"));
     }
-    warnings
+    Ok(warnings)
+}
+
+/// Whether at most one character is missing, added, replaced or swapped with the next. Ignores case.
+fn is_typo_of(typed: &str, name: &str) -> bool {
+    strsim::osa_distance(&typed.to_ascii_uppercase(), name) <= 1
 }
 
 /// The variable that somebody may have meant: a similar one, or for a service one that has all typed words.

@@ -54,7 +54,7 @@ impl EmptyVariables {
         let mut dibs = Dibs::from_arg_matches(&matches)?;
         dry_run::apply(&matches, &mut dibs.command);
         let is_service = matches!(dibs.command, Command::Serve(_) | Command::Broker(_) | Command::Relay(_));
-        dibs.warnings = unknown_variables::warnings(&matches, is_service);
+        dibs.warnings = unknown_variables::check(&matches, is_service)?;
 
         self.reject_risky(&dibs.command, &root, &matches)?;
         Ok(dibs)

@@ -123,3 +123,34 @@ fn a_variable_without_effect_causes_a_warning_without_its_value() {
     assert!(warnings("completions bash", "LOG_FROMAT").contains("Did you mean DIBS_LOG_FORMAT?"));
     assert_eq!(warnings("completions bash", "TILL_KEY"), "");
 }
+
+#[test]
+fn a_service_rejects_a_variable_that_is_one_typo_from_its_own() {
+    let run_with = |line: &str, name: &str| {
+        let mut command = dibs_command(&Vec::from_iter(line.split(' ')));
+        command.env(format!("DIBS_{name}"), ADMIN_KEY).output().unwrap()
+    };
+    for (line, typed, meant) in [
+        ("serve --print-config", "LOGS", "LOG"),
+        ("serve --print-config", "LEGDER", "LEDGER"),
+        ("serve --print-config", "ADMINKEY", "ADMIN_KEY"),
+        ("serve --print-config", "ADMIN_KEY_FILF", "ADMIN_KEY_FILE"),
+        ("serve --print-config", "ledger", "LEDGER"),
+        ("broker --config missing.properties", "BROKER_LISTN", "BROKER_LISTEN"),
+    ] {
+        let message = expect_exit(&run_with(line, typed), 2);
+        assert!(
+            message.contains(&format!("DIBS_{typed} is not a setting of Dibs. Did you mean DIBS_{meant}?"))
+        );
+        assert!(!message.contains(ADMIN_KEY));
+    }
+
+    // The guides and the examples keep their API keys in these variables.
+    for name in ["KEY", "SERVICE_KEY", "TILL_KEY"] {
+        let warning = expect_exit(&run_with("serve --print-config", name), 0);
+        assert!(warning.contains(&format!("DIBS_{name} is not a setting")));
+    }
+    let line =
+        "serve --print-config --ledger postgres://dibs@127.0.0.1:1/dibs --ledger-password-file env:DIBS_LOGS";
+    expect_exit(&run_with(line, "LOGS"), 0);
+}

@@ -145,7 +145,7 @@ fn a_misspelt_setting_gets_a_suggestion_instead_of_all_names() {
     let shell = Shell::new();
     let serve = |args: &[&str]| {
         let mut command = dibs_command(&[&["serve", "--listen", "127.0.0.1:0"], args].concat());
-        stderr(&command.current_dir(shell.path("")).env("DIBS_LEGDER", "x").output().unwrap())
+        stderr(&command.current_dir(shell.path("")).output().unwrap())
     };
     for (flag, name, end) in [
         ("--config", "lisen", "Did you mean `listen`?"),
@@ -160,7 +160,6 @@ fn a_misspelt_setting_gets_a_suggestion_instead_of_all_names() {
         let error = serve(&[flag, "file.toml"]);
         assert!(error.lines().any(|line| line.ends_with(end)), "{error}");
     }
-    assert!(serve(&["--print-config"]).contains("Did you mean DIBS_LEDGER?"));
 }
 
 #[test]
