@@ -604,7 +604,7 @@ await test('an unclear file is explained, and the sheet and the column of a work
 await test('rows without a code are skipped on request, and a file that another event has used is named', async () => {
   await server.api('campaigns/earlier/codes', 'U-1');
   await server.api('campaigns', { id: 'earlier', stock: 1, imported_codes: true });
-  await server.api('campaigns/earlier/claims?wait=issued', { user: 'kim' });
+  await server.api('campaigns/earlier/claims', { user: 'kim' });
   const table = 'No,PIN\n1,U-1\n2,\n3,U-3\n4,U-4\n5,U-5\n6,U-6\n7,U-7\n';
   const page = await openWithFile('again', 2, 'again.csv', table);
   await field(page, '번호가 있는 열').selectOption({ label: 'PIN' });

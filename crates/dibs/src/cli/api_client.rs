@@ -96,6 +96,11 @@ impl ApiClient {
         idempotency_key: Option<&str>,
         body: &impl Serialize,
     ) -> anyhow::Result<ApiResponse> {
+        // The server takes an empty key for none, so an unset shell variable would make retries unsafe.
+        ensure!(
+            idempotency_key != Some(""),
+            "the idempotency key is empty. Give it a value, or leave it out"
+        );
         self.post_json(path, idempotency_key.map(|key| ("idempotency-key", key)), &json!(body).to_string())
     }
 
@@ -168,7 +173,7 @@ impl ApiClient {
     ) -> anyhow::Result<ApiResponse> {
         let client = Client::new(&self.root(), Options { timeout, ..Options::default() })?;
         let login = self.admin_key.as_ref().map(|key| format!("Bearer {key}"));
-        let mut headers = [headers, &[("prefer", "handling=strict")]].concat();
+        let mut headers = headers.to_vec();
         headers.extend(login.as_deref().map(|login| ("authorization", login)));
 
         let response = send(&client, &headers).map_err(|error| match error {

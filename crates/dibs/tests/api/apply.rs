@@ -102,7 +102,7 @@ fn one_wrong_file_keeps_all_files_from_being_applied() {
             1,
             "b.json: old: It is too late for this change: hold_seconds",
         ),
-        ("b.json", r#"{"id":"b","stok":1}"#, 1, "stok: it would be ignored. Do you mean stock?"),
+        ("b.json", r#"{"id":"b","stok":1}"#, 1, "stok: this route does not take it. Do you mean stock?"),
         ("b.json", r#"{"id":"b","stock":1,"stock":2}"#, 1, "stock: the body has it twice"),
         ("b.toml", "id = 'b'\nstock = 1\nopens_at = 2099-01-01T10:00:00", 1, "write it with its zone"),
         ("b.json", r#"{"id":"new","stock":2}"#, 2, "new is defined twice, in new.json and in b.json"),

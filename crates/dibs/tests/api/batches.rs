@@ -55,7 +55,7 @@ fn a_batch_has_the_results_of_its_claims_one_after_the_other() {
             let alone = single.post_with_key(&format!("/v1/campaigns/{id}/claims"), key, claim);
             assert_eq!(result["status"], alone.status, "{claim}");
             let body = &result[if alone.status < 300 { "claim" } else { "problem" }];
-            for field in ["verdict", "type", "rank", "position", "replayed", "ignored", "detail"] {
+            for field in ["verdict", "type", "rank", "position", "replayed", "detail"] {
                 assert_eq!(body[field], alone.json()[field], "{field} of {claim}");
             }
         }

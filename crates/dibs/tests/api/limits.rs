@@ -214,7 +214,7 @@ fn a_repeated_name_in_a_claim_is_refused_at_every_depth() {
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
     let twice = r#"{"a":"x","b":1,"\u0061":"y"}"#;
     for value in [twice.into(), format!(r#"{{"c":{twice}}}"#), format!(r#"{{"c":[[{twice}]]}}"#)] {
-        for (field, query) in [("facts", ""), ("facts", "?utm=1"), ("choice", "")] {
+        for (field, query) in [("facts", ""), ("facts", "?campaign=c"), ("choice", "")] {
             let body = format!(r#"{{"user":"kim","{field}":{value}}}"#);
             let answer = api.call("POST", &format!("/v1/campaigns/c/claims{query}"), &[], body.as_bytes());
             assert!(answer.status == 422 && answer.json().to_string().contains("duplicate"), "{body}");

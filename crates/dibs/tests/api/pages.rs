@@ -58,7 +58,7 @@ fn an_allowed_page_can_claim() {
     assert_eq!(permission.status, 204);
     assert_eq!(permission.header("access-control-allow-origin"), Some(SHOP));
     let headers = permission.header("access-control-allow-headers").unwrap();
-    assert_eq!(headers, "Authorization, Idempotency-Key, Content-Type, If-Match, Prefer");
+    assert_eq!(headers, "Authorization, Idempotency-Key, Content-Type, If-Match");
     assert!(permission.header("access-control-allow-methods").unwrap().contains("POST"));
     assert_eq!(ask("https://other.example.com").header("access-control-allow-origin"), None);
 

@@ -251,8 +251,7 @@ fn by_default_the_body_identifies_the_user() {
     let api = Api::new(&server.address);
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 10})).expect_status(201);
     let as_v = [("x-user-id", "v"), ("authorization", "Bearer x")];
-    let win =
-        api.call("POST", "/v1/campaigns/c/claims", &as_v, br#"{"user":"u","memo":1}"#).expect_status(201);
+    let win = api.call("POST", "/v1/campaigns/c/claims", &as_v, br#"{"user":"u"}"#).expect_status(201);
     assert_eq!(win["user"], "u");
     for body in ["", "{}", "null", "[]", r#""u""#, r#"{"user":null}"#, r#"{"user":1.5}"#, r#"{"User":"u"}"#] {
         let refused = api.call("POST", "/v1/campaigns/c/claims", &[], body.as_bytes());

@@ -10,7 +10,6 @@ use std::{
 };
 
 use dibs_flow::SETTINGS_TOPIC;
-use dibs_http::wire::names::RESERVED_NAMES;
 use dibs_log::{
     DiskStorage, Store, StoreConfig,
     batch::BatchBuilder,
@@ -21,18 +20,27 @@ use serde_json::{Value, json};
 
 use self::samples::{Sample, USER, World};
 use crate::support::{
+    commands::expect_exit,
     contract::{Api, Coverage, OPENAPI, resolve},
     folders::write_log,
     http::{Connection, Response},
     ledger::erasure_result,
-    server::{ADMIN_KEY, Server, files_with, wait_until},
+    server::{ADMIN_KEY, Server, files_with, run_dibs, wait_until},
 };
+
+/// A name that no route takes.
+const UNKNOWN: &str = "merchant_uid";
 
 /// Method and path of every operation that reads a body. Its variables name nothing.
 pub(crate) fn with_body() -> impl Iterator<Item = (String, String)> {
     let routes =
         route_table().into_iter().filter(|(.., kind)| !matches!(kind, RouteKind::Read | RouteKind::Free));
     routes.map(|(method, path, _)| (method.to_string(), any_path(path)))
+}
+
+/// Like [`any_path`], with a campaign that exists. Only that tells the names of its choices.
+fn path_of_read(route: &str) -> String {
+    any_path(&route.replace("campaigns/{id}", "campaigns/lost"))
 }
 
 fn any_path(route: &str) -> String {
@@ -67,12 +75,29 @@ fn documented_names() -> BTreeSet<&'static str> {
         .collect()
 }
 
-/// The reserved names, and misspellings.
+/// The names of all routes, misspellings, and names that Dibs does not know.
 fn rejected_names() -> BTreeSet<&'static str> {
-    RESERVED_NAMES
-        .lines()
-        .chain(["dryRun", "dry-run", "DRY_RUN", "dry_rnu", "dry", "campain", "Rank", "idempotencyKey"])
-        .collect()
+    let misspelt = ["dryRun", "dry-run", "DRY_RUN", "dry_rnu", "dry", "campain", "Rank", "idempotencyKey"];
+    documented_names().into_iter().chain(misspelt).chain([UNKNOWN, "store", "_"]).collect()
+}
+
+/// For each object with listed fields in a schema: a value in which that object has an unknown field.
+fn with_unknown_field(schema: &'static Value) -> Vec<Value> {
+    let schema = resolve(schema);
+    let mut values = Vec::from_iter(schema["properties"].is_object().then(|| json!({ UNKNOWN: 1 })));
+
+    let fields = schema["properties"].as_object().into_iter().flatten();
+    for (name, field) in fields.filter(|(_, field)| field["readOnly"] != true) {
+        values.extend(with_unknown_field(field).into_iter().map(|value| json!({ name: value })));
+    }
+    if let Some(item) = schema.get("items") {
+        values.extend(with_unknown_field(item).into_iter().map(|value| json!([value])));
+    }
+    if let Some(entry) = schema.get("additionalProperties") {
+        values.extend(with_unknown_field(entry).into_iter().map(|value| json!({ "size": value })));
+    }
+    values.extend(schema["oneOf"].as_array().into_iter().flatten().flat_map(with_unknown_field));
+    values
 }
 
 /// One route, with its sample.
@@ -173,9 +198,9 @@ impl Walk<'_> {
             if !query.contains(name) {
                 refuse(&format!("?{name}=1"), &self.sample.body);
             }
-            for value in
-                [json!(1), Value::Null].into_iter().filter(|_| self.has_members() && !members.contains(name))
-            {
+            // `dry_run` can be in the body too.
+            let is_field = members.contains(name) || name == "dry_run";
+            for value in [json!(1), Value::Null].into_iter().filter(|_| self.has_members() && !is_field) {
                 refuse("", &self.with_member(name, value));
             }
         }
@@ -190,15 +215,31 @@ impl Walk<'_> {
         }
         refuse("?dry_run=yes", &self.sample.body);
         self.send("", Some(("dry-run", "true")), &self.sample.body).expect_problem(422, "invalid_request");
-        for key in [("idempotency-key", "\"\""), ("x-idempotency-key", "k")] {
-            let headers = [("authorization", &*login), ("prefer", "handling=strict"), key];
-            self.api
-                .call(&self.method, &self.sample.path, &headers, &self.sample.body)
-                .expect_problem(422, "invalid_request");
+        let misnamed = self.send("", Some(("x-idempotency-key", "k")), &self.sample.body);
+        assert!(misnamed.expect_problem(422, "invalid_request")["request_id"].is_string());
+    }
+
+    /// Adds an unknown field to each object of the body in turn. The rejection must name it.
+    fn refuse_nested_names(&self) {
+        for unknown in
+            with_unknown_field(&self.operation["requestBody"]["content"]["application/json"]["schema"])
+        {
+            let (name, value) = unknown.as_object().unwrap().iter().next().unwrap();
+            let mut value = value.clone();
+            let is_claim_of_batch = value[0]["claim"].is_object();
+            if is_claim_of_batch {
+                value[0]["campaign"] = "lost".into();
+            }
+
+            let response = self.send("", None, &self.with_member(name, value));
+            let problem = if is_claim_of_batch {
+                response.expect_status(200)["results"][0]["problem"].take()
+            } else {
+                response.json()
+            };
+            assert_eq!(problem["status"], 422, "{unknown}: {problem}");
+            assert!(problem["detail"].as_str().unwrap().contains(UNKNOWN), "{unknown}: {problem}");
         }
-        let strict = self.send("?merchant_uid=7", Some(("prefer", "handling=strict")), &self.sample.body);
-        let id = strict.expect_problem(422, "invalid_request")["request_id"].take();
-        assert!(id.is_string());
     }
 
     fn try_out(&self) {
@@ -240,12 +281,10 @@ impl Walk<'_> {
 
     fn retry(&self, key: &str, first: &Response) {
         let (before, quoted) = ((self.probe(), self.journal()), format!("\"{key}\""));
-        // `apply` has always refused foreign parameters, but its retry is known before that.
-        let retry = self.send("?_=17", Some(("idempotency-key", &quoted)), &self.sample.body);
-        let mut answer = retry.json();
-        assert_eq!(answer.as_object_mut().unwrap().remove("ignored"), Some(json!(["_"])), "{answer}");
+        let retry = self.send("", Some(("idempotency-key", &quoted)), &self.sample.body);
+        assert!(retry.status < 300, "{}", retry.text());
         if self.kind == RouteKind::Write {
-            assert_eq!((retry.status, answer), (first.status, first.json()));
+            assert_eq!((retry.status, retry.json()), (first.status, first.json()));
         }
         let header = Some(("idempotency-key", key));
         if self.kind == RouteKind::Write && self.sample.path.starts_with("/v1/coupons/") {
@@ -281,7 +320,8 @@ pub(crate) fn try_every_route(coverage: &Coverage) {
     walk(&world, coverage, |route| route.try_out());
     let api = Api::with_coverage(&world.server.address, coverage);
     for (_, route, _) in route_table().into_iter().filter(|(.., kind)| *kind == RouteKind::Read) {
-        api.get_as_admin(&format!("{}?dry_run=true", any_path(route))).expect_problem(422, "invalid_request");
+        api.get_as_admin(&format!("{}?dry_run=true", path_of_read(route)))
+            .expect_problem(422, "invalid_request");
     }
     api.get_as_admin("/v1/journal").expect_status(200);
     // The answer belongs to the token that has asked.
@@ -304,37 +344,59 @@ fn no_route_ignores_a_name_and_no_trial_or_refusal_changes_anything() {
     walk(&world, &coverage, |route| {
         let before = route.state();
         route.refuse_names();
+        route.refuse_nested_names();
         route.try_out();
         assert_eq!(route.state(), before);
     });
     let (mut connection, login) = (Connection::open(&world.server.address), format!("Bearer {ADMIN_KEY}"));
     for (_, route, _) in route_table().into_iter().filter(|(.., kind)| *kind == RouteKind::Read) {
-        let mut read = |name: &str| {
-            connection.request(
-                "GET",
-                &format!("{}?{name}=1", any_path(route)),
-                &[("authorization", &login)],
-                b"",
-            )
+        let path = path_of_read(route);
+        let mut read = |query: &str, body: &[u8]| {
+            connection.request("GET", &format!("{path}{query}"), &[("authorization", &login)], body)
         };
         for name in rejected_names().difference(&names_of(&OPENAPI["paths"][route]["get"], "query")) {
-            assert_eq!(read(name).status, 422, "{route} {name}");
+            assert_eq!(
+                read(&format!("?{name}=1"), b"").expect_problem(422, "invalid_request")["field"],
+                *name
+            );
         }
-        assert_eq!(read("_").header("dibs-ignored"), Some("_"), "{route}");
+        let body = json!({ UNKNOWN: 1 }).to_string();
+        assert_eq!(read("", body.as_bytes()).expect_problem(422, "invalid_request")["field"], UNKNOWN);
+    }
+    for (method, route, _) in route_table().into_iter().filter(|(.., kind)| *kind == RouteKind::Free) {
+        let path = route.replace("{id}", "lost");
+        let mut status = |path: &str| connection.request(method.as_str(), path, &[], b"").status;
+        assert_eq!(status(&format!("{path}?utm_source=mail")), status(&path), "{route}");
     }
 }
 
 #[test]
-fn a_name_that_a_later_route_introduces_stays_an_unknown_field_of_a_claim() {
-    assert_eq!(RESERVED_NAMES.lines().count(), 119, "the list of version 0.2.0 is final");
+fn the_rejection_of_a_name_says_what_to_send_instead() {
     let server = Server::start(&[]);
     let api = Api::new(&server.address);
-    api.post("/v1/campaigns", &json!({"id": "c", "stock": 1_000})).expect_status(201);
-    for name in ["pace_per_minute", "choice_times", "offer_seconds"] {
-        assert!(documented_names().contains(name), "{name}");
-        let won = api.post("/v1/campaigns/c/claims", &json!({"user": name, name: 1})).expect_status(201);
-        assert_eq!(won["ignored"], json!([name]));
+    let campaign = json!({"id": "c", "stock": 4, "choices": {"store": ["north", "south"]}});
+    api.post("/v1/campaigns", &campaign).expect_status(201);
+    let detail = |response: Response| response.expect_problem(422, "invalid_request")["detail"].take();
+
+    for (path, body, expected) in [
+        ("close", json!({"store": "north"}), "store: this route does not take it. It takes only dry_run"),
+        ("close?dryRun=true", json!({}), "dryRun: this route does not take it. Do you mean dry_run?"),
+        ("claims", json!({"usre": "kim"}), "usre: this route does not take it. Do you mean user?"),
+        ("claims/kim/cancel?rank=1", json!({}), "rank: it belongs in the body"),
+    ] {
+        assert_eq!(detail(api.post(&format!("/v1/campaigns/c/{path}"), &body)), expected);
     }
+    let misspelt = api.get("/v1/campaigns/c/choices?stor=north");
+    assert_eq!(detail(misspelt), "stor: this route does not take it. Do you mean store?");
+
+    let without_key = run_dibs(&["claim", "c", "kim", "--key", "", "--url", &server.url()]);
+    assert!(expect_exit(&without_key, 1).contains("the idempotency key is empty"));
+
+    api.get("/v1/campaigns/c/choices?store=north").expect_status(200);
+    let claim = json!({"campaign": "c", "user": "kim", "choice": {"store": "south"}});
+    api.post("/v1/campaigns/c/claims", &claim).expect_status(201);
+    api.post("/v1/campaigns/c/claims/kim/cancel", &json!({"user": "kim"})).expect_status(200);
+    api.post("/v1/campaigns/c/claims/kim/cancel", &json!({"user": "lee"})).expect_status(422);
 }
 
 #[test]
@@ -472,7 +534,7 @@ fn every_route_takes_null_as_an_unset_field() {
     walk(&world, &coverage, |route| {
         let Some(body) = route.with_unset_fields() else { return };
         let query = if route.kind == RouteKind::Write { "?dry_run=true" } else { "" };
-        let response = route.send(query, Some(("prefer", "handling=strict")), &body);
+        let response = route.send(query, None, &body);
         assert!(response.status < 300, "{}: {}", String::from_utf8_lossy(&body), response.text());
         if route.kind == RouteKind::Write {
             let [with_nulls, without] =
@@ -580,7 +642,7 @@ fn of_many_writes_for_one_revision_one_succeeds_and_one_key_has_one_effect() {
         Vec::from_iter(changes.as_array().unwrap().iter().map(|change| change["change"].as_str().unwrap()));
     assert_eq!(kinds, ["create", "change", "page", "restock"]);
     assert_eq!(
-        race("POST", "/v1/campaigns/c/restock", ("prefer", "handling=strict"), &|_| json!({"units": 1})),
+        race("POST", "/v1/campaigns/c/restock", ("accept", "application/json"), &|_| json!({"units": 1})),
         8
     );
     let entries = api.get("/v1/journal?campaign=c&limit=9").expect_status(200)["entries"].take();

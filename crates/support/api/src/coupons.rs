@@ -22,10 +22,6 @@ pub struct CouponScope {
     /// cannot be guessed.
     #[schemars(length(min = 1, max = limits::USER_ID_BYTES))]
     pub user: Option<String>,
-    /// The foreign parameters.
-    #[serde(flatten)]
-    #[schemars(skip)]
-    pub others: std::collections::BTreeMap<String, String>,
 }
 
 /// Where a coupon is presented.
@@ -62,10 +58,6 @@ pub struct Unredeem {
     /// Undoes only a redemption with this `by`.
     #[schemars(length(min = 1, max = limits::REDEEMER_BYTES))]
     pub by: Option<String>,
-    /// The unknown fields.
-    #[serde(flatten)]
-    #[schemars(skip)]
-    pub others: std::collections::BTreeMap<String, Value>,
 }
 
 /// Cancels a coupon.

@@ -11,6 +11,8 @@ pub const ONE_LINE: &str = r"^[^\u0000-\u001f\u007f-\u009f]*$";
 pub const NULL_MEANING: &str = "x-null-meaning";
 /// Keyword of a request that lists the fields which narrow it. If it has some of them, one must have a value.
 pub const FILTERS: &str = "x-filters";
+/// Keyword of an operation that takes further query parameters, whose names a campaign defines.
+pub const OTHER_PARAMETERS: &str = "x-other-parameters";
 /// Keyword that lists all types of a value. Several in `type` would become an empty class in OpenAPI
 /// Generator's Spring clients.
 pub const ACCEPTED_TYPES: &str = "x-accepted-types";

@@ -39,7 +39,6 @@ export const adoptRevision = (subject, answer) => revisions.set(subject, revisio
 export async function api(path, { method, body, key, unchangedSince, isFresh } = {}) {
   const [pass, revision] = [params().get('pass'), unchangedSince && revisionOf(unchangedSince)];
   const headers = {
-    prefer: 'handling=strict',
     ...(pass && { authorization: `Wall ${pass}` }),
     ...(key && { 'idempotency-key': key }),
     ...(revision && { 'if-match': revision }),

@@ -110,6 +110,9 @@ fn operation(route: &Route, examples: &Value, schemas: &mut Schemas) -> Value {
     if !about.note.is_empty() {
         operation["description"] = about.note.into();
     }
+    if !about.other_parameters.is_empty() {
+        operation[schema::OTHER_PARAMETERS] = about.other_parameters.into();
+    }
     if let Some(body) = about.body {
         let content = content(body, examples.get("request"), |describe| schemas.of_request(describe));
         operation["requestBody"] = json!({ "required": !about.is_body_optional, "content": content });

@@ -87,6 +87,8 @@ pub(crate) struct Operation {
     pub(crate) summary: &'static str,
     pub(crate) note: &'static str,
     pub(crate) queries: Vec<Describe>,
+    /// What the parameters besides `queries` are. Empty if it takes none.
+    pub(crate) other_parameters: &'static str,
     pub(crate) body: Option<Content>,
     pub(crate) is_body_optional: bool,
     pub(crate) answer: Option<Content>,
@@ -166,6 +168,11 @@ impl Route {
     /// Takes the fields of a type as parameters.
     pub(crate) fn query<T: JsonSchema>(self) -> Route {
         self.set(|operation| operation.queries.push(T::json_schema))
+    }
+
+    /// Takes further parameters, whose names a campaign defines. The handler must reject unknown ones.
+    pub(crate) fn with_other_parameters(self, what: &'static str) -> Route {
+        self.set(|operation| operation.other_parameters = what)
     }
 
     pub(crate) fn body<T: JsonSchema>(self) -> Route {

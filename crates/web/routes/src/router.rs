@@ -4,15 +4,14 @@ use std::sync::Arc;
 
 use axum::{
     Router,
-    body::Body,
+    body::{Body, HttpBody},
     extract::{Request, State},
-    http::{HeaderMap, HeaderValue, Uri},
+    http::{HeaderMap, Uri},
     middleware::{self, Next},
     response::{IntoResponse, Redirect, Response},
     routing::{any, get},
 };
 use bytes::Bytes;
-use http_body_util::BodyExt;
 use hyper::header;
 
 use crate::{
@@ -31,10 +30,9 @@ use crate::{
     upload::Share,
     wire::{
         extract::{self, read_body, trace_of},
-        names::{Names, list_ignored},
+        names::Names,
         problem::{Problem, ProblemType},
         request_id,
-        response::JSON,
     },
     write_log::WriteLog,
 };
@@ -163,15 +161,10 @@ impl Entrance {
         Ok(next.run(request).await)
     }
 
-    /// Reads the body, checks the names of the request's parameters and fields, and runs the handler. The
-    /// response lists the unknown names, which were ignored.
+    /// Reads the body, checks the names of the request's parameters and fields, and runs the handler.
     async fn receive(&self, mut request: Request, next: Next) -> Result<Response, Problem> {
         // A `Free` route has no names to check.
         let Some(names) = self.names else { return self.run(request, next).await };
-        if self.route.kind == RouteKind::Read {
-            let ignored = names.check(request.uri(), request.headers(), None)?.ignored;
-            return Ok(with_header(self.run(request, next).await?, &ignored));
-        }
 
         // An uploaded file counts against a memory budget. `_share` holds its part until the handler has
         // ended.
@@ -179,23 +172,24 @@ impl Entrance {
         let (mut body, _share) = received.map_err(|problem| self.reject(&request, problem))?;
 
         // The handler of a claim checks the names itself, because most claims bypass this router.
-        let mut ignored = Vec::new();
         if self.route.kind != Claim {
-            let checked = names.check(request.uri(), request.headers(), Some(&body));
+            let checked = names.check(request.uri(), request.headers(), &body);
             let mut checked = checked.map_err(|problem| self.reject(&request, problem))?;
             body = checked.new_body.take().map_or(body, Into::into);
-            ignored = std::mem::take(&mut checked.ignored);
             request.extensions_mut().insert(checked);
         }
         request.extensions_mut().insert(extract::Body(body));
 
-        let response = self.run(request, next).await?;
-        Ok(with_ignored_field(response, &ignored).await)
+        self.run(request, next).await
     }
 
     async fn read_body(&self, body: Body) -> Result<(Bytes, Option<Share<'_>>), Problem> {
         let most_bytes = self.route.body_bytes;
         let timeouts = &self.app.timeouts;
+        // Event pages poll without a body, and need no timer for it.
+        if self.route.kind == RouteKind::Read && body.is_end_stream() {
+            return Ok((Bytes::new(), None));
+        }
         if !self.route.is_file {
             return Ok((read_body(body, most_bytes, timeouts.body).await?, None));
         }
@@ -203,29 +197,4 @@ impl Entrance {
         let (file, share) = self.app.uploads.receive(body, most_bytes, timeouts.import).await?;
         Ok((file, Some(share)))
     }
-}
-
-/// Lists the ignored names of a request in its response, if that is JSON.
-async fn with_ignored_field(response: Response, ignored: &[String]) -> Response {
-    if ignored.is_empty() || response.headers().get(header::CONTENT_TYPE) != Some(&JSON) {
-        return response;
-    }
-
-    let (head, body) = response.into_parts();
-    let mut json = body.collect().await.expect("JSON is in one piece").to_bytes().to_vec();
-    list_ignored(&mut json, ignored);
-
-    let mut response = Response::from_parts(head, json.into());
-    response.headers_mut().remove(header::CONTENT_LENGTH);
-    response
-}
-
-/// Lists the ignored names of a read, whose response need not be JSON.
-fn with_header(mut response: Response, ignored: &[String]) -> Response {
-    if !ignored.is_empty() {
-        // Reverse proxies allow only a few KB for all headers.
-        let listed: String = ignored.join(", ").escape_default().take(1_000).collect();
-        response.headers_mut().insert("dibs-ignored", HeaderValue::try_from(listed).expect("it is escaped"));
-    }
-    response
 }

@@ -100,10 +100,7 @@ fn permission(origin: &HeaderValue) -> Plain {
     let headers = response.headers_mut();
     for (name, value) in [
         (header::ACCESS_CONTROL_ALLOW_METHODS, "GET, POST, PUT, DELETE"),
-        (
-            header::ACCESS_CONTROL_ALLOW_HEADERS,
-            "Authorization, Idempotency-Key, Content-Type, If-Match, Prefer",
-        ),
+        (header::ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Idempotency-Key, Content-Type, If-Match"),
         // One more round trip before a claim is a disadvantage, so ask once. Browsers shorten this to some
         // hours.
         (header::ACCESS_CONTROL_MAX_AGE, "86400"),

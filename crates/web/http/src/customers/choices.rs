@@ -15,6 +15,7 @@ use crate::{
     App,
     wire::{
         extract::{Path, Query},
+        names::unknown_name,
         problem::Problem,
         response::cacheable_json,
     },
@@ -64,6 +65,11 @@ pub async fn show(
     let state = app.flow.partition(&id).state();
     let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
     let allotment = &campaign.spec().allotment;
+    let accepted = Vec::from_iter(allotment.choices().map(|axis| axis.name()).chain(["round"]));
+    if let Some(name) = given.keys().find(|name| !accepted.contains(&name.as_str())) {
+        return Err(unknown_name(name, &accepted));
+    }
+
     let now = now().max(state.now());
     let round = select_round(campaign, round, now)?;
 

@@ -56,8 +56,6 @@ pub(crate) struct ClaimRequest<'a> {
     actor: &'a str,
     trace: Option<Trace>,
     params: ParamsSource<'a>,
-    /// The unknown fields of the request.
-    ignored: Vec<String>,
 }
 
 impl<'a> ClaimRequest<'a> {
@@ -72,7 +70,7 @@ impl<'a> ClaimRequest<'a> {
         CampaignId::check(campaign).map_err(Problem::invalid)?;
         caller.check_campaign(campaign)?;
 
-        let (body, ignored) = ClaimBody::read(uri, headers, body, caller.proven_user().is_some())?;
+        let body = ClaimBody::read(uri, headers, body, caller.proven_user().is_some())?;
         let asked = Asked { choice: body.choice, quantity: body.quantity, facts: body.facts };
 
         Ok(ClaimRequest {
@@ -82,7 +80,6 @@ impl<'a> ClaimRequest<'a> {
             actor: &caller.key,
             trace: trace_of(headers),
             params: ParamsSource { caller, headers, asked },
-            ignored,
         })
     }
 
@@ -131,7 +128,6 @@ impl<'a> ClaimRequest<'a> {
             is_of_customer,
             obstacle: obstacle.map(Box::new),
             trace: self.trace.map(Box::new),
-            ignored: self.ignored,
         })
     }
 }
@@ -179,7 +175,6 @@ pub(crate) struct CheckedClaim {
     is_of_customer: bool,
     obstacle: Option<Box<Obstacle>>,
     trace: Option<Box<Trace>>,
-    ignored: Vec<String>,
 }
 
 /// Why a claim must not win. It is rejected with this problem, unless it is a retry of an earlier claim.
@@ -218,7 +213,7 @@ impl CheckedClaim {
             // succeeds only as the retry of an earlier claim.
             drop(arrival);
             let verdict = Box::pin(find_verdict_of_retry(partition, id, claim, obstacle)).await?;
-            return Ok(reply_without_win(app, id, claim, verdict, None)?.with_ignored(&self.ignored));
+            return reply_without_win(app, id, claim, verdict, None);
         }
 
         let arrived_us = app.presses.is_some().then(|| now_us() - arrival.at.elapsed().as_micros() as i64);
@@ -235,7 +230,7 @@ impl CheckedClaim {
         if let (Some(presses), Some(arrived_us)) = (&app.presses, arrived_us) {
             presses.record(partition, (id, claim), arrived_us, &outcome.verdict(), self.has_rounds);
         }
-        Ok(reply_to(app, partition, id, claim, outcome)?.with_ignored(&self.ignored))
+        reply_to(app, partition, id, claim, outcome)
     }
 }
 

@@ -1,8 +1,8 @@
 //! Checks the field and parameter names of a request against `openapi.json`.
 //!
-//! A route accepts unknown fields, because clients send them, and lists them in its response. It rejects a
-//! name whose loss could change the meaning of the request: a misspelling of one of its own names, or a
-//! [reserved name](RESERVED_NAMES).
+//! A route rejects every name that it does not take, because the request could mean something else without
+//! it. For example, `store` in a request that closes a campaign must not close all stores. The types of the
+//! handlers reject unknown fields of nested objects.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -10,7 +10,7 @@ use std::{
 };
 
 use axum::extract::Query;
-use dibs_api::schema::FILTERS;
+use dibs_api::schema::{FILTERS, OTHER_PARAMETERS};
 use hyper::{
     HeaderMap, Method, Uri,
     header::{self, HeaderName},
@@ -18,49 +18,33 @@ use hyper::{
 use serde_json::{Value, value::RawValue};
 
 use super::{
-    extract::{idempotency_key, parse},
+    extract::{IDEMPOTENCY_KEY, parse},
     members::Members,
     problem::Problem,
-    response::add_member,
     unset::{Shape, resolve},
 };
 
 /// The OpenAPI 3.1 document, as `dibs-routes` generates it from the table of routes.
 pub const OPENAPI: &str = include_str!("../openapi.json");
 
-/// Names that a route rejects unless it takes them, one on each line. For example, `user` in a request that
-/// closes a campaign must not close it for everybody.
-///
-/// These are the request names of version 0.2.0. Never add one: clients of existing routes may already send
-/// it as an unknown field.
-pub const RESERVED_NAMES: &str = include_str!("reserved_names.txt");
-
 /// The parameter that asks for a dry run.
 pub const DRY_RUN: &str = "dry_run";
-/// Maximum number of unknown fields of a request.
-const MAX_UNKNOWN_NAMES: usize = 100;
 
-static PREFER: HeaderName = HeaderName::from_static("prefer");
 static ROUTES: LazyLock<HashMap<(Method, String), Names>> = LazyLock::new(read_routes);
-/// What an error suggests for each reserved name, by its [`normalize`]d form.
-static RESERVED: LazyLock<BTreeMap<String, &str>> = LazyLock::new(|| {
-    let headers = [("idempotency_key", "the header Idempotency-Key"), ("if_match", "the header If-Match")];
-    let names = RESERVED_NAMES.lines().map(|name| (name, name)).chain(headers);
-    names.map(|(name, suggestion)| (normalize(name), suggestion)).collect()
-});
 
 /// The names that a route takes.
 #[derive(Default)]
 pub struct Names {
     path: String,
+    is_read: bool,
     query: BTreeSet<String>,
+    /// Whether a campaign defines further parameters, which the handler checks.
+    has_other_parameters: bool,
     /// The fields of its JSON body. The set is empty if the route takes no body. `None` if the body is not
     /// checked, because it is a file or has the shop's own fields.
     members: Option<BTreeSet<String>>,
     /// The fields that narrow what the request acts on.
     filters: Vec<String>,
-    /// The parameters and fields, by their [`normalize`]d form.
-    by_normalized_name: BTreeMap<String, String>,
     shape: Shape,
     takes_if_match: bool,
 }
@@ -74,13 +58,11 @@ pub struct Checked {
     pub query: Vec<(String, String)>,
     /// The fields that the route takes. `None` if the body has no fields that Dibs reads.
     pub members: Option<BTreeMap<String, Box<RawValue>>>,
-    /// The body without `dry_run` and unset fields, if it may have had any. An empty string for a body that
-    /// says nothing.
+    /// The body with only the fields for the handler, if it may have had others. An empty string for a body
+    /// that says nothing.
     pub new_body: Option<String>,
     /// Whether the route has a revision.
     pub takes_if_match: bool,
-    /// The unknown fields.
-    pub ignored: Vec<String>,
 }
 
 fn read_routes() -> HashMap<(Method, String), Names> {
@@ -88,8 +70,9 @@ fn read_routes() -> HashMap<(Method, String), Names> {
     let mut routes = HashMap::new();
     for (path, operations) in members_of(&document["paths"]) {
         for (method, operation) in members_of(operations) {
-            let method = method.to_uppercase().parse().expect("a method");
-            routes.insert((method, path.clone()), Names::read(&document, path, operation));
+            let method: Method = method.to_uppercase().parse().expect("a method");
+            let names = Names { is_read: method == Method::GET, ..Names::read(&document, path, operation) };
+            routes.insert((method, path.clone()), names);
         }
     }
     routes
@@ -124,6 +107,7 @@ impl Names {
                 names.query.insert(name.to_owned());
             }
         }
+        names.has_other_parameters = operation.get(OTHER_PARAMETERS).is_some();
 
         // A route without a body gets an empty set of fields, so that every field is unknown. For a file or a
         // free-form body, `members` stays `None`, and the body is not checked.
@@ -140,10 +124,6 @@ impl Names {
         let filters = body[FILTERS].as_array().into_iter().flatten();
         names.filters = filters.filter_map(Value::as_str).map(str::to_owned).collect();
         names.shape = Shape::read(document, body);
-
-        // This index finds the name that a misspelling means.
-        names.by_normalized_name =
-            names.accepted_names().map(|name| (normalize(name), name.to_owned())).collect();
         names
     }
 
@@ -152,51 +132,40 @@ impl Names {
         self.query.iter().chain(self.members.iter().flatten()).map(String::as_str)
     }
 
-    /// Checks the names in the headers, the query and the body of a request. `body` is `None` for a route
-    /// that only reads. A "strict" request has `Prefer: handling=strict`, and is rejected for any unknown
-    /// name.
-    pub fn check(&self, uri: &Uri, headers: &HeaderMap, body: Option<&[u8]>) -> Result<Checked, Problem> {
-        if body.is_some() && !self.takes_if_match && headers.contains_key(header::IF_MATCH) {
+    /// Checks the names in the headers, the query and the body of a request.
+    pub fn check(&self, uri: &Uri, headers: &HeaderMap, body: &[u8]) -> Result<Checked, Problem> {
+        if !self.is_read && !self.takes_if_match && headers.contains_key(header::IF_MATCH) {
             return Err(invalid_name("If-Match", "this route has no revision to compare"));
         }
         if has_dry_run_header(headers) {
             return Err(invalid_name(DRY_RUN, "it belongs in the query, and not in a header"));
         }
-        if is_strict(headers) && has_ignored_key(headers) {
-            return Err(invalid_name(
-                "Idempotency-Key",
-                "it is empty or has another name, and the request is strict",
-            ));
+        if !self.is_read && has_misnamed_key(headers) {
+            return Err(invalid_name("X-Idempotency-Key", "the header is called Idempotency-Key"));
         }
 
         let mut checked = Checked { takes_if_match: self.takes_if_match, ..Checked::default() };
         let Query(pairs) = Query::<Vec<(String, String)>>::try_from_uri(uri)
             .map_err(|error| Problem::invalid(format!("the query: {}", error.body_text())))?;
         for (name, value) in pairs {
-            if !self.query.contains(&name) {
-                self.check_unknown(name, Some(&value), uri, &mut checked)?;
-            } else if name == DRY_RUN {
+            let is_listed = self.query.contains(&name);
+            if is_listed && name == DRY_RUN {
                 checked.set_dry_run(&value)?;
-            } else {
+            } else if is_listed || self.has_other_parameters {
                 checked.query.push((name, value));
+            } else if !self.repeats_path(&name, &value, uri) {
+                return Err(self.explain_unknown(&name));
             }
         }
         checked.query.sort();
 
-        if let (Some(members), Some(body)) = (&self.members, body) {
+        if let Some(members) = &self.members {
             self.check_body(members, body, uri, &mut checked)?;
         }
-
-        match checked.ignored.first() {
-            Some(name) if is_strict(headers) => {
-                Err(invalid_name(name, "Dibs does not know this name, and the request is strict"))
-            }
-            _ => Ok(checked),
-        }
+        Ok(checked)
     }
 
-    /// Sorts the fields of a JSON body into `checked`: `dry_run`, the fields that the route accepts
-    /// (`members`), and unknown ones.
+    /// Checks that a JSON body has only the fields in `members` and `dry_run`, and adds them to `checked`.
     fn check_body(
         &self,
         members: &BTreeSet<String>,
@@ -229,15 +198,18 @@ impl Names {
                     return Err(invalid_name(name, "the body has it twice"));
                 }
             } else if !is_unset {
-                let text = serde_json::from_str::<String>(value.get()).ok();
-                self.check_unknown(name.clone(), text.as_deref(), uri, checked)?;
+                let text = serde_json::from_str::<String>(value.get());
+                if !text.is_ok_and(|text| self.repeats_path(name, &text, uri)) {
+                    return Err(self.explain_unknown(name));
+                }
             }
         }
         self.check_filters(&accepted)?;
 
-        // The handler gets the body without `dry_run` and without unset fields.
-        if has_unset || all.iter().any(|(name, _)| name == DRY_RUN) {
-            checked.new_body = Some(self.shape.write_object(all.iter().filter(|(name, _)| name != DRY_RUN)));
+        // The handler gets only its own fields, and only those that are set.
+        let own = all.iter().filter(|(name, _)| name != DRY_RUN && members.contains(name));
+        if has_unset || own.clone().count() < all.len() {
+            checked.new_body = Some(self.shape.write_object(own));
         }
         checked.members = Some(accepted);
         Ok(())
@@ -258,64 +230,56 @@ impl Names {
     }
 
     /// Whether a name is a variable of the path, and has the same value as there.
-    fn repeats_path(&self, name: &str, value: Option<&str>, uri: &Uri) -> bool {
+    fn repeats_path(&self, name: &str, value: &str, uri: &Uri) -> bool {
         let is_campaign = name == "campaign" && self.path.starts_with("/v1/campaigns/");
         let variable = format!("{{{}}}", if is_campaign { "id" } else { name });
 
         let mut segments = self.path.split('/').zip(uri.path().split('/'));
-        segments.any(|(pattern, given)| pattern == variable && Some(given) == value)
+        segments.any(|(pattern, given)| pattern == variable && given == value)
     }
 
-    /// Handles a name that the route does not accept at this place. Rejects it if it looks like a known or
-    /// reserved name, and otherwise lists it as ignored. A field that only repeats a value of the path
-    /// passes.
-    fn check_unknown(
-        &self,
-        name: String,
-        value: Option<&str>,
-        uri: &Uri,
-        checked: &mut Checked,
-    ) -> Result<(), Problem> {
-        if self.repeats_path(&name, value, uri) {
-            return Ok(());
+    /// The rejection of a name that the route does not take at this place.
+    fn explain_unknown(&self, name: &str) -> Problem {
+        if self.query.contains(name) {
+            return invalid_name(name, "it belongs in the query");
         }
-
-        match self.intended_name(&name) {
-            Some(known) if known != name => {
-                Err(invalid_name(&name, &format!("it would be ignored. Do you mean {known}?")))
-            }
-            // The name is spelt correctly, but is in the wrong place or belongs to another route.
-            Some(_) if self.query.contains(&name) => Err(invalid_name(&name, "it belongs in the query")),
-            Some(_) if self.accepted_names().any(|accepted| accepted == name) => {
-                Err(invalid_name(&name, "it belongs in the body"))
-            }
-            Some(_) => Err(invalid_name(&name, "this route does not take it, and it would be ignored")),
-            None if checked.ignored.len() == MAX_UNKNOWN_NAMES => Err(Problem::invalid(format!(
-                "the request has more than {MAX_UNKNOWN_NAMES} names that Dibs does not know"
-            ))),
-            None => {
-                checked.ignored.push(name);
-                Ok(())
-            }
+        if self.accepted_names().any(|accepted| accepted == name) {
+            return invalid_name(name, "it belongs in the body");
         }
+        unknown_name(name, &Vec::from_iter(self.accepted_names()))
     }
+}
 
-    /// Returns the accepted or reserved name that `name` spells, with at most one typo.
-    fn intended_name(&self, name: &str) -> Option<&str> {
-        let given = normalize(name);
-        // Short words are one typo away from many others, so each kind of name has a minimum length.
-        let accepted = self.by_normalized_name.iter().map(|(normal, name)| (normal, name.as_str(), 4));
-        let mut candidates = accepted.chain(RESERVED.iter().map(|(normal, name)| (normal, *name, 6)));
-        let exact = candidates.clone().find(|(normal, ..)| **normal == given);
-        let found = exact.or_else(|| {
-            candidates.find(|(normal, _, min_length)| {
-                normal.len() >= *min_length
-                    && normal.len().abs_diff(given.len()) <= 1
-                    && strsim::osa_distance(normal, &given) <= 1
-            })
-        });
-        found.map(|(_, name, _)| name).or(given.starts_with("dry").then_some(DRY_RUN))
-    }
+/// The rejection of a name that is none of the `accepted` ones. It says what the caller can send instead.
+pub(crate) fn unknown_name(name: &str, accepted: &[&str]) -> Problem {
+    let advice = match find_meant(name, accepted) {
+        Some(meant) => format!("Do you mean {meant}?"),
+        None if accepted.is_empty() => "Leave it out".to_owned(),
+        None => format!("It takes only {}", accepted.join(", ")),
+    };
+    invalid_name(name, &format!("this route does not take it. {advice}"))
+}
+
+/// Returns the accepted name or the header that `name` spells, with at most one typo.
+fn find_meant<'a>(name: &str, accepted: &[&'a str]) -> Option<&'a str> {
+    /// Shorter words are one typo away from many others.
+    const MIN_LENGTH: usize = 4;
+    const HEADERS: [(&str, &str); 2] =
+        [("idempotency_key", "the header Idempotency-Key"), ("if_match", "the header If-Match")];
+
+    let given = normalize(name);
+    let candidates = accepted.iter().map(|name| (*name, *name)).chain(HEADERS);
+    let similar = candidates.filter_map(|(candidate, suggestion)| {
+        let candidate = normalize(candidate);
+        let max_typos = usize::from(candidate.len() >= MIN_LENGTH);
+        // The distance of a long name would be expensive.
+        if candidate.len().abs_diff(given.len()) > max_typos {
+            return None;
+        }
+        let typos = strsim::osa_distance(&candidate, &given);
+        (typos <= max_typos).then_some((typos, suggestion))
+    });
+    similar.min().map(|(_, suggestion)| suggestion)
 }
 
 impl Checked {
@@ -330,13 +294,13 @@ impl Checked {
 
 /// True if [`Names::check`] may reject a request for one of these headers.
 pub(crate) fn has_checked_header(headers: &HeaderMap) -> bool {
-    headers.contains_key(header::IF_MATCH) || has_dry_run_header(headers) || headers.contains_key(&PREFER)
+    headers.contains_key(header::IF_MATCH) || has_dry_run_header(headers) || has_misnamed_key(headers)
 }
 
-/// Whether a request seems to have an idempotency key, and has none.
-fn has_ignored_key(headers: &HeaderMap) -> bool {
-    headers.keys().any(|name| name.as_str().contains("idempoten"))
-        && idempotency_key(headers).is_ok_and(str::is_empty)
+/// Whether a request has its idempotency key only in a header that Dibs does not read.
+fn has_misnamed_key(headers: &HeaderMap) -> bool {
+    static NAME: HeaderName = HeaderName::from_static("x-idempotency-key");
+    headers.contains_key(&NAME) && !headers.contains_key(&IDEMPOTENCY_KEY)
 }
 
 fn has_dry_run_header(headers: &HeaderMap) -> bool {
@@ -352,19 +316,4 @@ fn selects_all(filter: &str, value: &RawValue) -> bool {
 
 fn invalid_name(name: &str, why: &str) -> Problem {
     Problem::invalid(format!("{name}: {why}")).field(name)
-}
-
-/// Whether the caller wants unknown fields rejected too: `Prefer: handling=strict` (RFC 7240).
-fn is_strict(headers: &HeaderMap) -> bool {
-    let values = headers.get_all(&PREFER).into_iter().filter_map(|value| value.to_str().ok());
-    values
-        .flat_map(|value| value.split([',', ';']))
-        .any(|preference| normalize(preference) == "handlingstrict")
-}
-
-/// Adds the field `ignored` to a JSON object.
-pub fn list_ignored(object: &mut Vec<u8>, names: &[String]) {
-    if !names.is_empty() {
-        add_member(object, "ignored", &names.into());
-    }
 }

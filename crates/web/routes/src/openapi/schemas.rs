@@ -20,8 +20,8 @@ const PLACE: &str = "#/components/schemas/";
 pub(super) struct Schemas {
     requests: SchemaGenerator,
     answers: SchemaGenerator,
-    /// The responses to requests with a body, by name, and whether one of these requests has a dry run.
-    written: BTreeMap<String, bool>,
+    /// The names of the responses to requests that have a dry run.
+    written: BTreeSet<String>,
 }
 
 impl Schemas {
@@ -33,7 +33,7 @@ impl Schemas {
         Schemas {
             requests: settings().for_deserialize().into(),
             answers: settings().for_serialize().into(),
-            written: BTreeMap::new(),
+            written: BTreeSet::new(),
         }
     }
 
@@ -43,12 +43,11 @@ impl Schemas {
 
     pub(super) fn of_answer(&mut self, describe: Describe, kind: RouteKind) -> Value {
         let schema = tidy(describe(&mut self.answers).into(), without_null);
-        let has_request_body = !matches!(kind, RouteKind::Read | RouteKind::Free);
-        if has_request_body && let Some(name) = name_of(&schema) {
+        if kind == RouteKind::Write
+            && let Some(name) = name_of(&schema)
+        {
             let variants = self.answers.definitions()[name]["anyOf"].as_array().into_iter().flatten();
-            for name in variants.filter_map(name_of).chain([name]) {
-                *self.written.entry(name.into()).or_default() |= kind == RouteKind::Write;
-            }
+            self.written.extend(variants.filter_map(name_of).chain([name]).map(String::from));
         }
         schema
     }
@@ -79,7 +78,7 @@ impl Schemas {
 
         let mut all = self.take_definitions();
         add_plan_and_preview(&mut all, &plan, &preview);
-        add_ignored_and_trial(&mut all, self.written, &trial);
+        add_trial(&mut all, self.written, &trial);
         merge_variant_enums(&mut all);
         all
     }
@@ -118,20 +117,14 @@ fn add_plan_and_preview(all: &mut Map<String, Value>, plan: &Schema, preview: &S
     }
 }
 
-/// Describes the fields that the router and `write` add to the responses in [`Schemas::written`].
-fn add_ignored_and_trial(all: &mut Map<String, Value>, written: BTreeMap<String, bool>, trial: &Schema) {
-    for (name, has_dry_run) in written {
+/// Describes the field that `write` adds to the responses in [`Schemas::written`].
+fn add_trial(all: &mut Map<String, Value>, written: BTreeSet<String>, trial: &Schema) {
+    for name in written {
         let Some(fields) = all[&name].get_mut("properties") else { continue };
-        fields["ignored"] = json!({
-            "description": "Names of the request that Dibs does not know. `Prefer: handling=strict` rejects them.",
-            "type": "array", "items": { "type": "string" }, "readOnly": true,
+        fields["trial"] = json!({
+            "description": "What the request would do. Only present after `dry_run`, which has changed nothing.",
+            "$ref": trial.get("$ref"), "readOnly": true,
         });
-        if has_dry_run {
-            fields["trial"] = json!({
-                "description": "What the request would do. Only present after `dry_run`, which has changed nothing.",
-                "$ref": trial.get("$ref"), "readOnly": true,
-            });
-        }
     }
 }
 

@@ -18,7 +18,7 @@ use hyper::{Method, StatusCode};
 use serde_json::Value;
 
 use super::{
-    coupons::{find, refuse_misspelt, shown},
+    coupons::{find, shown},
     stores,
 };
 use crate::{
@@ -193,14 +193,8 @@ fn already_redeemed(verdict: Verdict, at: Timestamp, current: Option<(Timestamp,
 
 /// `POST /v1/coupons/{code}/unredeem`: undoes the redemption of a coupon.
 pub(crate) async fn unredeem(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
-    let Unredeem { by, order, others: unknown_fields } = write.optional_body()?;
+    let Unredeem { by, order } = write.optional_body()?;
     let order = order.map(order_of).transpose()?;
-    let nested_names =
-        unknown_fields.values().filter_map(Value::as_object).flat_map(|members| members.keys());
-    refuse_misspelt(
-        unknown_fields.keys().chain(nested_names),
-        "the body has order and by, and the query has user",
-    )?;
     let by = by.map(|by| check_text("by", by, REDEEMER_BYTES)).transpose()?;
 
     let (id, rank) = find(&write.app, &write.caller, write.peer, &write.variable, &write.query()?)?;

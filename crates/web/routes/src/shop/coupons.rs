@@ -30,19 +30,6 @@ use crate::{
     },
 };
 
-/// Rejects a field that is unknown and looks like a check. Ignoring it would accept the coupon of anybody.
-pub(super) fn refuse_misspelt<'a>(
-    unknown: impl IntoIterator<Item = &'a String>,
-    known: &str,
-) -> Result<(), Problem> {
-    const CHECKS: [&str; 9] =
-        ["user", "usr", "uesr", "owner", "member", "customer", "account", "order", "campaign"];
-    match unknown.into_iter().find(|name| CHECKS.iter().any(|check| name.to_lowercase().contains(check))) {
-        Some(name) => Err(Problem::invalid(format!("{name} would be ignored: {known}"))),
-        None => Ok(()),
-    }
-}
-
 /// The win that a code belongs to. Limits only lookups of codes that do not exist.
 pub(crate) fn find(
     app: &RouteState,
@@ -51,21 +38,11 @@ pub(crate) fn find(
     code: &str,
     within: &CouponScope,
 ) -> Result<(CampaignId, Rank), Problem> {
-    refuse_misspelt(within.others.keys(), "the query has user and campaign")?;
-
     let found = look_up(app, code, within);
     if found.as_ref().is_err_and(|problem| problem.is(ProblemType::UnknownCoupon)) {
         count_guess(app, caller, peer)?;
     }
-    let (id, rank) = found?;
-
-    // A caller who names a choice expects a check of it.
-    if let Some(name) = within.others.keys().find(|name| is_choice(app, &id, name)) {
-        return Err(
-            Problem::invalid(format!("{name} would be ignored. Do you mean redeeming_store?")).field(name)
-        );
-    }
-    Ok((id, rank))
+    found
 }
 
 /// Counts the lookup of a code that does not exist. Fails if the caller has tried too many.
@@ -77,15 +54,6 @@ fn count_guess(app: &RouteState, caller: &Caller, peer: Peer) -> Result<(), Prob
             .detail("there is no such coupon, and too many codes that do not exist were looked up")
             .retry_after(seconds)
     })
-}
-
-/// Whether a parameter is called `store`, or has the name of a choice of the campaign.
-fn is_choice(app: &RouteState, id: &CampaignId, name: &str) -> bool {
-    let state = app.flow.partition(id.as_str()).state();
-    name.eq_ignore_ascii_case("store")
-        || state
-            .campaign(id.as_str())
-            .is_some_and(|campaign| campaign.spec().allotment.choices().any(|axis| axis.name() == name))
 }
 
 /// Finds the campaign and the rank of a coupon code. No database is needed, because the code contains the

@@ -46,6 +46,7 @@ fn pages() -> Vec<Route> {
             .for_backend()
             .note("A parameter with the name of a choice, such as `?store=gangnam`, fixes that choice. Caches may keep the response for a second.")
             .query::<LaterRound>()
+            .with_other_parameters("The names of the campaign's choices.")
             .answers::<Choices>(),
         route(Free, Always, GET, "/e/{id}", event_page::show),
         route(Free, Always, POST, "/e/{id}", event_page::press),

@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::PATH;
 use crate::wire::{
     extract::parse,
-    names::{self, Checked, Names},
+    names::{self, Names},
     problem::Problem,
 };
 
@@ -32,7 +32,7 @@ pub(super) struct ClaimBody<'a> {
 }
 
 impl<'a> ClaimBody<'a> {
-    /// Parses the body of a claim. Also returns the names of the request's unknown fields, which are ignored.
+    /// Parses the body of a claim.
     ///
     /// `has_proven_user` says that a header or a JWT names the user. The body's `user` is then ignored,
     /// whatever it is.
@@ -41,27 +41,26 @@ impl<'a> ClaimBody<'a> {
         headers: &HeaderMap,
         body: &'a [u8],
         has_proven_user: bool,
-    ) -> Result<(ClaimBody<'a>, Vec<String>), Problem> {
+    ) -> Result<ClaimBody<'a>, Problem> {
         // Nearly every claim has only known names, and one pass over its bytes is enough.
         if uri.query().is_none() && !names::has_checked_header(headers) {
             if body.is_empty() && has_proven_user {
-                return Ok((ClaimBody::default(), Vec::new()));
+                return Ok(ClaimBody::default());
             }
             if let Ok(usual) = parse(body) {
-                return Ok((usual, Vec::new()));
+                return Ok(usual);
             }
         }
 
-        // Any other claim gets the check of all requests, which explains a mistake or drops unknown fields.
-        let Checked { members, ignored, .. } = NAMES.check(uri, headers, Some(body))?;
-        let mut fields = members.unwrap_or_default();
+        // Any other claim gets the check of all requests, which explains a mistake or drops unset fields.
+        let mut fields = NAMES.check(uri, headers, body)?.members.unwrap_or_default();
         if has_proven_user {
             fields.remove("user");
         }
 
         let json = serde_json::to_vec(&fields).expect("fields are JSON");
         let checked: ClaimBody<'_> = parse(&json)?;
-        Ok((checked.into_owned(), ignored))
+        Ok(checked.into_owned())
     }
 
     fn into_owned(self) -> ClaimBody<'static> {

@@ -12,7 +12,6 @@ use crate::{
     App,
     view::draw,
     wire::{
-        names::list_ignored,
         problem::{PROBLEM_JSON, Problem},
         response::{JSON, Plain, assemble_response, to_json},
     },
@@ -42,14 +41,6 @@ impl Reply {
         };
         headers.insert(header::CONTENT_TYPE, media);
         (status, body)
-    }
-
-    /// Lists unknown fields, unless the claim is refused.
-    pub(super) fn with_ignored(mut self, names: &[String]) -> Reply {
-        if let Reply::Json(_, body) = &mut self {
-            list_ignored(body, names);
-        }
-        self
     }
 
     pub(crate) fn response(self) -> Plain {

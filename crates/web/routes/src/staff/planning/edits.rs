@@ -18,7 +18,6 @@ use dibs_model::{
     campaign::{self, SettingValues},
 };
 use hyper::StatusCode;
-use serde::Deserialize;
 use serde_json::Value;
 
 use self::previous_apply::PreviousApply;
@@ -435,14 +434,8 @@ fn check_reductions(campaign: &Campaign, after: &CampaignSpec) -> Result<(), Pro
     Err(Problem::invalid(detail).field("limits"))
 }
 
-/// `apply` has always rejected every parameter but `dry_run`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NoOptions {}
-
 /// `POST /v1/campaigns/{id}/apply`: creates the campaign, or changes it until it equals the definition.
 pub(crate) async fn apply(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
-    let NoOptions {} = write.query()?;
     let request: Create = write.body()?;
     if request.id != write.variable {
         return Err(Problem::invalid("the path and the body name different campaigns").field("id"));

@@ -1,6 +1,6 @@
 //! Pauses, resumes and closes a campaign, at once or with a scheduled reopening.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use dibs_api::{
     Time,
@@ -10,7 +10,7 @@ use dibs_decide::Campaign;
 use dibs_flow::now;
 use dibs_model::{Command, Timestamp, Verdict};
 use dibs_takeover::ranks_of_lost_grants;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
     campaigns::no_effect,
@@ -32,7 +32,6 @@ const CLOSED: Flag = Flag { name: "closed", read: Campaign::is_closed };
 
 /// `POST /v1/campaigns/{id}/pause`
 pub(crate) async fn pause(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
-    reject_other_times(&write, Some("until"), "A pause starts at once. Send its end in `until`")?;
     let id = &write.variable;
     let Pause { until } = write.optional_body()?;
 
@@ -52,14 +51,12 @@ pub(crate) async fn pause(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
 
 /// `POST /v1/campaigns/{id}/close`
 pub(crate) async fn close(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
-    reject_other_times(&write, None, "To end the campaign later, change closes_at")?;
     let command = write.keyed(&write.variable, |key| Command::Close { key });
     switch(&write, "close", CLOSED, true, vec![command])
 }
 
 /// `POST /v1/campaigns/{id}/resume`: reopens a paused campaign, at once or at the time `at`.
 pub(crate) async fn resume(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
-    reject_other_times(&write, Some("at"), "Send the time of the reopening in `at`")?;
     let id = &write.variable;
     let Resume { at, missing_wins } = write.optional_body()?;
     let at = at.map(|Time(at)| at.max(Timestamp(0)));
@@ -154,22 +151,6 @@ fn switch(
         _ => None,
     });
     Ok(PreparedWrite::of_commands(write, work, commands, Problem::verdict))
-}
-
-/// Rejects a future time in any field but `own`. It would be ignored, and the request would take effect at
-/// once.
-fn reject_other_times(write: &Write, own: Option<&str>, advice: &str) -> Result<(), Problem> {
-    let body: BTreeMap<String, Value> = write.optional_body()?;
-    let query: BTreeMap<String, String> = write.query()?;
-
-    let texts = body.iter().filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)));
-    let mut fields = texts.chain(query.iter().map(|(name, text)| (name.as_str(), text.as_str())));
-    match fields.find(|(name, text)| Some(*name) != own && Time::parse(text).is_ok_and(|at| now() < at)) {
-        Some((name, _)) => {
-            Err(Problem::invalid(format!("{name}: this time would be ignored. {advice}")).field(name))
-        }
-        None => Ok(()),
-    }
 }
 
 fn check_reopening(campaign: &Campaign, field: &str, at: Timestamp) -> Result<(), Problem> {

@@ -25,7 +25,7 @@ final class Proxy implements AutoCloseable {
         /** The request is strict, so the server rejects any name that its OpenAPI document lacks. */
         Reply forward(Node node) throws IOException, InterruptedException {
             HttpRequest.Builder request = HttpRequest.newBuilder(URI.create(node.url() + exchange.getRequestURI()))
-                    .method(exchange.getRequestMethod(), HttpRequest.BodyPublishers.ofString(body)).header("Prefer", "handling=strict");
+                    .method(exchange.getRequestMethod(), HttpRequest.BodyPublishers.ofString(body));
             for (String name : List.of("Authorization", "Idempotency-Key")) {
                 exchange.getRequestHeaders().getOrDefault(name, List.of()).forEach(value -> request.header(name, value));
             }
