@@ -86,7 +86,8 @@ async function sell(server, recipe) {
     await until(async () => (await staff('')).draw.state === 'drawn');
   }
   await until(async () => !(await staff('')).queued);
-  for (const { user } of (await staff('/winners?state=held')).winners) await staff(`/claims/${user}/confirm`, {});
+  const { winners } = await staff('/winners?state=held');
+  for (const { user, rank } of winners) await staff(`/claims/${user}/confirm`, { rank });
   for (const { rank, code } of (await staff('/winners?state=unused')).winners) {
     if (rank % 3 === 1) await server.api(`coupons/${code}/redeem`, { by: 'till' });
   }

@@ -256,13 +256,13 @@ impl Client {
     fn follow_up(&mut self, win: &mut Win) {
         let Claim { campaign, user, .. } = &win.claim;
         let of_claim = |action| format!("/v1/campaigns/{}/claims/{user}/{action}", campaign.id);
+        let which = json!({"rank": win.rank});
         match (&win.code, self.random.u32(..20)) {
             (None, 0..10) => {
-                let confirmed =
-                    self.post(&of_claim("confirm"), None).filter(|reply| reply.body["rank"] == win.rank);
+                let confirmed = self.post(&of_claim("confirm"), Some(&which));
                 win.code = confirmed.and_then(|reply| Some(reply.body["code"].as_str()?.to_owned()));
             }
-            (None, 10..15) => drop(self.post(&of_claim("cancel"), None)),
+            (None, 10..15) => drop(self.post(&of_claim("cancel"), Some(&which))),
             (Some(code), 0..2) => {
                 let path = format!("/v1/coupons/{code}/redeem?campaign={}", campaign.id);
                 win.is_redeemed = self.post(&path, Some(&json!({"by": "till"}))).is_some();

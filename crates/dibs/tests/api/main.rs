@@ -68,6 +68,7 @@ mod payments;
 mod plans;
 mod presses;
 mod quantities;
+mod ranks;
 mod real_events;
 mod releases;
 mod replanning;

@@ -85,7 +85,7 @@ fn high_rules_from_another_producer_are_dead_lettered() {
 }
 
 #[test]
-fn a_resize_from_another_producer_is_dead_lettered() {
+fn a_resize_or_a_leave_from_another_producer_is_dead_lettered() {
     let mut server = Server::start(&KAFKA);
     let kafka = server.kafka_address();
     create(&server);
@@ -93,12 +93,13 @@ fn a_resize_from_another_producer_is_dead_lettered() {
     let resize = |rules| {
         format!(r#"{{"type":"brake",{rules}"brake":"resize","difference":-2,"per":{{}},"reach":"stock"}}"#)
     };
-    let records =
-        ["", r#""rules":11,"#].map(|rules| Message { key: Some(b"c".into()), ..message(resize(rules)) });
+    let leave = |rules| format!(r#"{{"type":"leave",{rules}"user":"kim"}}"#);
+    let records = [resize(""), resize(r#""rules":11,"#), leave(""), leave(r#""rules":12,"#)]
+        .map(|command| Message { key: Some(b"c".into()), ..message(command) });
     Producer::connect(&kafka).send(CLAIMS_TOPIC, records);
 
-    let consume = ["consume", "--topic", "dibs.claims-dlt", "--from-beginning", "--max-messages", "2"];
-    assert_eq!(run_tool(&kafka, &consume, "").lines().count(), 2);
+    let consume = ["consume", "--topic", "dibs.claims-dlt", "--from-beginning", "--max-messages", "4"];
+    assert_eq!(run_tool(&kafka, &consume, "").lines().count(), 4);
     assert_eq!(Api::new(&server.address).get("/v1/campaigns/c").json()["stock"], 5);
 }
 

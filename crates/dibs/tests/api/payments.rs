@@ -19,8 +19,9 @@ fn a_buyer_whose_card_was_declined_can_reserve_again() {
     api.claim("c", "kim").expect_status(201);
     act(&api, "kim", "cancel").expect_status(200);
     assert_eq!(api.claim("c", "kim").expect_status(201)["state"], "held");
-    act(&api, "kim", "confirm").expect_status(200);
-    act(&api, "kim", "cancel").expect_status(200);
+    for action in ["confirm", "cancel"] {
+        api.post(&format!("/v1/campaigns/c/claims/kim/{action}"), &json!({"rank": 2})).expect_status(200);
+    }
     assert_eq!(api.claim("c", "kim").expect_status(200)["state"], "cancelled", "a paid coupon still counts");
 }
 

@@ -25,23 +25,21 @@ fn a_retried_cancel_gives_up_one_coupon_only() {
     let api = Api::new(&server.address);
     create_campaign(&api, "c", &json!({"per_user_limit": 3}));
     let claims = "/v1/campaigns/c/claims";
-    for key in ["a", "b"] {
-        api.post_with_key(claims, key, &json!({"user": "kim"})).expect_status(201);
-    }
+    api.post_with_key(claims, "a", &json!({"user": "kim"})).expect_status(201);
     for _ in 0..3 {
         let cancelled = api.post(&format!("{claims}/kim/cancel"), &Value::Null).expect_status(200);
-        assert_eq!((&cancelled["rank"], &cancelled["state"]), (&json!(2), &json!("cancelled")));
+        assert_eq!((&cancelled["rank"], &cancelled["state"]), (&json!(1), &json!("cancelled")));
     }
-    assert_eq!(count_wins(&api, "c"), 1);
+    assert_eq!(count_wins(&api, "c"), 0);
     // With an idempotency key, a retry is also recognized after the user has won again.
     let cancel = || {
         api.post_with_key(&format!("{claims}/kim/cancel"), "k1", &json!({})).expect_status(200)["rank"]
             .clone()
     };
-    assert_eq!(cancel(), 2);
-    api.post_with_key(claims, "c", &json!({"user": "kim"})).expect_status(201);
-    assert_eq!(cancel(), 2);
-    assert_eq!(count_wins(&api, "c"), 2);
+    assert_eq!(cancel(), 1);
+    api.post_with_key(claims, "b", &json!({"user": "kim"})).expect_status(201);
+    assert_eq!(cancel(), 1);
+    assert_eq!(count_wins(&api, "c"), 1);
 }
 
 #[test]

@@ -354,7 +354,7 @@ fn claim_again(api: &Api<'_>) {
     assert_eq!(claim().expect_status(200)["verdict"], "already_won");
     api.advance(600);
     assert_eq!(claim().expect_status(201)["rank"], 2);
-    api.post("/v1/campaigns/declined/claims/payer-3/cancel", &Value::Null).expect_status(200);
+    api.post("/v1/campaigns/declined/claims/payer-3/cancel", &json!({"rank": 2})).expect_status(200);
     assert_eq!(claim().expect_status(201)["rank"], 3);
 }
 

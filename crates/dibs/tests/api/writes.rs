@@ -713,7 +713,7 @@ fn a_key_that_waits_wins_nothing_else_under_old_and_new_rules() {
         let cancel =
             |body: &Value| api.post_with_key(&format!("/v1/campaigns/{id}/claims/kim/cancel"), "k", body);
         cancel(&json!({})).expect_status(200);
-        cancel(&json!({"rank": 1})).expect_problem(422, "idempotency_key_reused");
+        cancel(&json!({"rank": 2})).expect_problem(422, "idempotency_key_reused");
         assert_eq!(claim("lee", "am").expect_status(200)["state"], "won");
     }
 }

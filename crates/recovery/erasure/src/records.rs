@@ -92,6 +92,7 @@ impl Erasure {
             | Command::Confirm { user, key, .. }
             | Command::Extend { user, key, .. }
             | Command::Grant { user, key, .. }
+            | Command::Leave { user, key }
             | Command::Cancel { user, key, .. } => {
                 let alias = self.alias_in_log(campaign, user);
                 if alias.is_some() || self.has_id(key, user) {

@@ -47,6 +47,7 @@ mod schedule;
 mod sell_outs;
 mod serving;
 mod stock;
+mod targets;
 mod terms;
 mod validity;
 mod waitlist;
@@ -69,6 +70,7 @@ pub use self::{
     outlook::Left,
     parts::Stop,
     schedule::Phase,
+    targets::NoTarget,
     wins::LatestClaim,
     withdrawals::Cancellation,
 };
@@ -281,6 +283,8 @@ impl Campaign {
                 self.extend(context, (user, *rank), *seconds, key)
             }
             Command::Cancel { user, rank, key, by } => self.cancel(context, (user, *rank), key, *by, emit),
+            Command::Leave { .. } if self.is_retry(command) == Some(true) => Verdict::Cancelled,
+            Command::Leave { user, .. } => self.leave(user, context.now),
             Command::Release { rank } => self.finish_withdrawal(context, *rank, emit),
             Command::Keep { rank } => self.keep(*rank),
             Command::Expire { rank } => self.expire(context, *rank, emit),

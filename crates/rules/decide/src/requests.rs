@@ -70,7 +70,7 @@ impl<'c> Request<'c> {
             Command::Confirm { user, key, .. } => (Action::Confirm, user, key),
             Command::Grant { user, key, .. } => (Action::Grant, user, key),
             Command::Extend { user, key, .. } => (Action::Extend, user, key),
-            Command::Cancel { user, key, .. } => (Action::Cancel, user, key),
+            Command::Cancel { user, key, .. } | Command::Leave { user, key } => (Action::Cancel, user, key),
             Command::Unredeem { rank, key } | Command::UnredeemFor { rank, key, .. } => {
                 (Action::Unredeem, rank, key)
             }

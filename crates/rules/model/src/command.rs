@@ -82,6 +82,13 @@ pub enum Command<'a> {
         /// Who cancels, if that is known.
         by: Option<Canceller>,
     },
+    /// Gives up a place on the waitlist, and never a win.
+    Leave {
+        /// Owner of the place.
+        user: Cow<'a, str>,
+        /// Idempotency key. A retry never gives up a later place.
+        key: Cow<'a, str>,
+    },
     /// Says whether the shop can use coupons in its own table. If so, no coupon gives its unit back before a
     /// `release`. It concerns the partition, and ignores the record key.
     Checkout {
@@ -249,7 +256,20 @@ pub enum Command<'a> {
     },
 }
 
+/// The rules version that a `leave` states.
+const LEAVE_RULES: u32 = 12;
+
 impl<'a> Command<'a> {
+    /// The rules version that its record states. An older program stops at a version that it does not know.
+    pub fn stated_rules(&self) -> Option<u32> {
+        match self {
+            Command::Create(spec) => Some(spec.rules),
+            Command::Brake { brake, .. } => brake.stated_rules(),
+            Command::Leave { .. } => Some(LEAVE_RULES),
+            _ => None,
+        }
+    }
+
     /// A claim for one unit, without a choice.
     pub fn claim(user: impl Into<Cow<'a, str>>, key: impl Into<Cow<'a, str>>) -> Command<'a> {
         Command::Claim { user: user.into(), key: key.into(), params: None }
@@ -368,6 +388,7 @@ command_kinds! {
     Confirm = "confirm",
     Extend = "extend",
     Cancel = "cancel",
+    Leave = "leave",
     Checkout = "checkout",
     Release = "release",
     Keep = "keep",

@@ -4,9 +4,9 @@
 /// log always gives the same verdicts. A `create` without a version means version 1.
 pub const RULES: u32 = 10;
 
-/// Highest rules version that a record can state. Version 11 adds only [`Brake::Resize`](crate::Brake), which
-/// works in every campaign. So no `create` states it.
-pub const RECORD_RULES: u32 = 11;
+/// Highest rules version that a record can state. What the versions above [`RULES`] add works in every
+/// campaign, so no `create` states them. See [`Command::stated_rules`](crate::Command::stated_rules).
+pub const RECORD_RULES: u32 = 12;
 
 /// A behaviour that only campaigns with newer rules have. docs/decisions/README.md lists the reasons under
 /// "Rules".

@@ -55,8 +55,8 @@ pub enum Verdict {
         /// Rank of the win.
         rank: Rank,
     },
-    /// `cancel`: the win was given up and its unit released, or the claim left the waitlist. `claim`: a claim
-    /// with this idempotency key has left the waitlist.
+    /// `cancel`, `leave`: the win was given up and its unit released, or the claim left the waitlist.
+    /// `claim`: a claim with this idempotency key has left the waitlist.
     Cancelled,
     /// `expire`, `confirm`: the reservation was not confirmed in time, and its unit was released.
     Expired {
@@ -96,7 +96,8 @@ pub enum Verdict {
     /// `change`, `codes`, `pause`, `resume`, `close`, `open`, `end`, `remind`: the command has taken effect,
     /// now or earlier.
     Done,
-    /// `confirm`, `cancel`, `redeem`, `unredeem`: there is no win to which the command can apply.
+    /// `confirm`, `cancel`, `redeem`, `unredeem`: there is no win to which the command can apply. `leave`:
+    /// the user does not wait.
     NoSuchWin,
     /// `redeem`: the win is still an unconfirmed reservation.
     Unconfirmed,

@@ -11,7 +11,7 @@ use serde_with::skip_serializing_none;
 use crate::{
     Time,
     campaigns::Draw,
-    schema::{order_number, selecting_rank, user_id},
+    schema::{order_number, user_id},
 };
 
 /// A claim.
@@ -42,8 +42,7 @@ pub struct Rank(#[schemars(range(min = 1))] pub u32);
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WhichWin {
-    /// Without it, the latest claim is meant.
-    #[schemars(transform = selecting_rank)]
+    /// Required once the user has had two wins. Without it, a user on the waitlist gives up that place.
     pub rank: Option<Rank>,
 }
 
@@ -51,8 +50,7 @@ pub struct WhichWin {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Confirm {
-    /// Without it, the latest claim is meant.
-    #[schemars(transform = selecting_rank)]
+    /// Required once the user has had two wins.
     pub rank: Option<Rank>,
     /// The order that pays for the win. The same order again is a retry, and another one gets
     /// `already_confirmed`. A whole number is accepted too.
@@ -64,8 +62,7 @@ pub struct Confirm {
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Extend {
-    /// Without it, the latest reservation is meant.
-    #[schemars(transform = selecting_rank)]
+    /// Required once the user has had two wins.
     pub rank: Option<Rank>,
     /// Time from now on in which the win can be confirmed. It ends at most 30 days after the first deadline.
     /// A later deadline stays, and the verdict is then `held`.

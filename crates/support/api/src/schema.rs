@@ -30,11 +30,6 @@ pub fn order_number(schema: &mut Schema) {
     schema.insert("maxLength".into(), limits::ORDER_BYTES.into());
 }
 
-/// Marks a `rank` that selects one of a user's wins.
-pub fn selecting_rank(schema: &mut Schema) {
-    schema.insert(NULL_MEANING.into(), "`null` is rejected if the user has several wins.".into());
-}
-
 /// Limits a string to a user id.
 pub fn user_id(schema: &mut Schema) {
     limit_text(schema, limits::USER_ID_BYTES, ONE_LINE);

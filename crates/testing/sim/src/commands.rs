@@ -167,6 +167,7 @@ fn weight(kind: CommandKind) -> usize {
         CommandKind::RedeemFor
         | CommandKind::UnredeemFor
         | CommandKind::Extend
+        | CommandKind::Leave
         | CommandKind::Checkout
         | CommandKind::Pause
         | CommandKind::Brake
@@ -212,6 +213,7 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
             let by = random.bool().then(|| pick(random, &Canceller::ALL));
             Command::Cancel { user, rank: random.bool().then_some(rank), key, by }
         }
+        CommandKind::Leave => Command::Leave { user, key },
         CommandKind::Checkout => Command::Checkout { is_in_shop: random.u32(..4) > 0 },
         CommandKind::Release => Command::Release { rank },
         CommandKind::Keep => Command::Keep { rank },

@@ -345,7 +345,7 @@ export class Dibs extends EventTarget {
     return this.#changeWin('cancel', rank);
   }
 
-  // Without a rank, the server would take the latest win. It refuses 0.
+  // Without a rank, `cancel` could give up a place on the waitlist. The server refuses 0.
   async #changeWin(action, rank = 0) {
     const { body } = await this.#ask(`claims/me/${action}`, { method: 'POST', body: JSON.stringify({ rank }) });
     if (body?.rank && body.rank === this.win?.rank) {

@@ -87,7 +87,7 @@ fn a_replaced_coupon_cannot_be_cancelled_while_its_successor_is_live() {
     replace(&api, 2, "2").expect_status(200);
     let calls = [
         ("/v1/campaigns/c/claims/1/cancel".to_owned(), json!({ "rank": 1 })),
-        ("/v1/campaigns/c/claims/1/cancel".to_owned(), Value::Null),
+        ("/v1/campaigns/c/claims/1/cancel".to_owned(), json!({ "rank": 2 })),
         (format!("{by_code}?dry_run=true"), Value::Null),
         (by_code, Value::Null),
     ];
@@ -95,7 +95,9 @@ fn a_replaced_coupon_cannot_be_cancelled_while_its_successor_is_live() {
         let problem = api.post(path, body).expect_problem(409, "replaced");
         assert_eq!((&problem["current_rank"], &problem["current_user"]), (&json!(3), &json!("2")), "{path}");
     }
-    let problem = as_customer(&api, "1", "c/claims/me/cancel").expect_problem(409, "replaced");
+    let of_customer =
+        api.call("POST", "/v1/campaigns/c/claims/me/cancel", &[("x-user", "1")], br#"{"rank":2}"#);
+    let problem = of_customer.expect_problem(409, "replaced");
     assert_eq!((&problem["current_rank"], &problem["current_user"]), (&json!(3), &Value::Null));
     api.post("/v1/campaigns/c/claims/2/cancel", &json!({ "rank": 3 })).expect_status(200);
     for (path, body) in &calls {

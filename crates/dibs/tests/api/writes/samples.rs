@@ -231,7 +231,8 @@ impl World {
                 for key in ["a", "b"] {
                     claim(key).expect_status(201);
                 }
-                let sample = at(json!({"hold_seconds": 88_000})).or(json!({"hold_seconds": 88_001}));
+                let sample = at(json!({"rank": 2, "hold_seconds": 88_000}))
+                    .or(json!({"rank": 2, "hold_seconds": 88_001}));
                 sample.seen_in(format!("{campaign}/claims/{USER}"))
             }
             "rehearsal" => Sample { probe: None, ..at(json!({"users": 10})).or(json!({"users": 11})) },

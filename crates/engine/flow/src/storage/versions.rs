@@ -42,13 +42,10 @@ fn is_own(entry: &Entry<'_>) -> bool {
 pub(crate) fn is_reserved(entry: &Entry<'_>) -> bool {
     // Saves decoding other commands twice. JSON can spell a name with escapes.
     let may_be_reserved = |value: &&[u8]| {
-        value.contains(&b'\\') || value.windows(5).any(|word| word == b"rules" || word == b"brake")
+        value.contains(&b'\\') || value.windows(5).any(|word| matches!(word, b"rules" | b"brake" | b"leave"))
     };
-    let rules = match entry.value.filter(may_be_reserved).map(Command::decode) {
-        Some(Ok(Command::Create(spec))) => Some(spec.rules),
-        Some(Ok(Command::Brake { brake, .. })) => brake.stated_rules(),
-        _ => None,
-    };
+    let rules =
+        entry.value.filter(may_be_reserved).and_then(|value| Command::decode(value).ok()?.stated_rules());
     rules.is_some_and(|rules| rules > LAST_UNMARKED_RULES) && !is_own(entry)
 }
 

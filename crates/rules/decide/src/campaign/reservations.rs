@@ -124,7 +124,7 @@ impl Campaign {
         }
     }
 
-    fn rank_confirmed_by(&self, user: &str, order: &str) -> Option<Rank> {
+    pub(super) fn rank_confirmed_by(&self, user: &str, order: &str) -> Option<Rank> {
         self.winners
             .wins_of(user)
             .map(|win| win.rank)

@@ -55,6 +55,7 @@ impl Parking {
                 | Command::Confirm { .. }
                 | Command::Extend { .. }
                 | Command::Cancel { .. }
+                | Command::Leave { .. }
                 | Command::Release { .. }
                 | Command::Expire { .. }
                 | Command::Dequeue

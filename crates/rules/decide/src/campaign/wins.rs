@@ -62,8 +62,7 @@ impl Campaign {
     }
 
     /// State of the user's latest claim. `None` if the user has no win and is not on the waitlist. Under
-    /// rules 2 a `cancel` without a rank refers to this claim. Under rules 1 the caller must send the rank of
-    /// this win.
+    /// rules 2 a `cancel` without a rank refers to this claim.
     pub fn latest_claim(&self, user: &str) -> Option<LatestClaim<'_>> {
         if let Some(position) = self.waitlist.position(user)
             && self.is_waiting_last(user)
@@ -187,6 +186,23 @@ impl Campaign {
             self.serve_waitlist(context, emit);
         }
         if self.is_withdrawing_rank(rank) { Verdict::Withdrawing { rank } } else { Verdict::Cancelled }
+    }
+
+    /// Gives up a place on the waitlist. A user who has won meanwhile keeps that win.
+    pub(super) fn leave(&mut self, user: &str, now: Timestamp) -> Verdict {
+        if self.is_fixed_entry(user, now) {
+            return Verdict::DrawPending;
+        }
+        if self.leave_waitlist(user) {
+            // A repeated request must not go on to a win of another choice.
+            self.winners.mark_left_waitlist(user);
+            return Verdict::Cancelled;
+        }
+        if self.latest_claim(user) == Some(LatestClaim::Left) {
+            Verdict::Cancelled
+        } else {
+            Verdict::NoSuchWin
+        }
     }
 
     pub(super) fn refuse_cancel(

@@ -9,7 +9,7 @@ mod schedules;
 
 use std::collections::BTreeSet;
 
-use dibs_decide::{Campaign, Event, LatestClaim, Record, State, Status, Win};
+use dibs_decide::{Campaign, Event, LatestClaim, NoTarget, Record, State, Status, Win};
 use dibs_model::{CampaignSpec, CodeSource, Command, LostWin, Setting, Timestamp, Verdict};
 use proptest::{prelude::*, strategy::ValueTree, test_runner::TestRunner};
 
@@ -35,6 +35,7 @@ fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
         | Command::Extend { key, .. }
         | Command::Grant { key, .. }
         | Command::Cancel { key, .. }
+        | Command::Leave { key, .. }
         | Command::Redeem { key, .. }
         | Command::Unredeem { key, .. }
         | Command::UnredeemFor { key, .. }
@@ -308,6 +309,45 @@ proptest! {
                 let accepted = ["done", "granted", "restocked", "cancelled", "cancellation_pending", "unredeemed", "unknown_campaign"].contains(&verdict.name());
                 prop_assert_eq!(predicted, (!accepted).then_some(verdict), "{:?}", step);
             }
+        }
+    }
+
+    /// The request is named after `read` steps, and `delay` further steps overtake it.
+    #[test]
+    fn a_named_command_changes_no_other_win(steps in schedule(), read in 1usize..120, delay in 0usize..20) {
+        let (before, after) = steps.split_at(read.min(steps.len()));
+        let mut state = State::new(7);
+        before.iter().for_each(|step| drop(apply(&mut state, step)));
+        let Some(campaign) = state.campaign("c") else { return Ok(()) };
+
+        let mut named = Vec::new();
+        for user in (0..8).map(|number| format!("u{number}")) {
+            let ranks = Vec::from_iter(campaign.wins_of(&user).map(|win| win.rank));
+            let extend = Command::Extend { user: user.clone().into(), rank: None, seconds: 9, key: "".into() };
+            for request in [Command::confirm(user.clone(), None, ""), extend, Command::cancel(user.clone(), None, "")] {
+                match campaign.name_target(&request) {
+                    Ok(command @ Command::Leave { .. }) => named.push((user.clone(), None, command)),
+                    Ok(command) => {
+                        prop_assert_eq!(ranks.len(), 1, "{:?}", command);
+                        named.push((user.clone(), Some(ranks[0]), command));
+                    }
+                    Err(why) => prop_assert!(why == NoTarget::NoWin || ranks.len() > 1),
+                }
+            }
+        }
+
+        after.iter().take(delay).for_each(|step| drop(apply(&mut state, step)));
+        for (user, target, command) in named {
+            let others = |state: &State| {
+                let Some(campaign) = state.campaign("c") else { return Vec::new() };
+                let wins = campaign.wins_of(&user).filter(|win| Some(win.rank) != target);
+                Vec::from_iter(wins.map(|win| (win.rank, win.status, campaign.confirm_by(win.rank))))
+            };
+            let untouched = others(&state);
+            let step = Step { offset: state.next_offset(), time: 0, command };
+            apply(&mut state, &step);
+            // A unit that returns can give the user another win.
+            prop_assert!(others(&state).ends_with(&untouched), "{:?}", step);
         }
     }
 

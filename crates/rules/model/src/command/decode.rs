@@ -167,6 +167,7 @@ impl<'a> RawCommand<'a> {
                 key: self.key_or_empty(),
                 by: canceller(json),
             },
+            CommandKind::Leave => Command::Leave { user: self.user()?, key: self.key()? },
             CommandKind::Checkout => Command::Checkout { is_in_shop: read_again::<Checkout>(json)?.in_shop },
             CommandKind::Release => Command::Release { rank: self.rank()? },
             CommandKind::Keep => Command::Keep { rank: self.rank()? },

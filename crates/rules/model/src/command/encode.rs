@@ -12,7 +12,8 @@ use crate::{
 impl Command<'_> {
     /// Appends the canonical JSON: fields in the order of declaration, no white space.
     pub fn encode(&self, out: &mut Vec<u8>) {
-        let object = ObjectWriter::begin(self.kind().name(), out);
+        let object =
+            ObjectWriter::begin(self.kind().name(), out).optional_number("rules", self.stated_rules());
 
         let object = match self {
             Command::Create(spec) => write_spec(object, spec),
@@ -36,6 +37,7 @@ impl Command<'_> {
                     .key(key)
                     .optional_text("cancelled_by", by)
             }
+            Command::Leave { user, key } => object.text("user", user).key(key),
             Command::Checkout { is_in_shop } => object.json("in_shop", is_in_shop),
             Command::Expire { rank } | Command::Release { rank } | Command::Keep { rank } => {
                 object.number("rank", rank)
@@ -64,9 +66,7 @@ impl Command<'_> {
             Command::Pause { key } | Command::Resume { key, at: None } | Command::Close { key } => {
                 object.key(key)
             }
-            Command::Brake { brake, key } => {
-                object.optional_number("rules", brake.stated_rules()).fields_of(brake).key(key)
-            }
+            Command::Brake { brake, key } => object.fields_of(brake).key(key),
             Command::Open
             | Command::End
             | Command::Remind
@@ -107,8 +107,7 @@ fn encode_claim(object: ObjectWriter<'_>, user: &str, key: &str, params: Option<
     object.end();
 }
 
-fn write_spec<'o>(object: ObjectWriter<'o>, spec: &CampaignSpec) -> ObjectWriter<'o> {
-    let mut object = object.number("rules", spec.rules);
+fn write_spec<'o>(mut object: ObjectWriter<'o>, spec: &CampaignSpec) -> ObjectWriter<'o> {
     for entry in &spec.stated_values() {
         object = match entry {
             // The log has the opposite, because campaigns of the first format read their topic from the

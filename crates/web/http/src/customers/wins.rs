@@ -11,11 +11,10 @@ use dibs_api::{
     Time,
     claims::{Confirm, Extend, LeftTheLine, WhichWin},
 };
-use dibs_decide::{Campaign, LatestClaim, Status, Win};
+use dibs_decide::{NoTarget, Status};
 use dibs_flow::CommandError;
-use dibs_model::{Canceller, Command, Offset, Rank, Rule, Verdict, limits::HOLD_SECONDS};
+use dibs_model::{Canceller, Command, Rank, Verdict, limits::HOLD_SECONDS};
 use hyper::StatusCode;
-use serde_json::Value;
 
 use crate::{
     App,
@@ -30,28 +29,24 @@ use crate::{
 };
 
 /// Checks the optional rank that a body has named.
-fn checked_rank(
-    app: &App,
-    id: &str,
-    user: &str,
-    rank: Option<dibs_api::claims::Rank>,
-    body: &[u8],
-) -> Result<Option<Rank>, Problem> {
-    let has_several = || {
-        let state = app.flow.partition(id).state();
-        state.campaign(id).is_some_and(|campaign| {
-            campaign.wins_of(user).filter(|win| win.status.is_live()).nth(1).is_some()
-        })
-    };
+fn checked_rank(rank: Option<dibs_api::claims::Rank>) -> Result<Option<Rank>, Problem> {
     match rank.map(|rank| rank.0) {
         Some(0) => Err(Problem::invalid("ranks count from 1")),
-        // It may be a variable that was never set.
-        None if !body.is_empty() && parse::<Value>(body)?.get("rank").is_some() && has_several() => Err(
-            Problem::invalid("rank: it is null, and the user has several wins. Send a rank, or leave it out")
-                .field("rank"),
-        ),
         rank => Ok(rank),
     }
+}
+
+/// Returns the command for the log, which names the win or the place that a request means.
+fn name_target<'c>(app: &App, id: &str, request: &Command<'c>) -> Result<Command<'c>, Problem> {
+    let state = app.flow.partition(id).state();
+    let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
+    campaign.name_target(request).map_err(|why| match why {
+        NoTarget::NoWin => Problem::verdict(Verdict::NoSuchWin),
+        NoTarget::SeveralWins => Problem::invalid(
+            "rank: the user has had several wins, so name one. Send the rank from the response to its claim",
+        )
+        .field("rank"),
+    })
 }
 
 /// Responds to a `confirm` or an `extend` with the win. A shop takes a payment on this response, so it fails
@@ -113,7 +108,7 @@ pub async fn confirm(
 ) -> Result<Response, Problem> {
     let user = caller.user_in(&app, &id, &user)?;
     let request: Confirm = if body.is_empty() { Confirm::default() } else { parse(&body)? };
-    let rank = checked_rank(&app, &id, &user, request.rank, &body)?;
+    let rank = checked_rank(request.rank)?;
     let key = idempotency_key(&headers)?;
     let order = request.order.map(order_of).transpose()?.unwrap_or_default();
 
@@ -128,7 +123,7 @@ pub async fn confirm(
     }
 
     let command = Command::Confirm { user: user.into(), rank, key: key.into(), order: order.as_str().into() };
-    let (verdict, _) = app.send(&id, &command, &caller.key, None).await?;
+    let (verdict, _) = app.send(&id, &name_target(&app, &id, &command)?, &caller.key, None).await?;
 
     match verdict {
 Verdict::Confirmed { rank } if is_confirmed_by_other(&app, &id, rank, key, &order) => {
@@ -157,7 +152,7 @@ pub async fn extend(
 ) -> Result<Response, Problem> {
     let user = caller.user_in(&app, &id, &user)?;
     let request: Extend = parse(&body)?;
-    let rank = checked_rank(&app, &id, &user, request.rank, &body)?;
+    let rank = checked_rank(request.rank)?;
     let seconds = request.hold_seconds;
     if !(1..=HOLD_SECONDS).contains(&seconds) {
         return Err(
@@ -167,7 +162,7 @@ pub async fn extend(
 
     let command =
         Command::Extend { user: user.into(), rank, seconds, key: idempotency_key(&headers)?.into() };
-    let (verdict, _) = app.send(&id, &command, &caller.key, None).await?;
+    let (verdict, _) = app.send(&id, &name_target(&app, &id, &command)?, &caller.key, None).await?;
     match verdict {
         verdict @ (Verdict::Extended { rank }
         | Verdict::NotExtended { rank }
@@ -176,8 +171,7 @@ pub async fn extend(
     }
 }
 
-/// `POST …/cancel`: gives up a win, or a place on the waitlist. Without a rank, it means the user's latest
-/// claim.
+/// `POST …/cancel`: gives up a win, or a place on the waitlist.
 pub async fn cancel(
     caller: Caller,
     State(app): State<Arc<App>>,
@@ -187,40 +181,35 @@ pub async fn cancel(
 ) -> Result<Response, Problem> {
     let user = caller.user_in(&app, &id, &user)?;
     let rank_in_body = if body.is_empty() { None } else { parse::<WhichWin>(&body)?.rank };
-    let requested = checked_rank(&app, &id, &user, rank_in_body, &body)?;
     let key = idempotency_key(&headers)?;
-
-    let partition = app.flow.partition(&id);
-    let rank = {
-        let state = partition.state();
-        let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
-        if campaign.spec().has(Rule::LatestClaimIsMeant) || requested.is_some() {
-            requested
-        } else {
-            // Under rules 1, the log would give up another win for each repeated `cancel` without a rank. So
-            // name the latest win here.
-            match campaign.latest_claim(&user) {
-                Some(LatestClaim::Won(win)) => Some(win.rank),
-                Some(LatestClaim::Left) => return Ok(left_waitlist(&id, &user)),
-                _ => None,
-            }
-        }
-    };
-
     let by = Some(if caller.proven_user().is_some() { Canceller::Customer } else { Canceller::Backend });
-    let command = Command::Cancel { user: user.as_str().into(), rank, key: key.into(), by };
-    let offset = match app.send(&id, &command, &caller.key, None).await? {
-        (Verdict::Cancelled, Some(offset)) => offset,
-        (other, _) => return Err(app.with_cancellation_obstacle(Problem::verdict(other))),
+    let request = Command::Cancel {
+        user: user.as_str().into(),
+        rank: checked_rank(rank_in_body)?,
+        key: key.into(),
+        by,
     };
+
+    let mut command = name_target(&app, &id, &request)?;
+    let (mut verdict, _) = app.send(&id, &command, &caller.key, None).await?;
+    if matches!(command, Command::Leave { .. }) && verdict == Verdict::NoSuchWin {
+        // The user's turn has come meanwhile. Answer as if the request had arrived after that.
+        command = name_target(&app, &id, &request)?;
+        (verdict, _) = app.send(&id, &command, &caller.key, None).await?;
+    }
+    if verdict != Verdict::Cancelled {
+        return Err(app.with_cancellation_obstacle(Problem::verdict(verdict)));
+    }
 
     // Find the cancelled win for the response. If there is none, the user has left the waitlist.
+    let partition = app.flow.partition(&id);
     let cancelled = {
         let state = partition.state();
         let campaign = state.campaign(&id).ok_or(CommandError::Unknown)?;
-        let win = match rank {
-            Some(rank) => campaign.win_by_rank(rank),
-            None => win_cancelled_at(campaign, &user, key, offset),
+        let win = match command {
+            Command::Cancel { rank: Some(rank), .. } => campaign.win_by_rank(rank),
+            Command::Cancel { rank: None, .. } => campaign.cancelled_win(&user, key),
+            _ => None,
         };
         win.map(|win| (win.rank, WinView::for_caller(&caller, campaign, win)))
     };
@@ -228,18 +217,6 @@ pub async fn cancel(
 
     check_not_replaced(&app, &caller, &id, rank)?;
     Ok(json_response(StatusCode::OK, win.to_json(&app.flow, partition, Some(Verdict::Cancelled))))
-}
-
-/// The win that a `cancel` without a rank has given up. `offset` is that of its record.
-fn win_cancelled_at<'c>(
-    campaign: &'c Campaign,
-    user: &'c str,
-    key: &'c str,
-    offset: Offset,
-) -> Option<Win<'c>> {
-    let latest = campaign.cancelled_win(user, key)?;
-    // A replacement that was pending may have given the user a later win since.
-    campaign.wins_of(user).find(|win| win.rank <= latest.rank && win.decided <= offset)
 }
 
 /// The response to a `cancel` that gave up a place on the waitlist, so that there is no win to show.

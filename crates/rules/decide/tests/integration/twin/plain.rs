@@ -278,6 +278,7 @@ impl Twin {
             Command::Confirm { user, rank, key, order } => self.confirm(user, *rank, key, order),
             Command::Extend { user, rank, seconds, key } => self.extend(user, *rank, *seconds, key),
             Command::Cancel { user, rank, key, by } => self.cancel(user, *rank, key, *by),
+            Command::Leave { user, .. } => self.leave(user),
             Command::Checkout { is_in_shop } => {
                 self.is_checkout_in_shop = *is_in_shop;
                 Verdict::Done
@@ -636,6 +637,17 @@ impl Twin {
             Status::Expired => Verdict::Expired { rank },
             Status::Cancelled => Verdict::NoSuchWin,
         }
+    }
+
+    fn leave(&mut self, user: &str) -> Verdict {
+        let is_waiting = self.waitlist.iter().any(|(other, ..)| other == user);
+        if is_waiting && self.awaits_draw() && self.now >= self.draw_end() {
+            return Verdict::DrawPending;
+        }
+        // `decide` forgets users who were only on the waitlist and never won.
+        let has_left = self.wins.iter().any(|win| win.user == user)
+            && self.referenced_claim("cancel", user, "") == Some(ClaimState::Left);
+        if self.leave_waitlist(user) || has_left { Verdict::Cancelled } else { Verdict::NoSuchWin }
     }
 
     fn cancel(&mut self, user: &str, rank: Option<u32>, key: &str, by: Option<Canceller>) -> Verdict {

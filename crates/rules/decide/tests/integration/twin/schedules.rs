@@ -232,6 +232,9 @@ fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
         CommandKind::Claim => {
             (96, (user(), key()).prop_map(|(user, key)| Command::Claim { user, key, params: None }).boxed())
         }
+        CommandKind::Leave => {
+            (8, (user(), key()).prop_map(|(user, key)| Command::Leave { user, key }).boxed())
+        }
         CommandKind::Confirm
         | CommandKind::Extend
         | CommandKind::Cancel

@@ -10,7 +10,7 @@ fn scope<'c>(command: &'c Command<'_>) -> Option<(String, &'c str)> {
         Command::Confirm { user, key, .. } => (format!("confirm {user}"), key),
         Command::Extend { user, key, .. } => (format!("extend {user}"), key),
         Command::Grant { user, key, .. } => (format!("grant {user}"), key),
-        Command::Cancel { user, key, .. } => (format!("cancel {user}"), key),
+        Command::Cancel { user, key, .. } | Command::Leave { user, key } => (format!("cancel {user}"), key),
         Command::Unredeem { rank, key } | Command::UnredeemFor { rank, key, .. } => {
             (format!("undo {rank}"), key)
         }
@@ -48,6 +48,7 @@ impl Twin {
                 return Verdict::KeyReused;
             }
             Some(true) if is_brake => return Verdict::Done,
+            Some(true) if matches!(command, Command::Leave { .. }) => return Verdict::Cancelled,
             _ => {}
         }
         if let Command::Keep { rank } = command

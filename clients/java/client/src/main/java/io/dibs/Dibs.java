@@ -114,7 +114,11 @@ public class Dibs implements AutoCloseable {
         cancelLatest(campaign, user);
     }
 
-    /** Cancels a user's latest win or place on the waitlist. Returns the win, if it was one. */
+    /**
+     * Cancels a user's place on the waitlist, or else their only win. Returns the win, if it was one.
+     *
+     * @throws RejectedException also if the user has had several wins. Name one with {@link #cancel(Win)}.
+     */
     public Optional<Win> cancelLatest(String campaign, String user) {
         Response response = changeClaim("cancel", campaign, user, Map.of());
         return response.read(JsonObject.class).has("rank") ? Optional.of(response.read(Win.class)) : Optional.empty();
