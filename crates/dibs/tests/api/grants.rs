@@ -104,3 +104,36 @@ fn a_grant_needs_an_imported_code_that_nobody_has() {
     assert_eq!(replace().expect_status(200)["coupon"]["code"], "A-2");
     wait_for_exact_ledger(&api);
 }
+
+#[test]
+fn a_coupon_that_is_granted_before_its_opening_counts_its_days_from_then() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    let day = |number: u32| json!(format!("2090-01-{number:02}T00:00:00.000Z"));
+    let campaign = json!({
+        "id": "c", "stock": 5, "opens_at": day(10), "valid_days": 7,
+        "choices": {"store": ["north", "south"]}, "choice_times": {"store": {"south": {"opens_at": day(20)}}},
+    });
+    api.post("/v1/campaigns", &campaign).expect_status(201);
+    let to = |user: &str, more: Value| grant(&api, "c", user, &more).expect_status(200);
+    let at = |store: &str| json!({"choice": {"store": store}});
+
+    let dry_run =
+        json!({"user": "kim", "grant_reason": "sponsor", "choice": {"store": "south"}, "dry_run": true});
+    assert_eq!(api.post("/v1/campaigns/c/grants", &dry_run).expect_status(200)["valid_until"], day(27));
+    assert_eq!(to("kim", at("south"))["valid_until"], day(27));
+    assert_eq!(to("lee", at("north"))["valid_until"], day(17));
+    let replacement = to("lee", json!({"replaces_rank": 2}))["coupon"].take();
+    assert_eq!(replacement["valid_until"], day(17));
+
+    // The ledger follows a postponement.
+    api.post("/v1/campaigns/c/change", &json!({"opens_at": day(12)})).expect_status(200);
+    assert_eq!(api.get("/v1/campaigns/c/claims/lee").json()["valid_until"], day(19));
+    wait_for_exact_ledger(&api);
+
+    api.post("/v1/clock/advance", &json!({"to": day(18)})).expect_status(200);
+    let redeem = format!("/v1/coupons/{}/redeem", replacement["code"].as_str().unwrap());
+    api.post(&redeem, &json!({"by": "till"})).expect_status(200);
+    let late = to("park", at("north"));
+    assert!(late["valid_until"].as_str().unwrap().starts_with("2090-01-25T"), "{late}");
+}

@@ -104,6 +104,7 @@ async fn take_back(
         by: None,
         redeemed_at: None,
         terms: win.terms.clone(),
+        counts_from_opening: true,
     };
     let command = Command::Recover(Box::new(lost));
 

@@ -86,13 +86,14 @@ impl<'c> Request<'c> {
     }
 
     /// Checksum of the command's JSON, which is a stable format.
-    /// It omits the sender, so that a retry still matches an attempt from an older release, which recorded
-    /// none.
+    /// It omits the sender and the rules of a grant, so that a retry still matches an attempt from an older
+    /// release, which recorded neither.
     pub(crate) fn digest(&self) -> u32 {
         let mut command = self.command.clone();
         match &mut command {
             Command::Cancel { by, .. } => *by = None,
             Command::UnredeemFor { sender, .. } => *sender = None,
+            Command::Grant { grant, .. } => grant.counts_from_opening = false,
             _ => {}
         }
         crc32c::crc32c(&command.to_json())

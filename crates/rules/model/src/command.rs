@@ -258,6 +258,8 @@ pub enum Command<'a> {
 
 /// The rules version that a `leave` states.
 const LEAVE_RULES: u32 = 12;
+/// The rules version by which a `grant` or a `recover` says that its validity counts from the opening.
+const FROM_OPENING_RULES: u32 = 12;
 
 impl<'a> Command<'a> {
     /// The rules version that its record states. An older program stops at a version that it does not know.
@@ -266,6 +268,8 @@ impl<'a> Command<'a> {
             Command::Create(spec) => Some(spec.rules),
             Command::Brake { brake, .. } => brake.stated_rules(),
             Command::Leave { .. } => Some(LEAVE_RULES),
+            Command::Grant { grant, .. } => grant.counts_from_opening.then_some(FROM_OPENING_RULES),
+            Command::Recover(win) => win.counts_from_opening.then_some(FROM_OPENING_RULES),
             _ => None,
         }
     }

@@ -54,6 +54,4 @@ pub struct GrantResult {
     /// When the replaced coupon would have expired, with the shop's own change of its row. Absent if it had
     /// no expiry.
     pub replaced_valid_until: Option<Time>,
-    /// True if the new coupon expires before its campaign opens.
-    pub expires_before_opening: Option<bool>,
 }

@@ -246,6 +246,7 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
                 params: None,
                 adds_unit: random.bool(),
                 skips_waitlist: random.bool(),
+                counts_from_opening: rank > 3,
             };
             Command::Grant { user, key, grant: grant.into() }
         }
@@ -297,5 +298,6 @@ fn lost_win(random: &mut Rng, rank: u32) -> LostWin {
         by: random.bool().then(|| "till".into()),
         redeemed_at: Some(BEGIN),
         terms: None,
+        counts_from_opening: rank > 3,
     }
 }

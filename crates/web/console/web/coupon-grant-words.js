@@ -5,7 +5,7 @@ import { endWords } from './dates.js';
 
 /** @typedef {{ title: string, yes: string, user: string, effects: (campaign: Campaign) => (string | false)[] }} Question */
 /**
- * @typedef {Record<'lead' | 'choose' | 'transfer' | 'next' | 'reason' | 'quantity' | 'addUnit' | 'skipWaitlist' | 'isGone' | 'done' | 'expiresEarly', string>
+ * @typedef {Record<'lead' | 'choose' | 'transfer' | 'next' | 'reason' | 'quantity' | 'addUnit' | 'skipWaitlist' | 'isGone' | 'done', string>
  *   & Record<'grant' | 'replace', Question> & Record<'reasons' | 'refusals', Record<string, string>>
  *   & Record<'expiry' | 'replacedExpiry', (end?: string | null) => string>
  *   & Record<'granted' | 'successor' | 'replacedBy', (text: string) => string>} Words
@@ -37,7 +37,6 @@ const words = {
     expiry: (end) => (end ? `새 쿠폰은 ${endWords(end)}까지 쓸 수 있습니다.` : '새 쿠폰은 사용 기한이 없습니다.'),
     replacedExpiry: (end) =>
       end ? `취소되는 쿠폰의 기한은 ${endWords(end)}까지였습니다.` : '취소되는 쿠폰은 사용 기한이 없었습니다.',
-    expiresEarly: '주의: 이벤트가 시작되기 전에 이 쿠폰의 기한이 끝납니다.',
     successor: (user) => `재발급된 쿠폰 보기(${user})`,
     replacedBy: (rank) => `${rank}번 쿠폰으로 재발급`,
     reason: '발급 사유',
@@ -104,7 +103,6 @@ const words = {
     expiry: (end) => (end ? `The new coupon is valid until ${endWords(end)}.` : 'The new coupon never expires.'),
     replacedExpiry: (end) =>
       end ? `The old coupon would have been valid until ${endWords(end)}.` : 'The old coupon had no expiry.',
-    expiresEarly: 'Warning: this coupon expires before the event opens.',
     successor: (user) => `Show the replacement (${user})`,
     replacedBy: (rank) => `Replaced by #${rank}`,
     reason: 'Reason',

@@ -119,7 +119,6 @@ export async function askToGrant(id, user = '', replaced = undefined) {
     body.add_unit && t.addUnit,
     `${t.reason}: ${t.reasons[String(body.grant_reason)]}`,
     t.expiry(result.valid_until),
-    result.expires_before_opening && t.expiresEarly,
     replaced && t.replacedExpiry(result.replaced_valid_until),
     ...question.effects(campaign),
   ];

@@ -78,11 +78,7 @@ fn send(args: &GrantArgs, api: &ApiClient, dry_run: bool) -> anyhow::Result<Valu
     };
 
     let path = format!("/v1/campaigns/{}/grants?dry_run={dry_run}", encode_segment(&args.id));
-    let body = api.post(&path, args.key.as_deref(), &request)?.into_body()?;
-    if body["expires_before_opening"] == true {
-        eprintln!("Warning: this coupon expires before the campaign opens.");
-    }
-    Ok(body)
+    api.post(&path, args.key.as_deref(), &request)?.into_body()
 }
 
 pub(super) fn run(args: &GrantArgs, api: &ApiClient) -> anyhow::Result<()> {

@@ -196,6 +196,5 @@ fn spec_before_change(state: &State, entry: &Entry<'_>) -> Option<CampaignSpec> 
 
 /// Whether a change of a campaign has outdated the rows of its coupons.
 fn outdates_rows(before: &CampaignSpec, campaign: &Campaign) -> bool {
-    let after = campaign.spec();
-    campaign.win_count() > 0 && (after.moves_expiries_of(before) || after.data != before.data)
+    campaign.win_count() > 0 && (campaign.has_moved_expiries(before) || campaign.spec().data != before.data)
 }

@@ -13,7 +13,7 @@ use dibs_ledger::{
 };
 use dibs_model::{
     ClaimParams, CodeSource, Grant, GrantReason, Keys, Offset, Rank, Terms, Timestamp, UnusedCoupons,
-    allotment::Axis,
+    allotment::{Axis, Times},
 };
 
 /// Days after the closing time during which an event still tells of it.
@@ -301,9 +301,8 @@ pub fn granted_row(campaign: &Campaign, user: &str, grant: &Grant, codes: &Codes
     let round = terms.as_ref().and_then(|terms| terms.round).unwrap_or(0);
     let combination =
         terms.as_ref().and_then(|terms| spec.allotment.combination(&terms.choice, &terms.facts).ok());
-    let of_choice =
-        combination.map_or(Timestamp::NEVER, |combination| spec.allotment.times_of(combination).valid_until);
-    let valid_until = spec.coupon_end(round, at).min(of_choice);
+    let times = combination.map_or(Times::ALWAYS, |combination| spec.allotment.times_of(combination));
+    let valid_until = spec.coupon_end(round, at.max(spec.first_opening(times))).min(times.valid_until);
 
     let code_number =
         if spec.codes == CodeSource::Imported { codes.imported(campaign.id()) as u32 } else { rank };

@@ -254,6 +254,7 @@ impl LostEnd<'_> {
                 by: row.redeemed_by.clone(),
                 redeemed_at: row.redeemed_at.map(|at| at.0),
                 terms: row.terms.as_deref().cloned(),
+                counts_from_opening: true,
             })));
         }
 

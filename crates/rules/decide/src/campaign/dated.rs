@@ -1,4 +1,5 @@
-//! Reminders and returns of *dated* wins, whose choice has its own expiry.
+//! Reminders and returns of *dated* wins: their choice has its own expiry, or their validity counts from the
+//! opening.
 //!
 //! Other wins expire in the order of the log, so a cursor is enough for them. Dated wins need queues that are
 //! sorted by time.
@@ -53,9 +54,9 @@ fn pop_due(queue: &mut BTreeSet<(Timestamp, Rank)>, now: Timestamp) -> Option<Ra
 impl Campaign {
     /// Schedules the reminder and the return of a new win, if it is dated.
     pub(super) fn add_if_dated(&mut self, rank: Rank) {
-        if self.spec().allotment.has_times()
-            && self.winners.get(rank).is_some_and(|win| self.times_of(&win).valid_until != Timestamp::NEVER)
-        {
+        let has_own_expiry = self.spec().allotment.has_times()
+            && self.winners.get(rank).is_some_and(|win| self.times_of(&win).valid_until != Timestamp::NEVER);
+        if has_own_expiry || self.counts_from_opening(rank) {
             self.dated.wins.insert(rank, None);
             self.schedule_dated(rank);
         }
@@ -69,7 +70,7 @@ impl Campaign {
         let Some(until) = self.valid_until(&win) else { return };
 
         let validity = Validity { until, ..self.spec().validity };
-        let reminder = validity.reminder(self.won_at(&win), self.spec().valid_zone.as_ref());
+        let reminder = validity.reminder(self.validity_start(&win), self.spec().valid_zone.as_ref());
         if reminder != Timestamp::NEVER && self.dated.wins[&rank] != Some(until) {
             self.dated.reminders.insert((reminder, rank));
         }

@@ -159,6 +159,7 @@ impl Campaign {
         // Reminders and returns also depend on these settings.
         let moves_schedule = has_new_allotment || has_new_returns || before.opens_at != self.spec().opens_at;
         if moves_schedule || self.spec().moves_expiries_of(&before) {
+            self.follow_openings();
             self.reschedule_dated();
             self.reschedule_shortened();
         }

@@ -37,11 +37,19 @@ pub(super) struct Grants {
     granted: BTreeMap<Rank, Granted>,
     /// The new rank of each replaced coupon.
     successors: BTreeMap<Rank, Rank>,
-    /// User and reason of each replacement that waits for the shop's table, by the rank of the old coupon.
-    pending: BTreeMap<Rank, (Box<str>, GrantReason)>,
+    /// The replacements that wait for the shop's table, by the rank of the old coupon.
+    pending: BTreeMap<Rank, Replacement>,
+}
+
+/// What a replacement needs of its [`Grant`].
+struct Replacement {
+    user: Box<str>,
+    reason: GrantReason,
+    counts_from_opening: bool,
 }
 
 encode_fields!(Grants { granted, successors, pending });
+encode_fields!(Replacement { user, reason, counts_from_opening });
 encode_fields!(Granted { reason, replaces, has_added_unit });
 encode_by_index!(GrantReason);
 
@@ -118,7 +126,9 @@ impl Campaign {
         match grant.replaces.map(|rank| (rank, self.winners.get(rank).map(|win| win.status))) {
             None => self.check_new_units(user, grant, now, timeline),
             Some((rank, _)) if self.is_withdrawing_rank(rank) => Err(Verdict::Conflict),
-            Some((rank, Some(Status::Won))) => self.check_replacement(user, rank, now, timeline),
+            Some((rank, Some(Status::Won))) => {
+                self.check_replacement(user, rank, grant.counts_from_opening, now, timeline)
+            }
             Some((_, Some(Status::Queued | Status::Reserved))) => Err(Verdict::Unconfirmed),
             Some((_, Some(Status::Redeemed))) => Err(Verdict::InUse),
             Some(_) => Err(Verdict::NoSuchWin),
@@ -126,13 +136,26 @@ impl Campaign {
     }
 
     /// Like [`Campaign::check_usable_coupon`], and its rank must be safe after a restore.
-    fn check_issuing(&self, round: u32, times: Times, now: Timestamp, timeline: u32) -> Result<(), Verdict> {
-        self.check_usable_coupon(round, times, now)?;
+    fn check_issuing(
+        &self,
+        round: u32,
+        times: Times,
+        counts_from_opening: bool,
+        now: Timestamp,
+        timeline: u32,
+    ) -> Result<(), Verdict> {
+        self.check_usable_coupon(round, times, counts_from_opening, now)?;
         if self.may_reuse_lost_rank(timeline) { Err(Verdict::Paused) } else { Ok(()) }
     }
 
     /// Checks that the campaign can issue a usable coupon of this round, for a choice with these times.
-    fn check_usable_coupon(&self, round: u32, times: Times, now: Timestamp) -> Result<(), Verdict> {
+    fn check_usable_coupon(
+        &self,
+        round: u32,
+        times: Times,
+        counts_from_opening: bool,
+        now: Timestamp,
+    ) -> Result<(), Verdict> {
         if self.recall_reason().is_some() {
             return Err(Verdict::Recalled);
         }
@@ -149,7 +172,8 @@ impl Campaign {
         }
 
         let usable_from = now.max(times.valid_from);
-        let expiry = self.spec().coupon_end(round, now).min(times.valid_until);
+        let start = if counts_from_opening { now.max(self.spec().first_opening(times)) } else { now };
+        let expiry = self.spec().coupon_end(round, start).min(times.valid_until);
         if expiry <= usable_from {
             return Err(Verdict::Closed);
         }
@@ -162,14 +186,24 @@ impl Campaign {
 
     /// Whether a grant could replace this coupon now, for a user whose limits allow it. It may have expired.
     pub fn is_replaceable(&self, win: &Win<'_>, now: Timestamp) -> bool {
+        let counts_from_opening = true;
         win.status == Status::Won
             && !self.is_withdrawing_rank(win.rank)
-            && self.check_usable_coupon(self.round_of(win), self.times_of(win), now).is_ok()
+            && self
+                .check_usable_coupon(self.round_of(win), self.times_of(win), counts_from_opening, now)
+                .is_ok()
     }
 
-    fn check_replacement(&self, user: &str, old: Rank, now: Timestamp, timeline: u32) -> Result<(), Verdict> {
+    fn check_replacement(
+        &self,
+        user: &str,
+        old: Rank,
+        counts_from_opening: bool,
+        now: Timestamp,
+        timeline: u32,
+    ) -> Result<(), Verdict> {
         let win = self.winners.get(old).expect("the caller has found it");
-        self.check_issuing(self.round_of(&win), self.times_of(&win), now, timeline)?;
+        self.check_issuing(self.round_of(&win), self.times_of(&win), counts_from_opening, now, timeline)?;
         let demand = Demand {
             combination: self.share(&win).map_or(0, |share| share.combination),
             quantity: self.quantity(&win),
@@ -190,7 +224,7 @@ impl Campaign {
         let round = self.draw_number();
         let demand = self.demand_of_grant(grant);
         let times = demand.map_or(Times::ALWAYS, |demand| self.spec().allotment.times_of(demand.combination));
-        self.check_issuing(round, times, now, timeline)?;
+        self.check_issuing(round, times, grant.counts_from_opening, now, timeline)?;
         let demand = demand?;
         self.check_user_limits(user, &demand, round, NO_RANK)?;
 
@@ -250,7 +284,8 @@ impl Campaign {
         // The new coupon has no rank until the old one is withdrawn, so a retry finds it by the old rank.
         self.requests.operators.insert(Action::Grant, user, key, old);
         self.set_actor(old, context.actor);
-        self.grants.pending.insert(old, (user.into(), grant.reason));
+        let Grant { reason, counts_from_opening, .. } = *grant;
+        self.grants.pending.insert(old, Replacement { user: user.into(), reason, counts_from_opening });
 
         // If the shop's table must cancel the old coupon first, the replacement finishes later.
         let is_cancelled = self.begin_cancellation(context, old, (Status::Cancelled, Some(Canceller::Grant)));
@@ -284,7 +319,7 @@ impl Campaign {
         let rank = self.winners.push(user, "", (context.offset, context.now), context.offset, Status::Won);
         self.add_terms(round, &demand);
         let granted = Granted { reason: grant.reason, replaces: None, has_added_unit: grant.adds_unit };
-        self.issue_grant(rank, granted, emit);
+        self.issue_grant(rank, granted, grant.counts_from_opening, emit);
         rank
     }
 
@@ -302,8 +337,10 @@ impl Campaign {
         old: Rank,
         emit: &mut impl FnMut(Event),
     ) -> bool {
-        let Some((user, reason)) = self.grants.pending.remove(&old) else { return false };
-        if self.check_replacement(&user, old, context.now, context.timeline).is_err() {
+        let Some(Replacement { user, reason, counts_from_opening }) = self.grants.pending.remove(&old) else {
+            return false;
+        };
+        if self.check_replacement(&user, old, counts_from_opening, context.now, context.timeline).is_err() {
             return false;
         }
 
@@ -335,7 +372,8 @@ impl Campaign {
 
         // For the ledger, this is a cancellation and a grant. Issuing the grant counts the new win.
         emit(Event::Release { rank: old, issued: true });
-        self.issue_grant(rank, Granted { reason, replaces: Some(old), has_added_unit: false }, emit);
+        let granted = Granted { reason, replaces: Some(old), has_added_unit: false };
+        self.issue_grant(rank, granted, counts_from_opening, emit);
         true
     }
 
@@ -348,10 +386,19 @@ impl Campaign {
         self.grants.pending.remove(&old);
     }
 
-    fn issue_grant(&mut self, rank: Rank, granted: Granted, emit: &mut impl FnMut(Event)) {
+    fn issue_grant(
+        &mut self,
+        rank: Rank,
+        granted: Granted,
+        counts_from_opening: bool,
+        emit: &mut impl FnMut(Event),
+    ) {
         self.count(rank);
         assert!(self.live() <= self.stock, "a grant without free units");
         self.grants.granted.insert(rank, granted);
+        if counts_from_opening {
+            self.start_validity_at_opening(rank);
+        }
         self.add_if_dated(rank);
         self.give_code(rank);
         self.exclude_wins_from_draw();

@@ -308,6 +308,9 @@ impl Campaign {
         let claim = (context.offset, Timestamp(lost.claimed_at));
         self.winners.insert(lost.rank, (&lost.user, ""), claim, context.offset, Status::Reserved);
         self.add_lost_terms(lost.rank, lost.terms.as_ref(), self.spec().round_at(context.now));
+        if lost.counts_from_opening {
+            self.start_validity_at_opening(lost.rank);
+        }
         self.add_if_dated(lost.rank);
         self.count(lost.rank);
 

@@ -28,8 +28,10 @@ impl Campaign {
         if self.spec().unused_coupons == UnusedCoupons::Keep || self.awaits_settlement() {
             Timestamp::NEVER
         } else if self.returns.undone.is_empty() {
+            // The cursor counts from the win, so that a dated coupon that expires later does not hold it up.
             let next = self.winners.nth(self.returns.checked + 1);
-            next.map_or(Timestamp::NEVER, |win| self.defined_expiry(&win)).min(self.dated.next_return())
+            let at_cursor = next.map_or(Timestamp::NEVER, |win| self.expiry_from(&win, self.won_at(&win)));
+            at_cursor.min(self.dated.next_return())
         } else {
             Timestamp(0)
         }

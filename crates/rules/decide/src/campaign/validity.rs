@@ -2,7 +2,9 @@
 
 use alloc::{collections::BTreeMap, vec::Vec};
 
-use dibs_model::{Rank, Rule, Timestamp, Validity, Verdict, limits::REMINDERS};
+use dibs_model::{
+    CampaignSpec, Rank, Rule, Timestamp, Validity, Verdict, allotment::Times, limits::REMINDERS,
+};
 
 use super::Campaign;
 use crate::{
@@ -18,19 +20,55 @@ pub(super) struct Ends {
     reminded: u32,
     /// Time of wins that were later than their claims, because they came from the waitlist.
     won_at: BTreeMap<Rank, Timestamp>,
+    /// The opening from which the validity counts, for each coupon that was granted before it.
+    openings: BTreeMap<Rank, Timestamp>,
     /// Each earlier validity under which reminders were due, with its `reminded`.
     earlier: Vec<(Validity, u32)>,
     /// The expiry at which each coupon returned to the stock. An extension does not bring it back.
     returned: BTreeMap<Rank, Timestamp>,
 }
 
-encode_fields!(Ends { reminded, won_at, earlier, returned });
+encode_fields!(Ends { reminded, won_at, openings, earlier, returned });
 encode_fields!(Validity { until, days, remind_days });
 
 impl Campaign {
     /// When this win came about: with its claim, or later from the waitlist.
     pub fn won_at(&self, win: &Win<'_>) -> Timestamp {
         self.ends.won_at.get(&win.rank).copied().unwrap_or(win.timestamp)
+    }
+
+    /// The time from which `valid_days` counts for this coupon.
+    pub fn validity_start(&self, win: &Win<'_>) -> Timestamp {
+        self.ends.openings.get(&win.rank).copied().unwrap_or_else(|| self.won_at(win))
+    }
+
+    pub(super) fn counts_from_opening(&self, rank: Rank) -> bool {
+        self.ends.openings.contains_key(&rank)
+    }
+
+    /// Lets the validity of a new coupon count from its opening, if that is still to come.
+    pub(super) fn start_validity_at_opening(&mut self, rank: Rank) {
+        let win = self.winners.get(rank).expect("a new coupon exists");
+        let opening = self.spec().first_opening(self.times_of(&win));
+        if self.won_at(&win) < opening {
+            self.ends.openings.insert(rank, opening);
+        }
+    }
+
+    /// Moves the validity of granted coupons with an opening that was postponed. An earlier opening takes no
+    /// time away, because their owners know the expiry.
+    pub(super) fn follow_openings(&mut self) {
+        for (rank, earlier) in core::mem::take(&mut self.ends.openings) {
+            let win = self.winners.get(rank).expect("a granted coupon exists");
+            let opening = self.spec().first_opening(self.times_of(&win));
+            self.ends.openings.insert(rank, opening.max(earlier));
+        }
+    }
+
+    /// Whether a coupon can expire at another time than under the definition `before`.
+    pub fn has_moved_expiries(&self, before: &CampaignSpec) -> bool {
+        let is_postponed = before.first_opening(Times::ALWAYS) < self.spec().first_opening(Times::ALWAYS);
+        self.spec().moves_expiries_of(before) || is_postponed && !self.ends.openings.is_empty()
     }
 
     /// First time at which this coupon can no longer be redeemed. `None` if it always can.
@@ -45,7 +83,12 @@ impl Campaign {
 
     /// The expiry by the current definition, even if the coupon has returned before.
     pub(super) fn defined_expiry(&self, win: &Win<'_>) -> Timestamp {
-        self.spec().coupon_end(self.round_of(win), self.won_at(win)).min(self.times_of(win).valid_until)
+        self.expiry_from(win, self.validity_start(win))
+    }
+
+    /// The expiry of a coupon if its validity counts from `start`.
+    pub(super) fn expiry_from(&self, win: &Win<'_>, start: Timestamp) -> Timestamp {
+        self.spec().coupon_end(self.round_of(win), start).min(self.times_of(win).valid_until)
     }
 
     /// Keeps the current expiry for a coupon that returns now.

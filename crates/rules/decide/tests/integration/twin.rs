@@ -102,6 +102,8 @@ fn compare_states(state: &State, twin: &Twin) {
     assert!(!twin.is_anything_due() || state.due(state.now()).count() == 1, "the decider would not wake up");
     let deadline = |win: Win<'_>| Some((win.rank, campaign.confirm_by(win.rank)?.0));
     assert_eq!(Vec::from_iter(campaign.wins_after(0).filter_map(deadline)), twin.deadlines());
+    let expiry = |win: Win<'_>| campaign.valid_until(&win).unwrap_or(Timestamp::NEVER).0;
+    assert!(campaign.wins_after(0).all(|win| expiry(win) == twin.expiry_of(win.rank)));
     let queued = Vec::from_iter(campaign.wins_after(0).filter(|win| win.status == Status::Queued));
     assert_eq!(Vec::from_iter(queued.iter().map(|win| win.rank as usize - 1)), twin.queue());
     assert_eq!(campaign.queued(), queued.len() as u64);
@@ -228,6 +230,7 @@ fn the_unit_that_was_kept_for_a_reservation_goes_to_the_waitlist() {
         by: None,
         redeemed_at: None,
         terms: None,
+        counts_from_opening: false,
     };
     let commands = [
         Command::Create(Box::new(CampaignSpec { stock: 2, waitlist: 1, ..timing })),

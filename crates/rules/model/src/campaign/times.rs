@@ -84,6 +84,12 @@ impl CampaignSpec {
         (at.max(from) < end).then_some(Opening { round, at })
     }
 
+    /// When a combination with these times opens for the first time, without regard to any end.
+    pub fn first_opening(&self, times: Times) -> Timestamp {
+        let first_round = self.allotment.rounds().map(|rounds| rounds.start(self.opens_at, 1));
+        first_round.unwrap_or(self.opens_at).max(times.opens_at)
+    }
+
     /// Whether `choice_times` lets no value be open from this time on.
     #[inline]
     pub fn have_values_closed(&self, now: Timestamp) -> bool {

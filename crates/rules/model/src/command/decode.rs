@@ -8,7 +8,7 @@ use serde::{
     de::{self, DeserializeSeed, IntoDeserializer, MapAccess, Visitor, value::MapAccessDeserializer},
 };
 
-use super::{Brake, Canceller, Command, CommandKind, LostWin, canonical};
+use super::{Brake, Canceller, Command, CommandKind, FROM_OPENING_RULES, Grant, LostWin, canonical};
 use crate::{
     CampaignSpec, ClaimParams, IdempotencyKey, Keys, Rank, Rule, Salt, Setting, SpecChange, Timestamp,
     UserId,
@@ -147,7 +147,7 @@ impl<'a> RawCommand<'a> {
                 Command::Claim { user: self.user()?, key: self.key()?, params: self.claim_wish }
             }
             CommandKind::Grant => {
-                Command::Grant { user: self.user()?, key: self.key()?, grant: read_again(json)? }
+                Command::Grant { user: self.user()?, key: self.key()?, grant: self.grant(json)?.into() }
             }
             CommandKind::Confirm => Command::Confirm {
                 user: self.user()?,
@@ -225,13 +225,21 @@ impl<'a> RawCommand<'a> {
         })
     }
 
+    fn counts_from_opening(&self) -> bool {
+        self.rules == Some(FROM_OPENING_RULES)
+    }
+
+    fn grant(&self, json: &[u8]) -> Result<Grant, Malformed> {
+        Ok(Grant { counts_from_opening: self.counts_from_opening(), ..read_again(json)? })
+    }
+
     fn lost_win(&self, json: &[u8]) -> Result<LostWin, Malformed> {
         self.user()?;
         self.rank()?;
         if self.by.is_some() {
             self.by()?;
         }
-        let win: LostWin = read_again(json)?;
+        let win = LostWin { counts_from_opening: self.counts_from_opening(), ..read_again(json)? };
         match win.code_number {
             _ if !(1..=limits::PER_USER).contains(&win.quantity()) => Err(missing("quantity")),
             Some(number) if !(1..=limits::STOCK).contains(&number.into()) => Err(missing("code_number")),

@@ -23,6 +23,10 @@ pub struct Grant {
     /// Whether the user may pass people on the waitlist.
     #[serde(default)]
     pub skips_waitlist: bool,
+    /// Whether `valid_days` counts from the opening, if that is still to come. The record says so with its
+    /// rules version.
+    #[serde(skip)]
+    pub counts_from_opening: bool,
 }
 
 /// Why staff issue a coupon. Free text would collect personal data that no erasure finds.

@@ -45,6 +45,9 @@ pub struct LostWin {
     /// Its round, choice and quantity, if it has them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub terms: Option<Terms>,
+    /// As in a [`Grant`](crate::Grant). A lost win from before the opening was granted.
+    #[serde(skip)]
+    pub counts_from_opening: bool,
 }
 
 impl LostWin {

@@ -81,6 +81,7 @@ fn command_json_equals_the_stored_samples() {
         Command::SetAside(LostRanks { to: 101_000, wait: true }),
         Command::Recover(Box::new(LostWin {
             terms: None,
+            counts_from_opening: false,
             user: "u".into(),
             rank: 7,
             offset: 9,
@@ -134,6 +135,7 @@ fn the_json_of_grants_deletions_and_outages_is_a_format() {
     for line in [
         r#"{"type":"grant","user":"u","reason":"leaked_code","replaces":3,"adds_unit":false,"skips_waitlist":false,"key":"k"}"#,
         r#"{"type":"grant","user":"u","reason":"sponsor","wish":{"choice":{"store":"a"},"quantity":2},"adds_unit":true,"skips_waitlist":true}"#,
+        r#"{"type":"grant","rules":12,"user":"u","reason":"sponsor","adds_unit":false,"skips_waitlist":false}"#,
         r#"{"type":"leave","rules":12,"user":"u","key":"k"}"#,
         r#"{"type":"delete_draft"}"#,
         r#"{"type":"outage","since":1800000000000}"#,

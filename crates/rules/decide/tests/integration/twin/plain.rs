@@ -29,6 +29,8 @@ struct TwinWin {
     ordinal: usize,
     status: Status,
     won_at: i64,
+    /// The opening from which its validity counts, if it was granted before that.
+    opening: Option<i64>,
     is_reminded: bool,
     /// The ends whose reminder has been due.
     reminded_of: Vec<i64>,
@@ -118,7 +120,7 @@ pub(crate) struct Twin {
     /// User and key of each grant, with the rank that it has issued or begun to replace.
     grants: Vec<(String, String, u32)>,
     /// Old rank and new owner of each replacement that waits for the shop's table.
-    replacing: Vec<(u32, String)>,
+    replacing: Vec<(u32, String, bool)>,
     /// The latest time of 2 s or more without a record.
     silence: Option<(i64, i64)>,
 }
@@ -182,6 +184,7 @@ impl Twin {
             ordinal,
             status,
             won_at,
+            opening: None,
             is_reminded: false,
             reminded_of: Vec::new(),
             is_recovered: false,
@@ -409,30 +412,63 @@ impl Twin {
 
     /// The expiry of a coupon. `i64::MAX` if it has none.
     fn end_of(&self, win: &TwinWin) -> i64 {
+        self.end_from(win.opening.unwrap_or(win.won_at))
+    }
+
+    pub(crate) fn expiry_of(&self, rank: u32) -> i64 {
+        self.end_of(&self.wins[rank as usize - 1])
+    }
+
+    fn end_from(&self, start: i64) -> i64 {
         let validity = self.spec.as_ref().unwrap().validity;
-        let by_days =
-            if validity.days > 0 { win.won_at + i64::from(validity.days) * DAY_MS } else { i64::MAX };
+        let by_days = if validity.days > 0 { start + i64::from(validity.days) * DAY_MS } else { i64::MAX };
         by_days.min(validity.until.0)
     }
 
-    fn needs_reminder(&self, win: &TwinWin) -> bool {
+    /// The opening, if the validity of a win at this time counts from it.
+    fn opening_after(&self, won_at: i64, counts_from_opening: bool) -> Option<i64> {
+        let opens_at = self.spec.as_ref().unwrap().opens_at.0;
+        (counts_from_opening && won_at < opens_at).then_some(opens_at)
+    }
+
+    fn is_reminder_due(&self, start: i64) -> bool {
         let days = i64::from(self.spec.as_ref().unwrap().validity.remind_days);
-        let at = self.end_of(win) - days * DAY_MS;
-        days > 0 && !win.is_reminded && win.won_at < at && at <= self.now
+        let at = self.end_from(start) - days * DAY_MS;
+        days > 0 && start < at && at <= self.now
+    }
+
+    fn needs_reminder(&self, win: &TwinWin) -> bool {
+        !win.is_reminded && self.is_reminder_due(win.won_at)
     }
 
     fn remind(&mut self) -> Verdict {
+        // Coupons that count from the opening come first, by their expiry.
+        let mut early = Vec::from_iter((0..self.wins.len()).filter(|i| {
+            let win = &self.wins[*i];
+            win.opening.is_some_and(|opening| self.is_reminder_due(opening))
+                && win.reminded_of.last() != Some(&self.end_of(win))
+        }));
+        early.sort_by_key(|i| self.end_of(&self.wins[*i]));
+        for i in early {
+            self.remind_of(i, false);
+        }
+
         while let Some(i) = self.next_to_remind() {
             self.wins[i].is_reminded = true;
-            let end = self.end_of(&self.wins[i]);
-            let is_repeated =
-                self.spec.as_ref().unwrap().rules >= 7 && self.wins[i].reminded_of.contains(&end);
-            self.wins[i].reminded_of.push(end);
-            if self.wins[i].status == Status::Won && self.recall.is_none() && self.now < end && !is_repeated {
-                self.events.push(Event::Remind { rank: i as u32 + 1 });
+            if self.wins[i].opening.is_none() {
+                let is_repeated = self.wins[i].reminded_of.contains(&self.end_of(&self.wins[i]));
+                self.remind_of(i, self.rules() >= 7 && is_repeated);
             }
         }
         Verdict::Done
+    }
+
+    fn remind_of(&mut self, i: usize, is_repeated: bool) {
+        let end = self.end_of(&self.wins[i]);
+        self.wins[i].reminded_of.push(end);
+        if self.wins[i].status == Status::Won && self.recall.is_none() && self.now < end && !is_repeated {
+            self.events.push(Event::Remind { rank: i as u32 + 1 });
+        }
     }
 
     fn awaits_draw(&self) -> bool {

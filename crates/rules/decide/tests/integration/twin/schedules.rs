@@ -302,10 +302,16 @@ fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
 }
 
 fn grant() -> impl Strategy<Value = Command<'static>> {
-    (user(), key(), option::of(1u32..5), any::<[bool; 2]>()).prop_map(
-        |(user, key, replaces, [adds_unit, skips_waitlist])| {
-            let grant =
-                Grant { reason: GrantReason::Other, replaces, params: None, adds_unit, skips_waitlist };
+    (user(), key(), option::of(1u32..5), any::<[bool; 3]>()).prop_map(
+        |(user, key, replaces, [adds_unit, skips_waitlist, counts_from_opening])| {
+            let grant = Grant {
+                reason: GrantReason::Other,
+                replaces,
+                params: None,
+                adds_unit,
+                skips_waitlist,
+                counts_from_opening,
+            };
             Command::Grant { user, key, grant: grant.into() }
         },
     )
@@ -324,19 +330,28 @@ fn brake() -> impl Strategy<Value = Brake> {
 }
 
 fn lost_win() -> impl Strategy<Value = LostWin> {
-    let fields = (0u8..8, 1u32..9, 0i64..9_000, any::<[bool; 3]>(), option::of(1u32..9));
-    fields.prop_map(|(user, rank, claimed_at, [confirmed, may_restock, is_redeemed], code_number)| LostWin {
-        user: format!("u{user}").into(),
-        rank,
-        offset: 1,
-        claimed_at,
-        confirmed,
-        may_restock,
-        code_number,
-        by: is_redeemed.then(|| "till".into()),
-        redeemed_at: Some(claimed_at),
-        terms: None,
-    })
+    let fields = (0u8..8, 1u32..9, 0i64..9_000, any::<[bool; 4]>(), option::of(1u32..9));
+    fields.prop_map(
+        |(
+            user,
+            rank,
+            claimed_at,
+            [confirmed, may_restock, is_redeemed, counts_from_opening],
+            code_number,
+        )| LostWin {
+            user: format!("u{user}").into(),
+            rank,
+            offset: 1,
+            claimed_at,
+            confirmed,
+            may_restock,
+            code_number,
+            by: is_redeemed.then(|| "till".into()),
+            redeemed_at: Some(claimed_at),
+            terms: None,
+            counts_from_opening,
+        },
+    )
 }
 
 pub(crate) fn command() -> impl Strategy<Value = Command<'static>> {

@@ -165,5 +165,5 @@ fn expiry_under(spec: &CampaignSpec, campaign: &Campaign, win: &Win<'_>) -> Time
     let combination = terms.and_then(|terms| spec.allotment.combination(&terms.choice, &terms.facts).ok());
     let of_choice =
         combination.map_or(Timestamp::NEVER, |combination| spec.allotment.times_of(combination).valid_until);
-    spec.coupon_end(campaign.round_of(win), campaign.won_at(win)).min(of_choice)
+    spec.coupon_end(campaign.round_of(win), campaign.validity_start(win)).min(of_choice)
 }

@@ -106,7 +106,6 @@ fn parse_recipient(write: &Write, request: &GrantCoupon) -> Result<String, Probl
 struct Expiries {
     new: Option<Time>,
     replaced: Option<Time>,
-    is_before_opening: bool,
 }
 
 impl Expiries {
@@ -116,17 +115,11 @@ impl Expiries {
             let OldCoupon { rank, reading, .. } = old?;
             view::valid_until(campaign.valid_until(&campaign.win_by_rank(*rank)?), *reading).map(Time)
         })?;
-        let opens_at = write.campaign(&write.variable, |campaign| campaign.spec().opens_at)?;
-        Ok(Expiries { new, replaced, is_before_opening: new.is_some_and(|end| end.0 <= opens_at) })
+        Ok(Expiries { new, replaced })
     }
 
     fn into_result(self) -> GrantResult {
-        GrantResult {
-            coupon: None,
-            valid_until: self.new,
-            replaced_valid_until: self.replaced,
-            expires_before_opening: self.is_before_opening.then_some(true),
-        }
+        GrantResult { coupon: None, valid_until: self.new, replaced_valid_until: self.replaced }
     }
 }
 
@@ -190,6 +183,7 @@ fn read_grant(request: &GrantCoupon, campaign: &Campaign) -> Result<Grant, Probl
         params: Some(params).filter(|params| params != ClaimParams::PLAIN),
         adds_unit,
         skips_waitlist: request.skip_waitlist == Some(true),
+        counts_from_opening: true,
     })
 }
 

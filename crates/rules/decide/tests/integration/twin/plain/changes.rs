@@ -53,6 +53,9 @@ impl Twin {
         if changed.validity != spec.validity {
             self.wins.iter_mut().for_each(|win| win.is_reminded = false);
         }
+        for opening in self.wins.iter_mut().filter_map(|win| win.opening.as_mut()) {
+            *opening = changed.opens_at.0.max(*opening);
+        }
         let reopens = self.is_after_closing_time() && self.now < changed.closes_at.0;
         self.opened &= !reopens || spec.rules < 10;
         self.ended &= !changed.draft && self.now >= changed.closes_at.0;

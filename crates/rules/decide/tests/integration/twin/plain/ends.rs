@@ -69,10 +69,11 @@ impl Twin {
     }
 
     pub(super) fn answer_withdrawal(&mut self, rank: u32, is_unused: bool) -> Verdict {
-        let new_owner = self.replacing.extract_if(.., |(old, _)| *old == rank).next().map(|(_, user)| user);
+        let replacement = self.replacing.extract_if(.., |(old, ..)| *old == rank).next();
         if self.withdrawing.remove(&rank)
             && is_unused
-            && !new_owner.is_some_and(|user| self.replace(rank as usize - 1, &user))
+            && !replacement
+                .is_some_and(|(_, user, from_opening)| self.replace(rank as usize - 1, &user, from_opening))
         {
             self.end_win(rank as usize - 1, Status::Cancelled);
         }

@@ -10,7 +10,7 @@ impl Twin {
         let earlier = self.grants.iter().find(|(own, used, _)| !key.is_empty() && own == user && used == key);
         let rank = match (earlier, grant.replaces) {
             (Some((.., rank)), _) => Ok(*rank),
-            (None, Some(old)) => self.begin_replacement(old, user),
+            (None, Some(old)) => self.begin_replacement(old, user, grant.counts_from_opening),
             (None, None) => self.grant_unit(spec, user, grant),
         };
         let rank = match rank {
@@ -72,10 +72,10 @@ impl Twin {
             false => {}
         }
         self.leave_waitlist(user);
-        Ok(self.issue(user) as u32 + 1)
+        Ok(self.issue(user, grant.counts_from_opening) as u32 + 1)
     }
 
-    fn begin_replacement(&mut self, old: u32, user: &str) -> Result<u32, Verdict> {
+    fn begin_replacement(&mut self, old: u32, user: &str, counts_from_opening: bool) -> Result<u32, Verdict> {
         let i = old as usize - 1;
         match self.wins.get(i).map(|win| win.status) {
             _ if self.withdrawing.contains(&old) => return Err(Verdict::Conflict),
@@ -86,15 +86,15 @@ impl Twin {
         }
         if self.is_checkout_in_shop {
             self.withdrawing.insert(old);
-            self.replacing.push((old, user.into()));
+            self.replacing.push((old, user.into(), counts_from_opening));
         } else {
-            self.replace(i, user);
+            self.replace(i, user, counts_from_opening);
         }
         Ok(old)
     }
 
     /// Returns false if the user cannot have the coupon any more.
-    pub(super) fn replace(&mut self, old: usize, user: &str) -> bool {
+    pub(super) fn replace(&mut self, old: usize, user: &str, counts_from_opening: bool) -> bool {
         if self.check_grant(user, Some(old)).is_err() {
             return false;
         }
@@ -102,7 +102,7 @@ impl Twin {
         if !is_same_user {
             self.leave_waitlist(user);
         }
-        let new = self.issue(user);
+        let new = self.issue(user, counts_from_opening);
         (self.wins[old].status, self.wins[old].successor) = (Status::Cancelled, Some(new));
         self.wins[old].is_unpaid = false;
         self.wins[new].payment =
@@ -111,8 +111,9 @@ impl Twin {
     }
 
     /// Returns the index of the new coupon. A claim that still waits stays the user's latest one.
-    fn issue(&mut self, user: &str) -> usize {
-        self.wins.push(TwinWin { status: Status::Won, is_granted: true, ..self.new_win(user, "") });
+    fn issue(&mut self, user: &str, counts_from_opening: bool) -> usize {
+        let opening = self.opening_after(self.now, counts_from_opening);
+        self.wins.push(TwinWin { status: Status::Won, is_granted: true, opening, ..self.new_win(user, "") });
         self.give_code(self.wins.len());
         let waiting = self.claims.iter().position(|claim| claim.0 == user && claim.1 == ClaimState::Waiting);
         let index = self.wins.len() - 1;

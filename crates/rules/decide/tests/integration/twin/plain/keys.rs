@@ -29,6 +29,10 @@ fn without_sender(command: &Command<'static>) -> Command<'static> {
         Command::UnredeemFor { rank, by, order, key, .. } => {
             Command::UnredeemFor { rank, by, order, key, sender: None }
         }
+        Command::Grant { user, key, mut grant } => {
+            grant.counts_from_opening = false;
+            Command::Grant { user, key, grant }
+        }
         other => other,
     }
 }

@@ -134,7 +134,7 @@ impl Twin {
         }
         if let Some((by, at)) = lost.redemption().filter(|_| self.wins[i].status == Status::Won) {
             self.withdrawing.remove(&lost.rank);
-            self.replacing.retain(|(old, _)| *old != lost.rank);
+            self.replacing.retain(|(old, ..)| *old != lost.rank);
             self.recalled.remove(&lost.rank);
             (self.wins[i].status, self.wins[i].redeemed) =
                 (Status::Redeemed, Some((by.into(), String::new(), at.0)));
@@ -148,6 +148,7 @@ impl Twin {
         let mut win = TwinWin {
             status: Status::Reserved,
             won_at: lost.claimed_at,
+            opening: self.opening_after(lost.claimed_at, lost.counts_from_opening),
             is_recovered: true,
             ..self.new_win(&lost.user, "")
         };
