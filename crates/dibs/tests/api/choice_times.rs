@@ -138,7 +138,7 @@ fn times_that_cannot_be_right_are_rejected() {
     let api = Api::new(&server.address);
     for (times, mut settings, reason) in [
         (json!({"opens_at": may(1)}), json!({"choices": {"part": ["b"]}}), "has no value"),
-        (json!({"opens": may(1)}), json!({}), "unknown field"),
+        (json!({"opens": may(1)}), json!({}), "has no field opens"),
         (json!({"opens_at": "tomorrow"}), json!({}), "is not a time"),
         (json!({"opens_at": may(2), "closes_at": may(1)}), json!({}), "closes_at must be later"),
         (json!({"valid_from": may(2), "valid_until": may(1)}), json!({}), "valid_until must be later"),

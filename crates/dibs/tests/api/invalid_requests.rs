@@ -40,8 +40,7 @@ fn bodies_of_ten_megabytes_get_413() {
         connection.send(&large);
         connection.read_response().expect("a response").expect_problem(413, "too_large");
     }
-    // Operations without a body ignore it.
-    assert_eq!(target.api().call("GET", "/v1/campaigns", &[], &large).status, 200);
+    target.api().call("GET", "/v1/campaigns", &[], &large).expect_problem(422, "invalid_request");
     target.expect_healthy(MEMORY_TOLERANCE);
 }
 

@@ -382,6 +382,11 @@ fn the_rejection_of_a_name_says_what_to_send_instead() {
         ("close", json!({"store": "north"}), "store: this route does not take it. It takes only dry_run"),
         ("close?dryRun=true", json!({}), "dryRun: this route does not take it. Do you mean dry_run?"),
         ("claims", json!({"usre": "kim"}), "usre: this route does not take it. Do you mean user?"),
+        (
+            "change",
+            json!({"limits": [{"cuonts": "wins"}]}),
+            "limits.0: it has no field cuonts. Do you mean counts?",
+        ),
         ("claims/kim/cancel?rank=1", json!({}), "rank: it belongs in the body"),
     ] {
         assert_eq!(detail(api.post(&format!("/v1/campaigns/c/{path}"), &body)), expected);

@@ -7,5 +7,5 @@ pub mod names;
 pub mod problem;
 pub mod request_id;
 pub mod response;
+mod shape;
 pub mod text;
-mod unset;

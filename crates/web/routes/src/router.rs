@@ -186,9 +186,13 @@ impl Entrance {
     async fn read_body(&self, body: Body) -> Result<(Bytes, Option<Share<'_>>), Problem> {
         let most_bytes = self.route.body_bytes;
         let timeouts = &self.app.timeouts;
-        // Event pages poll without a body, and need no timer for it.
-        if self.route.kind == RouteKind::Read && body.is_end_stream() {
-            return Ok((Bytes::new(), None));
+        if self.route.kind == RouteKind::Read {
+            // Event pages poll without a body, and need no timer for it.
+            if body.is_end_stream() {
+                return Ok((Bytes::new(), None));
+            }
+            let body = read_body(body, most_bytes, timeouts.body).await;
+            return Ok((body.map_err(|_| Problem::invalid("this route takes no body"))?, None));
         }
         if !self.route.is_file {
             return Ok((read_body(body, most_bytes, timeouts.body).await?, None));

@@ -1,8 +1,7 @@
 //! Checks the field and parameter names of a request against `openapi.json`.
 //!
 //! A route rejects every name that it does not take, because the request could mean something else without
-//! it. For example, `store` in a request that closes a campaign must not close all stores. The types of the
-//! handlers reject unknown fields of nested objects.
+//! it. For example, `store` in a request that closes a campaign must not close all stores.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -21,7 +20,7 @@ use super::{
     extract::{IDEMPOTENCY_KEY, parse},
     members::Members,
     problem::Problem,
-    unset::{Shape, resolve},
+    shape::{Shape, UnknownField, resolve},
 };
 
 /// The OpenAPI 3.1 document, as `dibs-routes` generates it from the table of routes.
@@ -193,6 +192,14 @@ impl Names {
                     checked.set_dry_run(value.get())?;
                 }
             } else if members.contains(name) {
+                if let Some(UnknownField { place, name: unknown, accepted }) =
+                    self.shape.find_unknown(name, value)
+                {
+                    let advice = advise(&unknown, &accepted);
+                    return Err(
+                        Problem::invalid(format!("{place}: it has no field {unknown}. {advice}")).field(name)
+                    );
+                }
                 let earlier = accepted.insert(name.clone(), (*value).to_owned());
                 if earlier.is_some() {
                     return Err(invalid_name(name, "the body has it twice"));
@@ -250,14 +257,18 @@ impl Names {
     }
 }
 
-/// The rejection of a name that is none of the `accepted` ones. It says what the caller can send instead.
+/// The rejection of a name that is none of the `accepted` ones.
 pub(crate) fn unknown_name(name: &str, accepted: &[&str]) -> Problem {
-    let advice = match find_meant(name, accepted) {
+    invalid_name(name, &format!("this route does not take it. {}", advise(name, accepted)))
+}
+
+/// Says what the caller can send in place of an unknown name.
+fn advise(name: &str, accepted: &[&str]) -> String {
+    match find_meant(name, accepted) {
         Some(meant) => format!("Do you mean {meant}?"),
         None if accepted.is_empty() => "Leave it out".to_owned(),
         None => format!("It takes only {}", accepted.join(", ")),
-    };
-    invalid_name(name, &format!("this route does not take it. {advice}"))
+    }
 }
 
 /// Returns the accepted name or the header that `name` spells, with at most one typo.

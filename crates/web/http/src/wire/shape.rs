@@ -1,4 +1,5 @@
-//! Removes unset fields from a request body, because many serializers write them as `null`.
+//! Finds the unknown fields of a request body at all depths. It also removes unset ones, because many
+//! serializers write them as `null`.
 //!
 //! The body's schema tells which keys are fields. The keys of a map, such as `data`, belong to the shop and
 //! keep their `null`.
@@ -14,6 +15,8 @@ use super::members::Members;
 #[derive(Default)]
 pub(super) struct Shape {
     fields: BTreeMap<String, Field>,
+    /// Whether its schema forbids other fields. A claim's does not, so that it fails alone within its batch.
+    is_closed: bool,
     /// The shape of each item of an array, or of each value of a map.
     elements: Option<Box<Shape>>,
 }
@@ -22,9 +25,18 @@ enum Field {
     /// `null` means that the field is unset.
     Plain(Shape),
     /// The handler needs to see `null`.
-    KeepsNull,
+    KeepsNull(Shape),
     /// A field of the response. A client with one class for request and response sends it as `null` or `[]`.
     ReadOnly,
+}
+
+/// A field that its nested object does not have.
+pub(super) struct UnknownField<'s> {
+    /// The names and indexes that lead to the object, with dots between them.
+    pub(super) place: String,
+    pub(super) name: String,
+    /// The fields of the object.
+    pub(super) accepted: Vec<&'s str>,
 }
 
 /// Follows a `$ref` in the OpenAPI document.
@@ -41,13 +53,14 @@ impl Shape {
         }
         let field = |schema: &Value| match (schema.get("readOnly"), schema.get(NULL_MEANING)) {
             (Some(_), _) => Field::ReadOnly,
-            (_, Some(_)) => Field::KeepsNull,
+            (_, Some(_)) => Field::KeepsNull(Shape::read(document, schema)),
             _ => Field::Plain(Shape::read(document, schema)),
         };
         let properties = schema["properties"].as_object().into_iter().flatten();
         let elements = schema.get("items").or_else(|| schema.get("additionalProperties"));
         Shape {
             fields: properties.map(|(name, schema)| (name.clone(), field(schema))).collect(),
+            is_closed: schema["additionalProperties"] == false,
             elements: elements.and_then(shape_with_fields).map(Box::new),
         }
     }
@@ -61,8 +74,41 @@ impl Shape {
         match self.fields.get(name) {
             Some(Field::Plain(_)) => value.get() == "null",
             Some(Field::ReadOnly) => matches!(value.get(), "null" | "[]"),
-            Some(Field::KeepsNull) | None => false,
+            Some(Field::KeepsNull(_)) | None => false,
         }
+    }
+
+    /// The shape of the value that an object has for this key, if it can contain fields.
+    fn shape_at(&self, key: &str) -> Option<&Shape> {
+        match self.fields.get(key) {
+            Some(Field::Plain(shape) | Field::KeepsNull(shape)) => {
+                Some(shape).filter(|shape| shape.has_fields())
+            }
+            Some(Field::ReadOnly) => None,
+            None => self.elements.as_deref(),
+        }
+    }
+
+    /// Finds an unknown field within the `value` that an object or an array has for `key`. The handler
+    /// rejects a value of the wrong type.
+    pub(super) fn find_unknown<'s>(&'s self, key: &str, value: &RawValue) -> Option<UnknownField<'s>> {
+        let shape = self.shape_at(key)?;
+        let within =
+            |unknown: UnknownField<'s>| UnknownField { place: format!("{key}.{}", unknown.place), ..unknown };
+
+        if let Ok(items) = serde_json::from_str::<Vec<&RawValue>>(value.get()) {
+            let mut items = items.into_iter().enumerate();
+            return items.find_map(|(index, item)| shape.find_unknown(&index.to_string(), item)).map(within);
+        }
+
+        let Members(members) = serde_json::from_str(value.get()).ok()?;
+        members.into_iter().find_map(|(name, value)| {
+            if shape.is_closed && !shape.fields.contains_key(&name) {
+                let accepted = shape.fields.keys().map(String::as_str).collect();
+                return Some(UnknownField { place: key.to_owned(), name, accepted });
+            }
+            shape.find_unknown(&name, value).map(within)
+        })
     }
 
     /// Writes an object without its unset fields. Order, repetitions and numbers stay as they were sent.
@@ -71,11 +117,8 @@ impl Shape {
         members: impl Iterator<Item = &'m (String, &'m RawValue)>,
     ) -> String {
         let written = members.filter(|(name, value)| !self.is_unset(name, value)).map(|(name, value)| {
-            let shape = match self.fields.get(name) {
-                Some(Field::Plain(shape)) => Some(shape),
-                _ => self.elements.as_deref(),
-            };
-            let value = shape.map_or_else(|| value.get().to_owned(), |shape| shape.write(value));
+            let value =
+                self.shape_at(name).map_or_else(|| value.get().to_owned(), |shape| shape.write(value));
             format!("{}:{value}", Value::from(name.as_str()))
         });
         format!("{{{}}}", Vec::from_iter(written).join(","))
