@@ -38,7 +38,7 @@ pub(crate) fn wait_for_exact_ledger(api: &Api<'_>) -> Value {
 pub(crate) fn erasure_result(server: &Server, started: &Response) -> Value {
     let id = started.expect_status(202)["id"].take();
     let ask = format!(
-        "GET /v1/erasures/{} HTTP/1.1\r\nauthorization: Bearer {ADMIN_KEY}\r\n\r\n",
+        "GET /v1/erasures/{} HTTP/1.1\r\nhost: 127.0.0.1\r\nauthorization: Bearer {ADMIN_KEY}\r\n\r\n",
         id.as_str().unwrap()
     );
     wait_until("the erasure ends", || {
