@@ -230,7 +230,7 @@ def record_examples(binary: Path) -> list[Example]:
         folder = Path(name)
         (folder / "sagas.toml").write_text(SAGAS)
         (folder / "secret").write_text("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw")
-        with serve(binary, folder, examples, "--sagas", "sagas.toml") as server:
+        with serve(binary, folder, examples, "--sagas", "sagas.toml", "--links-only") as server:
             prepare_event(server)
             use_coupons(server, run_event(server))
             reserve_goods(server)
