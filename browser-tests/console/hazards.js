@@ -2,7 +2,7 @@
 import { confirm, field, fill, openEditor, press, refusedAt, saveDraft, showMore, shown } from './editor-kit.js';
 import { equal, inspect, open, serve, test } from './kit.js';
 
-const server = await serve(['--links-only', '--erase-after-days=30']);
+const server = await serve(['--links-only', '--erase-after-days=30'], undefined, []);
 const EVENT = { title: '특가', stock: 5, opens_at: '2099-08-03T01:00:00Z' };
 const ROUNDS = { every_seconds: 3600 };
 const NEVER_ERASED = '고객 ID가 파기되지 않습니다';

@@ -39,10 +39,12 @@ export function equal(found, expected, what = '') {
 }
 
 // A server with a temporary data directory. `api` calls it with the admin key, if it has one.
-export async function serve(args = [], key) {
+// Most tests with rounds do not care how the stock is spread over them, so it accepts that hazard.
+export async function serve(args = [], key, accept = ['stock_in_first_round']) {
   const folder = mkdtempSync(join(tmpdir(), 'dibs-console-'));
   const listen = args.includes('--listen') ? [] : ['--listen', '127.0.0.1:0'];
   const all = ['serve', '--data', folder, ...listen, ...args, ...(key ? ['--admin-key', key] : [])];
+  all.push(...accept.map((hazard) => `--accept=${hazard}`));
   const process = spawn(DIBS, all, { stdio: ['ignore', 'pipe', 'ignore'] });
   servers.add(process);
   const lines = createInterface(process.stdout)[Symbol.asyncIterator]();

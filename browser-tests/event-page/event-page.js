@@ -481,7 +481,8 @@ await test('a choice that is sold out leaves the others open', async () => {
 });
 
 await test('a press keeps its choice across a reload, and confirm names its rank', async () => {
-  await create({ id: 'items', stock: 9, choices: { item: ['mug', 'bag'] }, per_user_limit: 9, hold_seconds: 600 });
+  const reserved = { hold_seconds: 600, service_confirms: false };
+  await create({ id: 'items', stock: 9, choices: { item: ['mug', 'bag'] }, per_user_limit: 9, ...reserved });
   const page = await visit('keeper', 'items');
   await choose(page, { choice: { item: 'mug' } });
   front.claims.length = 0;

@@ -190,7 +190,7 @@ await test('a new tab shows a saved copy of the coupon, until another account si
 });
 
 await test('a personal link works without a login, is remembered, and says when it is withdrawn or over', async () => {
-  const small = await serve(['--test-clock'], KEY);
+  const small = await serve(['--test-clock', '--links-only'], KEY);
   await create(small, { id: 'c', stock: 9, per_user_limit: 2, valid_days: 1 });
   const linkOf = async (user) => (await small.api('campaigns/c/links', { link_users: [user] })).links[0].token;
   const page = await visit(`c#token=${await linkOf('kim')}`, undefined, small);

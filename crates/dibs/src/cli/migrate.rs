@@ -7,6 +7,7 @@ use std::{
 };
 
 use anyhow::{Context, bail};
+use dibs_api::hazards::Hazard;
 use dibs_backup::{Known, Source, Target};
 use dibs_cluster::{ClusterError, Database, Transfer};
 use dibs_keys::Secret;
@@ -59,6 +60,10 @@ pub(crate) struct MigrateCommand {
     /// The secret itself, as 64 hexadecimal digits
     #[arg(long, env = "DIBS_SECRET", value_name = "HEX", hide_env_values = true)]
     secret: Option<String>,
+
+    /// Allow these hazards, as for `dibs serve`
+    #[arg(long, env = "DIBS_ACCEPT", value_name = "HAZARD", value_delimiter = ',')]
+    accept: Vec<String>,
 
     #[command(flatten)]
     login: LedgerLogin,
@@ -145,13 +150,15 @@ pub(crate) fn run(command: &MigrateCommand) -> anyhow::Result<()> {
             })
         }
         (LogPlace::Folder(data), LogPlace::Database(url)) => {
+            let accepted = config::accepted_hazards(&command.accept).context(InvalidConfig)?;
+            let accepts_unsynced = accepted.contains(&Hazard::UnsyncedCommits);
             command.copy_folder(Path::new(data), |store, is_stopped| {
                 let secret = data::load_secret(store, command.secret()?)?;
                 if dibs_flow::read_fingerprint(store)?.is_some_and(|own| own != secret.fingerprint()) {
                     bail!("{data} belongs to another secret. Set --secret-file as for `dibs serve`");
                 }
                 let database = command.database(url, secret)?;
-                copying.run(dibs_cluster::copy_to_database(store, &database, is_stopped))
+                copying.run(dibs_cluster::copy_to_database(store, &database, is_stopped, accepts_unsynced))
             })
         }
         (LogPlace::Kafka(cluster), LogPlace::Folder(data)) => {

@@ -228,8 +228,7 @@ fn a_node_needs_the_protections_of_the_others() {
     for _ in 0..2 {
         assert!(cluster.refuse_settings("second").contains("issue_rate"));
     }
-    let second = cluster.start("second", &["--drop-protections"]);
-    assert_eq!(read_check(&second, "protections"), Value::Null);
+    cluster.start("second", &["--drop-protections"]);
 }
 
 /// Returns a pre-launch check of the campaign `c`, or null if it has none with that name.
@@ -404,7 +403,7 @@ fn an_installation_moves_into_a_database_and_back() {
     cluster.migrate(&old, &cluster.log, 0);
     let refuses_single = |folder: &str| {
         let alone =
-            run_dibs(&[&["serve", "--listen", "127.0.0.1:0", "--data", folder], &single[..]].concat());
+            run_dibs(&[&["serve", "--listen", "127.0.0.1:0", "--data", folder], &single[..], &rate].concat());
         assert!(expect_exit(&alone, 2).1.contains("only a replica"), "{folder}");
     };
     refuses_single(&old);
@@ -437,8 +436,7 @@ fn an_installation_moves_into_a_database_and_back() {
     assert!(cluster.migrate(&cluster.log, &back, 2).contains("--move seals it"));
     assert!(copy_back("--move").contains("has moved"));
     assert!(cluster.fail_to_start("node", SECRET).contains("moved back"));
-    let server = Server::start_in(back.as_ref(), &single);
-    server.wait_for_log("PROTECTION LOST");
+    let server = Server::start_in(back.as_ref(), &[&single[..], &rate].concat());
     check(&server, "fourth", 4);
 }
 

@@ -156,6 +156,25 @@ fn an_export_leaves_the_log_to_its_nodes_and_a_move_stops_them() {
 }
 
 #[test]
+fn a_database_that_can_lose_commits_gets_a_log_only_on_purpose() {
+    let server = OwnServer::start("mariadb");
+    server.admin.sql("SET GLOBAL innodb_flush_log_at_trx_commit = 2");
+    let accept = ["--accept", "unsynced_commits"];
+
+    let new = Installation::at(&server.url);
+    assert!(new.fail_to_start("a", SECRET).contains("--accept unsynced_commits"));
+    assert!(new.start("a", &accept).stop().success());
+    // A log that exists must come back during a rush.
+    wait_for_status(&new.start("a", &[]), "innodb_flush_log_at_trx_commit = 1");
+
+    let moved = Installation::at(&server.url);
+    let old = moved.path("old");
+    assert!(Server::start_in(old.as_ref(), &["--secret", SECRET]).stop().success());
+    assert!(moved.migrate(&old, &moved.log, 3).contains("--accept unsynced_commits"));
+    succeed(&[&["migrate", "--from", &old, "--to", &moved.log, "--secret", SECRET][..], &accept].concat());
+}
+
+#[test]
 fn a_node_without_ddl_rights_follows_a_new_password_and_notices_a_read_only_server() {
     let server = OwnServer::start("mariadb");
     let admin = |statement: &str| server.admin.sql(statement);

@@ -81,7 +81,7 @@ pub enum ClusterError {
     Tables(SqlError),
     /// A new log would be in a database that can lose commits.
     #[error(
-        "{0}. After a crash, Dibs would give a code to a second person. To keep these settings on purpose, start with \
+        "{0}. After a crash, Dibs would give a code to a second person. To keep these settings on purpose, add \
          --accept unsynced_commits"
     )]
     UnsyncedCommits(String),

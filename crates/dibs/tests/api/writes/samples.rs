@@ -22,9 +22,10 @@ pub(super) const USER: &str = "kim-4711";
 
 const SAGAS: &str = r#"
 [saga.fulfil]
+reply.success.field = "ok"
 step = [
-    { name = "charge", command = "payments.commands", timeout = "1000h" },
-    { name = "ship", command = "shipping.commands", timeout = "1000h" },
+    { name = "charge", command = "payments.commands", compensate = false, timeout = "1000h" },
+    { name = "ship", command = "shipping.commands", compensate = false, timeout = "1000h" },
 ]
 "#;
 

@@ -18,7 +18,10 @@ const MYSQL: &[&str] = &[
 
 impl Database {
     /// Rejects an unsafe database before it gets a log. Afterwards, a restart during a rush must not fail.
-    pub(super) async fn check_durability(&self) -> Result<(), ClusterError> {
+    pub(super) async fn check_durability(&self, is_accepted: bool) -> Result<(), ClusterError> {
+        if is_accepted {
+            return Ok(());
+        }
         match self.find_unsafe_settings().await? {
             Some(risk) => Err(ClusterError::UnsyncedCommits(risk)),
             None => Ok(()),

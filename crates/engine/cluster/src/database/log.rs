@@ -273,9 +273,7 @@ async fn create_if_missing(
         }
         None if store.topic(CLAIMS_TOPIC).is_some() => return Err(ClusterError::OwnLog),
         None => {
-            if !config.accepts_unsynced_commits {
-                config.database.check_durability().await?;
-            }
+            config.database.check_durability(config.accepts_unsynced_commits).await?;
 
             let table = tables.session.table(schema::HEAD);
             tracing::warn!(

@@ -38,10 +38,12 @@ use crate::{ClusterError, identity};
 /// # Errors
 /// [`ClusterError::NoPrefix`] if the database has a record that the folder lacks, and
 /// [`ClusterError::Forked`] if the folder is a replica that also has records of its own.
+/// [`ClusterError::UnsyncedCommits`] if a database without a log can lose commits.
 pub fn copy_to_database<'a>(
     store: &'a Store,
     database: &'a Database,
     is_complete: bool,
+    accepts_unsynced_commits: bool,
 ) -> LocalBoxFuture<'a, Result<u64, ClusterError>> {
     Box::pin(async move {
         let claims = store
@@ -53,7 +55,10 @@ pub fn copy_to_database<'a>(
         let log_id = identity::copied_id(store)?.unwrap_or(Uuid::from_bytes(claims.id().0));
         let head = match tables.find_head().await? {
             Some(head) => head,
-            None => tables.create(log_id, partitions, LogState::Moved).await?,
+            None => {
+                database.check_durability(accepts_unsynced_commits).await?;
+                tables.create(log_id, partitions, LogState::Moved).await?
+            }
         };
         if head.partitions != partitions {
             return Err(ClusterError::NoPrefix);

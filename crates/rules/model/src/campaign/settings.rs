@@ -367,7 +367,7 @@ settings! {
     service_confirms: bool {
         ServiceConfirms {
             name: "service_confirms",
-            help: "Allow only API keys with the role service to confirm wins [default: true with --hold-seconds]",
+            help: "Allow only API keys with the role service to confirm wins. With --hold-seconds, this is the default",
             kind: Kind::Flag,
             default: NO,
             changes: Changes::OnlyOn,
@@ -381,7 +381,7 @@ settings! {
     service_cancels: bool {
         ServiceCancels {
             name: "service_cancels",
-            help: "Do not let customers cancel coupons. They can still give up unconfirmed wins [default: true with --hold-seconds, unless --cancel-until is set]",
+            help: "Do not let customers cancel coupons. They can still give up unconfirmed wins. With --hold-seconds and without --cancel-until, this is the default",
             kind: Kind::Flag,
             default: NO,
             changes: Changes::Always,

@@ -145,14 +145,8 @@ class ShopTest {
     }
 
     @Test
-    void the_listener_skips_a_user_who_is_not_a_member() throws Exception {
-        assertThat(stack.admin.post("/v1/campaigns", """
-                {"id":"guests","stock":1,"accept":["data_missing"]}""").status()).isEqualTo(201);
-        assertThat(stack.admin.post("/v1/campaigns/guests/claims", "{\"user\":\"kim\"}").status()).isEqualTo(201);
-        eventually(() -> assertThat(stack.database.sql("SELECT user_id FROM dibs_coupons").query(String.class).list()).contains("kim"));
-
-        Winner next = Winner.add(stack, 0);
-        eventually(() -> assertThat(next.notifications()).containsExactly("issued"));
+    void a_user_who_cannot_be_a_member_does_not_win() throws Exception {
+        assertThat(stack.admin.post("/v1/campaigns/summer/claims", "{\"user\":\"kim\"}").status()).isEqualTo(422);
     }
 
     /** JUnit runs these after the tests above. */

@@ -21,7 +21,7 @@ import org.junit.jupiter.api.Test;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.test.context.SpringBootTest;
 
-/** Its property gives it a second context, for which Hibernate creates the table again. Without strict mode, the library rejects. */
+/** Its property gives it a second context, for which Hibernate creates the table again. */
 @SpringBootTest(properties = "spring.main.banner-mode=off")
 @AutoConfigureDibs(couponTable = "file:table.toml")
 class TableTest {
@@ -68,7 +68,7 @@ class TableTest {
         dibs.claim(campaign, 1);
         server.settle();
         admin.changeTotal(policy, 3);
-        assertThatThrownBy(() -> dibs.change(Change.of(campaign).perUserLimit(2))).hasMessageContaining("key_repeats");
+        assertThatThrownBy(() -> dibs.change(Change.of(campaign).perUserLimit(2))).hasMessageContaining("same key");
         admin.setEnabled(policy.id, false);
         assertThat(dibs.claim(campaign, 2)).hasFieldOrPropertyWithValue("reason", ClaimResult.Reason.PAUSED);
         admin.setEnabled(policy.id, true);
@@ -81,7 +81,7 @@ class TableTest {
     @Test
     void a_coupon_that_would_get_no_row_is_an_error(@Autowired Dibs dibs, @Autowired DibsTestServer server) {
         Campaign campaign = Campaign.of("welcome", 5).data("policy_id", 17);
-        assertThatThrownBy(() -> dibs.apply(campaign.perUserLimit(2))).hasMessageContaining("key_repeats");
+        assertThatThrownBy(() -> dibs.apply(campaign.perUserLimit(2))).hasMessageContaining("same key");
         dibs.apply(campaign);
         dibs.claim("welcome", 1);
         server.settle();
@@ -90,8 +90,5 @@ class TableTest {
         server.reset();
         server.settle();
         assertThatThrownBy(() -> dibs.apply(campaign)).hasMessageContaining("rows_exist");
-        dibs.apply(campaign.allowExistingRows());
-        dibs.claim("welcome", "not a number");
-        assertThatThrownBy(server::settle).hasMessageContaining("member_id");
     }
 }

@@ -11,17 +11,15 @@ import org.jspecify.annotations.Nullable;
 public final class Campaign {
     private final Map<String, Object> settings;
     private final Map<String, Object> data;
-    private final boolean allowsExistingRows;
 
-    private Campaign(Map<String, Object> settings, Map<String, Object> data, boolean allowsExistingRows) {
+    private Campaign(Map<String, Object> settings, Map<String, Object> data) {
         this.settings = settings;
         this.data = data;
-        this.allowsExistingRows = allowsExistingRows;
     }
 
     /** Defines a campaign that opens at once, with one coupon for each user. */
     public static Campaign of(String id, long stock) {
-        return new Campaign(Map.of("id", id, "stock", stock), Map.of(), false);
+        return new Campaign(Map.of("id", id, "stock", stock), Map.of());
     }
 
     public Campaign title(String title) {
@@ -61,22 +59,22 @@ public final class Campaign {
 
     /** Adds a value for your coupon table, such as the id of the coupon policy. Fractions and times become strings. */
     public Campaign data(String name, Object value) {
-        return new Campaign(settings, Maps.with(data, name, Json.toDataValue(value)), allowsExistingRows);
+        return new Campaign(settings, Maps.with(data, name, Json.toDataValue(value)));
     }
 
     /** Sets any field of the HTTP API to a string, number, boolean, instant, list or map. */
     public Campaign set(String field, Object value) {
-        return new Campaign(Maps.with(settings, field, value), data, allowsExistingRows);
+        return new Campaign(Maps.with(settings, field, value), data);
     }
 
-    /** Allows hazards that you intend, such as {@code stock_in_first_round}. Needs Dibs 0.5.0. */
+    /** Allows hazards that you intend, such as {@code stock_in_first_round}. */
     public Campaign accept(String... hazards) {
-        return new Campaign(Maps.withAppended(settings, "accept", List.of(hazards)), data, allowsExistingRows);
+        return new Campaign(Maps.withAppended(settings, "accept", List.of(hazards)), data);
     }
 
     /** Declares that your table already has rows of this policy, and that your application keeps their owners from claiming. */
     public Campaign allowExistingRows() {
-        return new Campaign(settings, data, true);
+        return accept("rows_exist");
     }
 
     public String id() {
@@ -85,9 +83,5 @@ public final class Campaign {
 
     Map<String, Object> settings() {
         return data.isEmpty() ? settings : Maps.with(settings, "data", data);
-    }
-
-    boolean accepts(String mistake) {
-        return allowsExistingRows && mistake.equals("rows_exist");
     }
 }

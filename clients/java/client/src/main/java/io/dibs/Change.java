@@ -74,7 +74,7 @@ public final class Change {
         return set(field, JsonNull.INSTANCE);
     }
 
-    /** Allows hazards that you intend, such as {@code stock_in_first_round}. Needs Dibs 0.5.0. */
+    /** Allows hazards that you intend, such as {@code stock_in_first_round}. */
     public Change accept(String... hazards) {
         return new Change(campaign, Maps.withAppended(settings, "accept", List.of(hazards)));
     }
@@ -85,10 +85,5 @@ public final class Change {
 
     Map<String, Object> settings() {
         return settings;
-    }
-
-    /** With the same data, the existing rows are those that the definition has allowed. */
-    boolean accepts(String mistake) {
-        return mistake.equals("rows_exist") && !settings.containsKey("data");
     }
 }

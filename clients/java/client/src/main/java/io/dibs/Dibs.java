@@ -198,27 +198,14 @@ public class Dibs implements AutoCloseable {
 
     /** Does {@link #apply}, and returns its effect. */
     public Applied applyAndReport(Campaign campaign) {
-        try {
-            return checkAndApply(campaign);
-        } catch (RejectedException rejected) {
-            // Dibs 0.4.0 rejects the field accept, so allowExistingRows() sends it only to a server that asks for it.
-            String[] allowed = rejected.getHazards().stream().filter(campaign::accepts).toArray(String[]::new);
-            if (allowed.length == 0) {
-                throw rejected;
-            }
-            return checkAndApply(campaign.accept(allowed));
-        }
-    }
-
-    private Applied checkAndApply(Campaign campaign) {
         Request request = post(campaign.settings(), "campaigns", campaign.id(), "apply").asOperator();
         Response dryRun = call("checkCampaign", request.asDryRun());
         Applied expected = dryRun.read(Applied.class);
         if (expected.result() == Applied.Result.UNCHANGED) {
-            Plan.of(dryRun).only("stock_differs").check(campaign.id(), campaign::accepts);
+            Plan.of(dryRun).only("stock_differs").logWarnings(campaign.id());
             return expected;
         }
-        Plan.of(dryRun).check(campaign.id(), campaign::accepts);
+        Plan.of(dryRun).logWarnings(campaign.id());
         return call("applyCampaign", request).read(Applied.class);
     }
 
@@ -229,7 +216,7 @@ public class Dibs implements AutoCloseable {
      */
     public CampaignSummary change(Change change) {
         Request request = post(change.settings(), "campaigns", change.campaign(), "change").asOperator();
-        Plan.of(call("checkCampaign", request.asDryRun())).check(change.campaign(), change::accepts);
+        Plan.of(call("checkCampaign", request.asDryRun())).logWarnings(change.campaign());
         return call("changeCampaign", request).read(CampaignSummary.class);
     }
 

@@ -30,7 +30,7 @@ public final class RejectedException extends DibsException {
         return problem;
     }
 
-    /** Returns what strict mode rejects, as names for {@link Campaign#accept}. Empty unless the problem is {@code hazardous}. */
+    /** Returns the hazards, as names for {@link Campaign#accept}. Empty unless the problem is {@code hazardous}. */
     public List<String> getHazards() {
         return fields.get("hazards") instanceof List<?> names ? names.stream().map(String::valueOf).toList() : List.of();
     }

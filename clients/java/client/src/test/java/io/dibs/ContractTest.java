@@ -72,8 +72,8 @@ class ContractTest {
     }
 
     @Test
-    void strict_mode_rejects_a_hazard_until_it_is_accepted(@TempDir Path data) throws IOException {
-        try (Node strict = Node.start(data, "--strict=1"); Dibs dibs = Node.client(strict.url()).build()) {
+    void a_hazard_is_rejected_until_it_is_accepted(@TempDir Path data) throws IOException {
+        try (Node server = Node.start(data); Dibs dibs = Node.client(server.url()).build()) {
             Map<String, Object> rounds = Map.of("every_seconds", 3600, "count", 2);
             Campaign campaign = Campaign.of("hourly", 5).set("rounds", rounds);
             assertThatThrownBy(() -> dibs.apply(campaign.allowExistingRows())).hasMessageContaining("accept(name)")

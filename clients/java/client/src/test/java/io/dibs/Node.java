@@ -12,7 +12,7 @@ record Node(Process process, String url) implements AutoCloseable {
 
     static Node start(Path data, String... flags) throws IOException {
         ProcessBuilder command = new ProcessBuilder(require("DIBS"), "serve", "--listen", "127.0.0.1:0", "--data", data.toString(),
-                "--admin-key", KEY, "--backend-only").redirectError(ProcessBuilder.Redirect.INHERIT);
+                "--admin-key", KEY).redirectError(ProcessBuilder.Redirect.INHERIT);
         command.command().addAll(List.of(flags));
         command.environment().clear();
         Process process = command.start();

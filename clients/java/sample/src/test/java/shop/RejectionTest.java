@@ -21,7 +21,7 @@ import org.springframework.boot.test.context.SpringBootTest;
 
 @SpringBootTest
 @AutoConfigureDibs(couponTable = "file:table.toml")
-class StrictTest {
+class RejectionTest {
     @Test
     void allowing_existing_rows_accepts_that_hazard(@Autowired Dibs dibs, @Autowired DibsTestServer server) {
         Campaign campaign = Campaign.of("moved", 5).data("policy_id", 18);
