@@ -122,9 +122,8 @@ await test('a new win has a moment, unless the customer prefers reduced motion o
 
 await test('a coupon without a code says that its code follows, and shows it once staff add one', async () => {
   await server.api('campaigns/gift/codes', 'GIFT-1001');
-  await create({ id: 'gift', stock: 1, imported_codes: true });
+  await create({ id: 'gift', stock: 2, imported_codes: true, accept: ['codes_missing'] });
   await server.api('campaigns/gift/grants', { user: 'sponsor', grant_reason: 'sponsor' });
-  await server.api('coupons/GIFT-1001/cancel', {});
   const page = await visit('last', 'gift');
   await state(page, 'open');
   await press(page);

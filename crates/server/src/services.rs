@@ -356,19 +356,14 @@ async fn start_issuing(
     };
 
     // A ledger that a standby could use too has a heartbeat, which shows that this server is alive.
-    let is_ledger_shared = heartbeat.is_some();
     if let Some(heartbeat) = heartbeat {
         flow.health().add(TaskKind::Heartbeat, "", &heartbeat.task);
         let ledger = ledger.clone();
         tokio::spawn(async move { heartbeat.run(&*ledger).await });
     }
 
-    let take_over = TakeOver {
-        flow: flow.clone(),
-        ledger: ledger.clone(),
-        missing_wins: config.missing_wins,
-        is_shared: is_ledger_shared,
-    };
+    let take_over =
+        TakeOver { flow: flow.clone(), ledger: ledger.clone(), missing_wins: config.missing_wins };
     let failover =
         if flow.is_in_cluster() { None } else { take_over.start(ledger_has_lost_records, stopped).await? };
 

@@ -148,8 +148,6 @@ pub(crate) struct TakeOver {
     pub(crate) flow: Arc<Flow>,
     pub(crate) ledger: Arc<AnyLedger>,
     pub(crate) missing_wins: Option<u64>,
-    /// Whether the first server may have used the same ledger.
-    pub(crate) is_shared: bool,
 }
 
 impl TakeOver {
@@ -173,7 +171,7 @@ impl TakeOver {
                 Err(error) => return Err(error.into()),
             }
         }
-        self.settle(self.is_shared).await?;
+        self.settle().await?;
         Ok(Some(tokio::spawn(async move {
             tokio::select! {
                 () = self.retry() => {}
@@ -208,7 +206,7 @@ impl TakeOver {
         if coupons > 0 {
             tracing::warn!(coupons, "the log has recovered the coupons that only the ledger had");
         }
-        self.settle(false).await?;
+        self.settle().await?;
         let waiting = unsettled(&self.flow).iter().filter(|campaign| campaign.waits).count();
         if waiting > 0 {
             tracing::warn!(
@@ -219,9 +217,9 @@ impl TakeOver {
         Ok(())
     }
 
-    async fn settle(&self, codes_may_return: bool) -> Result<(), TakeOverError> {
+    async fn settle(&self) -> Result<(), TakeOverError> {
         match self.missing_wins {
-            Some(units) => Ok(settle_all(&self.flow, units, codes_may_return).await?),
+            Some(units) => Ok(settle_all(&self.flow, units).await?),
             None => Ok(()),
         }
     }

@@ -104,6 +104,8 @@ pub(crate) enum CampaignCommand {
         #[arg(long)]
         key: Option<String>,
         #[command(flatten)]
+        accept: Accept,
+        #[command(flatten)]
         confirm: Confirm,
     },
     Grant(grant::GrantArgs),
@@ -190,6 +192,8 @@ pub(crate) enum CampaignCommand {
         #[command(flatten)]
         options: codes::CodeFileArgs,
         #[command(flatten)]
+        accept: Accept,
+        #[command(flatten)]
         confirm: Confirm,
     },
 }
@@ -229,8 +233,9 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
         CampaignCommand::Show { id } => return print_body(api, &fetch(api, id)?.json, format_campaign),
         CampaignCommand::Winners { id } => return winners::list(api, id),
         CampaignCommand::Change(command) => return change::run(command, api),
-        CampaignCommand::Restock { id, units, per, key, confirm } => {
-            restock(api, id, &Restock { units: *units, per: by_name(per)? }, key.as_deref(), *confirm)?
+        CampaignCommand::Restock { id, units, per, key, accept, confirm } => {
+            let request = Restock { units: *units, per: by_name(per)?, accept: Vec::new() };
+            restock(api, id, &request, accept, key.as_deref(), *confirm)?
         }
         // Without a seed or a signature, the command only shows the draw.
         CampaignCommand::Draw { id, seed: None, signature: None, .. } => {
@@ -261,8 +266,8 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
             return codes::import(api, id, file, options, *allow_reuse);
         }
         CampaignCommand::Codes { id } => return codes::list(api, id),
-        CampaignCommand::RemoveCodes { id, file, options, confirm, .. } => {
-            return codes::remove(api, id, file.as_deref(), options, *confirm);
+        CampaignCommand::RemoveCodes { id, file, options, accept, confirm, .. } => {
+            return codes::remove(api, id, file.as_deref(), options, accept, *confirm);
         }
     };
     print_body(api, &response.into_body()?, format_campaign)
@@ -307,15 +312,17 @@ fn describe(campaign: &Campaign) -> String {
 fn restock(
     api: &ApiClient,
     id: &str,
-    body: &Restock,
+    request: &Restock,
+    accept: &Accept,
     key: Option<&str>,
     confirm: Confirm,
 ) -> anyhow::Result<ApiResponse> {
     let path = format!("/v1/campaigns/{}/restock", encode_segment(id));
+    let body = &accept.beside(request);
     confirm.ask(|| {
         let dry_run = api.post(&format!("{path}?dry_run=true"), key, body)?.read::<Campaign>()?;
         let rows = Preview::of(&dry_run.json).format_for_prompt();
-        Ok(format!("{rows}Add {} coupons to {}?", body.units, describe(&dry_run)))
+        Ok(format!("{rows}Add {} coupons to {}?", request.units, describe(&dry_run)))
     })?;
     api.post(&path, key, body)
 }

@@ -89,7 +89,8 @@ pub(crate) enum CouponCommand {
         #[arg(long)]
         order: Option<String>,
     },
-    /// Cancel an unused coupon permanently. Its unit goes to the waitlist, or can be won again
+    /// Cancel an unused coupon permanently. Its unit goes to the waitlist, or can be won again, except with
+    /// imported codes
     Cancel {
         /// Code of the coupon
         code: String,

@@ -71,12 +71,17 @@ fn a_code_that_a_lost_win_may_have_is_imported_only_after_its_removal() {
         let api = Api::new(&standby.address);
         assert_eq!(api.get("/v1/campaigns/c/codes").expect_status(200)["unused"], 0);
         send(&api, "/c/codes", codes).expect_problem(409, "codes_in_use");
+        if is_created {
+            api.post("/v1/campaigns/c/resume", &json!({"missing_wins": 0}))
+                .expect_problem(422, "codes_missing");
+        }
         send(&api, "/c/codes", "WRONG-1\nWRONG-2\n").expect_status(200);
         if !is_created {
             api.post("/v1/campaigns", &definition).expect_status(201);
         }
         for path in ["/c/codes/remove?all=true&dry_run=true", "/c/codes/remove?all=true"] {
-            assert_eq!(send(&api, path, "").expect_status(200)["removed"], 2, "{path}");
+            let removal = send(&api, &format!("{path}&accept=codes_missing"), "");
+            assert_eq!(removal.expect_status(200)["removed"], 2, "{path}");
         }
         for path in ["/c/codes", "/other/codes"] {
             send(&api, path, codes).expect_problem(409, "codes_in_use");

@@ -1,5 +1,7 @@
 //! A partner's code goes to one winner, and each unit has a code.
 
+mod units;
+
 use serde_json::{Value, json};
 
 use crate::support::{
@@ -88,7 +90,7 @@ fn an_unused_code_is_refused_while_its_campaign_can_give_it_out() {
         let code = format!("{id}-3");
         let refusal = import(&api, "next", "", &code).expect_problem(409, "codes_in_use");
         assert!(refusal["detail"].as_str().unwrap().starts_with(&format!("{id} can still give out 1 of")));
-        import(&api, id, "/remove", &code).expect_status(200);
+        import(&api, id, "/remove?accept=codes_missing", &code).expect_status(200);
         assert_eq!(import(&api, "next", "", &code).expect_status(200)["imported"], 1);
     }
 }
@@ -159,21 +161,4 @@ fn no_route_combines_imported_codes_with_quantities() {
             assert_eq!(refusal["field"], "max_quantity");
         }
     }
-}
-
-#[test]
-fn the_checks_ask_for_a_code_in_place_of_that_of_a_cancelled_coupon() {
-    let server = Server::start(&[]);
-    let api = Api::new(&server.address);
-    let found = || {
-        let check = crate::support::checks::check(&server, "codes");
-        json!([check["ok"], check["value"]["missing_codes"]])
-    };
-    create(&api, "summer", &json!({}));
-    api.claim("summer", "kim").expect_status(201);
-    assert_eq!(found(), json!([true, null]));
-    api.post("/v1/coupons/summer-1/cancel", &Value::Null).expect_status(200);
-    assert_eq!(found(), json!([false, 1]));
-    import(&api, "summer", "", "summer-4").expect_status(200);
-    assert_eq!(found(), json!([true, null]));
 }

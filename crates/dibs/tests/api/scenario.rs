@@ -326,8 +326,15 @@ fn remove_codes(api: &Api<'_>) {
     assert_eq!(confirmed["code"], "W-1");
     let counts = json!({"total": 3, "used": 1, "unused": 2, "removed": 1, "codes": ["W-2", "W-3"]});
     assert_eq!(codes("").expect_status(200), counts);
-    assert_eq!(post("/remove", "w1\nW-2").expect_status(200), json!({"removed": 1, "used": 1}));
-    assert_eq!(post("/remove?all=true", "").expect_status(200), json!({"removed": 1, "used": 1}));
+    post("/remove", "W-2").expect_problem(422, "codes_missing");
+    assert_eq!(
+        post("/remove?accept=codes_missing", "w1\nW-2").expect_status(200),
+        json!({"removed": 1, "used": 1})
+    );
+    assert_eq!(
+        post("/remove?all=true&accept=codes_missing", "").expect_status(200),
+        json!({"removed": 1, "used": 1})
+    );
     // A removed code can be imported again.
     assert_eq!(post("", "W-1\nW-2\nW-4\nW-5").expect_status(200), json!({"imported": 3, "total": 4}));
     let page = codes("").expect_status(200);

@@ -576,7 +576,8 @@ fn a_ledger_that_returns_gives_back_all_wins_or_stops_the_standby_whose_wins_the
             if meanwhile == Claim { "paused" } else { "won" }
         );
         if meanwhile == WinBeyondNewCodes {
-            api.post("/v1/campaigns/b/claims/choi/cancel", &Value::Null).expect_status(200);
+            let restock = json!({ "units": 1, "accept": ["codes_missing"] });
+            api.post("/v1/campaigns/b/restock", &restock).expect_status(200);
             api.claim("b", "jung").expect_status(201);
         }
         fs::rename(&away, &mounted).unwrap();

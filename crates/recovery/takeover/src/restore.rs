@@ -166,13 +166,11 @@ fn is_winnable_by(spec: &CampaignSpec, time: Timestamp) -> bool {
 /// Settles every waiting campaign. Each withholds `units` for missing wins, unless no claim could win before
 /// the restore.
 ///
-/// With `codes_may_return`, a campaign that lacks imported codes keeps waiting, or two winners could get the
-/// same code. Example: the backup has codes 1 to 60, and the ledger has a lost win with code 61. A new win
-/// would get number 61 now, and so share that code once it is recovered from the ledger.
-pub async fn settle_all(flow: &Flow, units: u64, codes_may_return: bool) -> Result<(), CommandError> {
+/// A campaign that lacks imported codes keeps waiting. Its winners would get no code, or that of a lost win
+/// which is recovered later.
+pub async fn settle_all(flow: &Flow, units: u64) -> Result<(), CommandError> {
     flow.replayed().await;
-    let can_continue =
-        |campaign: &Unsettled| campaign.waits && !(codes_may_return && campaign.missing_codes > 0);
+    let can_continue = |campaign: &Unsettled| campaign.waits && campaign.missing_codes == 0;
     for Unsettled { id, .. } in unsettled(flow).into_iter().filter(can_continue) {
         let id = id.as_str();
         let partition = flow.partition(id);

@@ -118,8 +118,11 @@ impl World {
         self.imported += 6;
     }
 
-    /// Imports codes for `a`, and removes one of them.
+    /// Imports codes for `a`, and removes one of them. Does nothing if it generates its codes.
     async fn import_with_gap(&mut self, flow: &Flow) {
+        if flow.partition("a").state().campaign("a").unwrap().spec().codes != CodeSource::Imported {
+            return;
+        }
         let code = format!("P{}", self.imported + self.random.u32(..6));
         self.import(flow, "a").await;
         self.import(flow, "a").await;
@@ -249,7 +252,7 @@ async fn history(seed: u64) -> (usize, usize) {
             world.create(&flow, CAMPAIGNS[2]).await;
         }
         by_receipt += take_back_all_receipts(&world, &flow).await;
-        settle_all(&flow, world.random.u64(..2), false).await.unwrap();
+        settle_all(&flow, world.random.u64(..2)).await.unwrap();
         world.import(&flow, CAMPAIGNS[0]).await;
     }
     world.run(&flow, &CAMPAIGNS).await;
@@ -376,7 +379,7 @@ impl Customers {
     async fn repair_one(&mut self, flow: &Flow) {
         match self.repairs.pop().unwrap() {
             Repair::Cancel(user) => assert!(cancel(flow, &user).await),
-            Repair::Settle => settle_all(flow, self.missing, false).await.unwrap(),
+            Repair::Settle => settle_all(flow, self.missing).await.unwrap(),
             Repair::Receipt(user, take_over) => {
                 let (receipt, code) = self.wins[&user].clone();
                 let outcome = take_back_receipts(flow, &[receipt], false, Some("")).await.unwrap()[0].0;
@@ -397,11 +400,14 @@ impl Customers {
 
 #[tokio::test]
 async fn true_numbers_of_missing_wins_give_out_the_stock_exactly_in_any_order_of_the_repairs() {
-    for seed in 0..400 {
+    for seed in 0..800 {
         println!("seed {seed}");
         let mut world = World::new(seed);
         let (mut flow, stock) = (world.start(new_store(), false).await, world.random.usize(1..5));
-        let spec = CampaignSpec { codes: CodeSource::Imported, ..CampaignSpec::new("a", stock as u64) };
+        let mut spec = CampaignSpec::new("a", stock as u64);
+        if seed % 2 == 0 {
+            spec.codes = CodeSource::Imported;
+        }
         flow.partition("a").command("a", &Command::Create(Box::new(spec)), "").await.unwrap();
         let mut customers = Customers { stock, ..Customers::default() };
         world.import_with_gap(&flow).await;
@@ -423,8 +429,11 @@ async fn true_numbers_of_missing_wins_give_out_the_stock_exactly_in_any_order_of
             customers.claim(&flow, world.random.usize(..=stock)).await;
         }
         customers.claim(&flow, stock).await;
+        let spent = flow.partition("a").state().campaign("a").unwrap().spent_units() as usize;
         flow.stop().await;
-        assert_eq!(customers.holders.len(), stock);
+        // A cancelled coupon with an imported code keeps its unit, unless the restore has lost that win.
+        let unsold = stock.checked_sub(customers.holders.len()).expect("oversold");
+        assert!(unsold <= spent, "{unsold} units are unsold, and {spent} spent");
     }
 }
 
@@ -441,8 +450,12 @@ async fn a_receipt_restores_no_code_that_was_removed_and_imported_again() {
     let standby = world.start(copy, true).await;
     standby.remove_codes(&id, Some(&["P0", "P1"]), "").await.unwrap();
     take_back_receipts(&standby, &[customers.wins["u0"].0.clone()], false, Some("")).await.unwrap();
+    // Without codes, the campaign keeps waiting.
+    settle_all(&standby, 0).await.unwrap();
+    assert!(unsettled(&standby)[0].waits);
     standby.import_codes(&id, ["P0", "P1"].into_iter()).unwrap();
-    settle_all(&standby, 0, false).await.unwrap();
+    standby.announce_codes(&id, "").await.unwrap();
+    settle_all(&standby, 0).await.unwrap();
     customers.claim(&standby, 1).await;
     assert_eq!(["u0", "u1"].map(|user| code_of(&standby, user).unwrap()), ["P0", "P1"]);
     standby.stop().await;

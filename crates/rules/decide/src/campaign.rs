@@ -300,6 +300,7 @@ impl Campaign {
             }
             Command::Restock { units, key, per } => self.restock(context, *units, per, key, emit),
             Command::Codes { imported } => self.report_codes(context, *imported, emit),
+            Command::BindCodes => self.bind_codes(),
             Command::RemoveCodes { from, to } => self.remove_codes(context, *from, *to),
             Command::Change { change, key } => self.change(context, change, key, emit),
             Command::Pause { key } => self.set_phase(context, Switch::Pause, key, emit),

@@ -15,6 +15,8 @@ pub struct Summary {
     pub timeline: u32,
     /// Whether the campaign waits after a restore, or keeps units for missing wins.
     pub misses_wins: bool,
+    /// See [`Campaign::has_unbound_codes`].
+    pub has_unbound_codes: bool,
     /// Number of issued coupons, including cancelled ones.
     pub coupons: u64,
     /// See [`Campaign::started_at`].
@@ -51,6 +53,7 @@ impl Campaign {
             wins: self.win_count(),
             timeline: self.timeline(),
             misses_wins: self.awaits_settlement() || self.withheld() > 0,
+            has_unbound_codes: self.has_unbound_codes(),
             coupons: self.issued(),
             started_at: self.started_at(),
             touched_at,

@@ -170,6 +170,9 @@ pub enum Command<'a> {
         /// Number of distinct codes in the list, at most [`STOCK`](crate::limits::STOCK).
         imported: u64,
     },
+    /// Binds each unit of a campaign to its imported code. From this record on, a win that has had a code
+    /// keeps its unit when it is cancelled or expires.
+    BindCodes,
     /// Removes imported codes that no win has. Codes are numbered by their place in the list, from 1. Also
     /// works before the campaign is created.
     RemoveCodes {
@@ -256,10 +259,9 @@ pub enum Command<'a> {
     },
 }
 
-/// The rules version that a `leave` states.
-const LEAVE_RULES: u32 = 12;
-/// The rules version by which a `grant` or a `recover` says that its validity counts from the opening.
-const FROM_OPENING_RULES: u32 = 12;
+/// The rules version that adds `leave`, `bind_codes`, cancellations for abuse, and validity that counts from
+/// the opening. Only a record that states it has one of these meanings.
+const RULES_12: u32 = 12;
 
 impl<'a> Command<'a> {
     /// The rules version that its record states. An older program stops at a version that it does not know.
@@ -267,9 +269,9 @@ impl<'a> Command<'a> {
         match self {
             Command::Create(spec) => Some(spec.rules),
             Command::Brake { brake, .. } => brake.stated_rules(),
-            Command::Leave { .. } => Some(LEAVE_RULES),
-            Command::Grant { grant, .. } => grant.counts_from_opening.then_some(FROM_OPENING_RULES),
-            Command::Recover(win) => win.counts_from_opening.then_some(FROM_OPENING_RULES),
+            Command::Leave { .. } | Command::BindCodes => Some(RULES_12),
+            Command::Grant { grant, .. } => grant.counts_from_opening.then_some(RULES_12),
+            Command::Recover(win) => win.counts_from_opening.then_some(RULES_12),
             _ => None,
         }
     }
@@ -403,6 +405,7 @@ command_kinds! {
     UnredeemFor = "unredeem_for",
     Restock = "restock",
     Codes = "codes",
+    BindCodes = "bind_codes",
     RemoveCodes = "remove_codes",
     Change = "change",
     Pause = "pause",

@@ -353,7 +353,7 @@ impl World {
         self.relay(flow.store());
         assert_eq!(Vec::from_iter(events.difference(&published(flow.store()))), [""; 0], "lost events");
         reached.missing_wins += self.check_missing_wins(&dead, &flow);
-        settle_all(&flow, self.random.u64(..2), false).await.unwrap();
+        settle_all(&flow, self.random.u64(..2)).await.unwrap();
         Ok(flow)
     }
 

@@ -12,6 +12,7 @@ use crate::{
     Time,
     brakes::{Recalled, StoppedPart},
     daily::DailySchedule,
+    hazards::Hazard,
     intake::IntakeStatus,
     journal::Difference,
     quantities::{AdjustedLimits, Counts},
@@ -361,6 +362,9 @@ pub struct Restock {
     /// too.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub per: BTreeMap<String, Value>,
+    /// Hazards that this write may introduce. They are not stored.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accept: Vec<Hazard>,
 }
 
 /// Starts a pause.

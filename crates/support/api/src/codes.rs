@@ -46,6 +46,8 @@ pub struct WhichCodes {
     /// Removes all codes that no winner has. The request then has no body.
     #[serde(default)]
     pub all: bool,
+    /// With `codes_missing`, a published campaign may be left with too few codes.
+    pub accept: Option<crate::hazards::Hazard>,
 }
 
 /// What an import would understand of a file.

@@ -63,7 +63,8 @@ hazards! {
 
     CodesMissing("codes_missing", Campaign)
         "The campaign has fewer unused codes than units, so a winner can get no code."
-        "Import more codes first."
+        "Import more codes first, with `dibs campaign import-codes ID FILE`. That also works before you create the campaign. If the \
+         codes arrive later, accept this hazard, and the winners get them in their order."
     KeyShared("key_shared", Campaign)
         "A coupon of another campaign can have the same key in your coupon table, and the second gets no row."
         "Give this campaign its own policy with `\"data\": {\"FIELD\": VALUE}`, or add campaign to the key. See \"Change the key\" in docs/coupon-table.md."

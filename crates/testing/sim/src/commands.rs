@@ -175,6 +175,8 @@ fn weight(kind: CommandKind) -> usize {
         | CommandKind::Recover
         | CommandKind::Settle => 4,
         CommandKind::Expire | CommandKind::RemoveCodes => 3,
+        // Each start of a node appends it for the campaigns that lack it, so a run has both rules.
+        CommandKind::BindCodes => 0,
         CommandKind::Create
         | CommandKind::Claim
         | CommandKind::Codes
@@ -229,6 +231,7 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
         }
         // A node that is behind reports fewer codes. Imports report the true number.
         CommandKind::Codes => Command::Codes { imported: 0 },
+        CommandKind::BindCodes => Command::BindCodes,
         CommandKind::RemoveCodes => Command::RemoveCodes { from: rank, to: rank + random.u32(..3) },
         CommandKind::Change => Command::Change { change: random_change(random), key },
         CommandKind::Pause => Command::Pause { key },

@@ -16,7 +16,7 @@ const words = {
     partnerEffects: [
       '제휴사에서는 이 번호를 계속 쓸 수 있으니, 제휴사에 폐기를 요청해 주세요.',
       '고객 화면에는 취소된 쿠폰으로 표시되며, 되돌릴 수 없습니다.',
-      '이벤트가 아직 진행 중이면 다른 고객이 새 번호로 받습니다. 남은 번호가 없으면 번호를 추가해 주세요.',
+      '이 수량은 돌아오지 않습니다. 다른 고객에게 주려면 번호와 수량을 추가해 주세요.',
     ],
     erased: '삭제된 고객',
     reason: '취소 사유',
@@ -44,7 +44,7 @@ const words = {
     partnerEffects: [
       'The code still works at your partner, so ask them to void it.',
       'The customer sees it as cancelled. This cannot be undone.',
-      'If the event is still running, another customer can win, and needs a new code. Add one if none is left.',
+      'Nobody else gets this coupon. To give out another one, add a code and raise the quantity.',
     ],
     erased: 'Erased user',
     reason: 'Reason',

@@ -1,7 +1,9 @@
-//! `--accept`, for the commands that write a definition.
+//! `--accept`, for the commands whose writes can introduce a hazard.
 
 use serde::Serialize;
 use serde_json::json;
+
+use crate::cli::api_client::encode_segment;
 
 /// The server checks the names, because a newer one can know more.
 #[derive(clap::Args, Serialize)]
@@ -23,6 +25,11 @@ impl Accept {
             accept: &'a Accept,
         }
         Both { request, accept: self }
+    }
+
+    /// The end of a query, for a request whose body is a file.
+    pub(super) fn to_parameters(&self) -> String {
+        String::from_iter(self.accept.iter().map(|name| format!("&accept={}", encode_segment(name))))
     }
 
     /// Adds that field to a JSON object that has others, and keeps their text.

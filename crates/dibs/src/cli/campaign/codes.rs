@@ -8,6 +8,7 @@ use dibs_routes::IMPORT_BYTES;
 use dibs_sheets::{CodeFile, CodeFileOptions};
 use serde_json::json;
 
+use super::accept::Accept;
 use crate::cli::{
     api_client::{ApiClient, encode_segment},
     confirm::Confirm,
@@ -68,16 +69,18 @@ pub(super) fn remove(
     id: &str,
     file: Option<&Path>,
     options: &CodeFileArgs,
+    accept: &Accept,
     confirm: Confirm,
 ) -> anyhow::Result<()> {
     let path = format!("/v1/campaigns/{}/codes/remove", encode_segment(id));
     let codes = file.map(|file| read_codes(file, options)).transpose()?;
+    let accept = accept.to_parameters();
     let which = if codes.is_some() { "these" } else { "all unused" };
     let question = || Ok(format!("Remove {which} codes from {id}?"));
 
     let response = confirm.reading(file.into_iter()).ask_and_send(api, question, |api| match &codes {
-        Some(codes) => api.post_text(&format!("{path}?{AS_LIST}"), codes),
-        None => api.post_text(&format!("{path}?all=true"), ""),
+        Some(codes) => api.post_text(&format!("{path}?{AS_LIST}{accept}"), codes),
+        None => api.post_text(&format!("{path}?all=true{accept}"), ""),
     })?;
     let answer = response.read()?;
     let RemovedCodes { removed, used } = *answer;

@@ -24,8 +24,9 @@ pub(super) fn try_it_out(shell: &Shell) {
 
 pub(super) fn use_a_server(shell: &Shell) {
     shell.write("sagas.toml", SAGAS);
-    let mut server =
-        shell.start(&format!("serve --listen 127.0.0.1:0 --sagas sagas.toml --admin-key {ADMIN_KEY} --links-only"));
+    let mut server = shell.start(&format!(
+        "serve --listen 127.0.0.1:0 --sagas sagas.toml --admin-key {ADMIN_KEY} --links-only"
+    ));
     let url = server.address();
     shell.require_dry_runs(&url);
     let api = Api::new(url.trim_start_matches("http://"));

@@ -21,6 +21,9 @@ pub(super) struct OwnCommands {
     checked_at: Timestamp,
     last_due: Option<SentCommand>,
     checkout_sent_at: Option<Instant>,
+    /// The campaigns that lacked their `bind_codes` at the start, and still do.
+    unbound: Vec<CampaignId>,
+    binding_sent_at: Option<Instant>,
     probe_sent_at: Option<Instant>,
 }
 
@@ -36,6 +39,8 @@ impl OwnCommands {
             checked_at: Timestamp(i64::MIN),
             last_due: None,
             checkout_sent_at: None,
+            unbound: Vec::new(),
+            binding_sent_at: None,
             probe_sent_at: None,
         }
     }
@@ -54,6 +59,7 @@ impl OwnCommands {
 
         self.checked_at = now;
         self.declare_checkout(partition);
+        self.bind_codes(partition);
 
         let state = partition.state();
         for (id, command) in due_commands(&state, now, partition.issuance.next_offset()) {
@@ -90,8 +96,38 @@ impl OwnCommands {
         }
     }
 
+    /// Appends what the log must have before this node takes its first command.
+    pub(super) fn send_first(&mut self, partition: &Partition) {
+        self.declare_checkout(partition);
+
+        // A new campaign gets its `bind_codes` from `Flow::announce_codes`.
+        self.unbound = {
+            let state = partition.state();
+            let unbound = state.campaigns().iter().filter(|campaign| campaign.summary().has_unbound_codes);
+            unbound.map(|campaign| campaign.id().clone()).collect()
+        };
+        self.bind_codes(partition);
+    }
+
+    fn bind_codes(&mut self, partition: &Partition) {
+        if self.unbound.is_empty() || is_recent(self.binding_sent_at) {
+            return;
+        }
+
+        self.binding_sent_at = Some(Instant::now());
+        self.unbound.retain(|id| {
+            partition
+                .state()
+                .listing(id.as_str())
+                .is_some_and(|campaign| campaign.summary().has_unbound_codes)
+        });
+        for id in &self.unbound {
+            let _ = partition.append_queue().send(id.as_str(), &Command::BindCodes);
+        }
+    }
+
     /// Appends a `checkout` if the log's checkout mode differs from the configured one.
-    pub(super) fn declare_checkout(&mut self, partition: &Partition) {
+    fn declare_checkout(&mut self, partition: &Partition) {
         let Some(is_in_shop) = partition.is_checkout_in_shop else { return };
         if partition.state().is_checkout_in_shop() == is_in_shop || is_recent(self.checkout_sent_at) {
             return;

@@ -102,8 +102,10 @@ impl Flow {
     }
 
     /// Records in the log how long a campaign's list of codes is. The ledger then gets the codes of wins that
-    /// came before their codes. Call it after an import and after the creation of a campaign; it does nothing
-    /// if the log is up to date. `actor` is the name of the API key, or empty.
+    /// came before their codes. Also binds the campaign's units to its codes.
+    ///
+    /// Call it after an import and after the creation of a campaign. It does nothing if the log is up to date.
+    /// `actor` is the name of the API key, or empty.
     pub async fn announce_codes(&self, campaign: &CampaignId, actor: &str) -> Result<(), CommandError> {
         let partition = self.partition(campaign.as_str());
         let imported = self.codes.imported(campaign);
@@ -113,6 +115,12 @@ impl Flow {
             .is_some_and(|c| c.spec().codes == CodeSource::Imported && c.imported_codes() < imported);
         if has_new_codes {
             partition.command(campaign.as_str(), &Command::Codes { imported }, actor).await?;
+        }
+
+        let is_unbound =
+            partition.state().campaign(campaign.as_str()).is_some_and(Campaign::has_unbound_codes);
+        if is_unbound {
+            partition.command(campaign.as_str(), &Command::BindCodes, actor).await?;
         }
         Ok(())
     }

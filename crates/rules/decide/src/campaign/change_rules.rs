@@ -208,10 +208,11 @@ impl Campaign {
             return lacks_codes.then_some((Obstacle::StockLimit, Setting::CodePattern));
         }
 
-        // The stock cannot fall below the units of live wins. A running campaign also needs the units that
-        // are withheld for wins lost in a restore.
+        // The stock cannot fall below the units of live and spent wins. A running campaign also needs the
+        // units that are withheld for wins lost in a restore.
         let is_running = self.is_committed(now);
-        let used_units = if is_running { self.stock.min(self.live() + self.withheld()) } else { self.live() };
+        let withheld = if is_running { self.withheld() } else { 0 };
+        let used_units = self.stock.min(self.live() + self.spent_units() + withheld);
         let is_restock = is_running && changed.stock > self.stock;
 
         let obstacle = if changed.stock < used_units {

@@ -1,9 +1,19 @@
 //! Imported codes: how many the log has reported, and which win has which.
+//!
+//! A customer has seen the code of a cancelled coupon, so nobody else gets it. Its unit is *spent*, because
+//! another winner would have no code (docs/decisions/0005).
+//!
+//! Example: a partner has sent 100 codes for a stock of 100, and all are won. Kim cancels, and the campaign
+//! stays sold out.
+
+use alloc::collections::BTreeSet;
 
 use dibs_model::{CodeSource, Rank, Rule, Verdict};
 
 use super::{Campaign, history::ChangeKind};
-use crate::{code_numbers::CodeNumbers, encoding::encode_fields, event::Event, record::Context};
+use crate::{
+    code_numbers::CodeNumbers, encoding::encode_fields, event::Event, record::Context, winners::Win,
+};
 
 /// Empty if codes are generated.
 pub(super) struct ImportedCodes {
@@ -12,13 +22,18 @@ pub(super) struct ImportedCodes {
     /// See [`Campaign::codes_removed_early`].
     removed_early: u32,
     numbers: CodeNumbers,
+    /// Whether the log has the `bind_codes` of this campaign. Before it, no unit is spent.
+    is_bound: bool,
+    /// The released wins that keep their units.
+    spent: BTreeSet<Rank>,
 }
 
-encode_fields!(ImportedCodes { reported, removed_early, numbers });
+encode_fields!(ImportedCodes { reported, removed_early, numbers, is_bound, spent });
 
 impl ImportedCodes {
     pub(super) fn new(numbers: CodeNumbers) -> ImportedCodes {
-        ImportedCodes { reported: 0, removed_early: numbers.removed_at_start(), numbers }
+        let removed_early = numbers.removed_at_start();
+        ImportedCodes { reported: 0, removed_early, numbers, is_bound: false, spent: BTreeSet::new() }
     }
 }
 
@@ -38,11 +53,61 @@ impl Campaign {
         }
     }
 
-    /// Number of imported codes that its wins have or can still get. A cancelled coupon keeps its code, so
-    /// this can exceed the stock.
+    /// Number of imported codes that its wins have or can still get. A replaced coupon keeps its code, so this
+    /// can exceed the stock.
     pub fn needed_codes(&self) -> u64 {
+        self.promised_codes() + self.free()
+    }
+
+    /// The part of [`Campaign::needed_codes`] that wins have, or get with their confirmation or replacement.
+    pub fn promised_codes(&self) -> u64 {
         let unconfirmed = if self.spec().has(Rule::CodeComesWithCoupon) { self.pending_units() } else { 0 };
-        self.codes.numbers.given() + self.free() + unconfirmed
+        self.codes.numbers.given() + unconfirmed + self.pending_replacements()
+    }
+
+    /// Whether Dibs must append a `bind_codes`.
+    pub fn has_unbound_codes(&self) -> bool {
+        self.spec().codes == CodeSource::Imported
+            && !self.codes.is_bound
+            && !self.is_closed()
+            && !self.is_deleted()
+    }
+
+    /// Applies `bind_codes`. Units that have returned before it are spent too, as far as they lack a code.
+    pub(super) fn bind_codes(&mut self) -> Verdict {
+        if self.spec().codes != CodeSource::Imported {
+            return Verdict::Conflict;
+        }
+        if core::mem::replace(&mut self.codes.is_bound, true) {
+            return Verdict::Done;
+        }
+
+        let usable = self.codes.reported.saturating_sub(self.codes.numbers.removed());
+        for ordinal in (1..=self.win_count()).rev() {
+            if self.free() == 0 || self.needed_codes() <= usable {
+                break;
+            }
+            let win = self.winners.nth(ordinal).expect("ordinals have no gaps");
+            if !win.status.is_live() {
+                let rank = win.rank;
+                self.uncount(rank);
+                self.spend_if_it_has_code(rank);
+                self.count(rank);
+            }
+        }
+        Verdict::Done
+    }
+
+    /// Lets a released win keep its units, if it has had an imported code. The win must not be counted.
+    pub(super) fn spend_if_it_has_code(&mut self, rank: Rank) {
+        if self.codes.is_bound && self.codes.numbers.number(rank).is_some() {
+            self.codes.spent.insert(rank);
+        }
+    }
+
+    /// Whether a win is released, and its units have not returned.
+    pub fn is_spent(&self, win: &Win<'_>) -> bool {
+        !win.status.is_live() && self.codes.spent.contains(&win.rank)
     }
 
     /// Up to this number, all codes were removed before the campaign was created.

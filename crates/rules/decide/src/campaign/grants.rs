@@ -83,6 +83,11 @@ impl Campaign {
         self.grants.granted.len() as u64
     }
 
+    /// Number of replacements that wait for the shop's table.
+    pub(super) fn pending_replacements(&self) -> u64 {
+        self.grants.pending.len() as u64
+    }
+
     /// Rank of the coupon that has replaced this one.
     pub fn replaced_by(&self, rank: Rank) -> Option<Rank> {
         self.grants.successors.get(&rank).copied()

@@ -38,6 +38,8 @@ pub(super) struct Counters {
     live: u64,
     /// Units of the coupons that have expired and returned to the stock.
     returned: u64,
+    /// Units of the [spent](Campaign::is_spent) wins.
+    spent: u64,
     seed: u64,
 }
 
@@ -51,7 +53,7 @@ struct Tally {
 
 impl Counters {
     pub(super) fn new(seed: u64) -> Counters {
-        Counters { tallies: Vec::new(), entered: Vec::new(), live: 0, returned: 0, seed }
+        Counters { tallies: Vec::new(), entered: Vec::new(), live: 0, returned: 0, spent: 0, seed }
     }
 }
 
@@ -120,6 +122,11 @@ impl Campaign {
     /// Number of units that wins use, including reservations.
     pub fn live(&self) -> u64 {
         self.counters.live
+    }
+
+    /// Number of units that have not returned, because their cancelled or expired wins had imported codes.
+    pub fn spent_units(&self) -> u64 {
+        self.counters.spent
     }
 
     /// Units of all wins that [count as won](Win::counts_as_won).
@@ -485,6 +492,7 @@ impl Campaign {
     /// subtraction, for the campaign's totals and for the counters of limits.
     ///
     /// With `as_live`, a released win counts in the stock and the shared limits as if it still had its units.
+    /// A spent win does so anyway.
     fn adjust(
         &mut self,
         rank: Rank,
@@ -493,10 +501,17 @@ impl Campaign {
         change: fn(u32, u32) -> u32,
     ) {
         let win = self.winners.get(rank).expect("the win exists");
+        let is_spent = self.is_spent(&win);
+        if as_live && is_spent {
+            return;
+        }
         let is_live = as_live || win.status.is_live();
         let counts_for_owner = !as_live && self.counts_for_owner(&win);
         let units = self.quantity(&win).into();
 
+        if is_spent {
+            self.counters.spent = change_total(self.counters.spent, units);
+        }
         if is_live {
             self.counters.live = change_total(self.counters.live, units);
         } else if win.counts_as_won() {
@@ -517,7 +532,7 @@ impl Campaign {
             let person = limit.persons().first().map(|fact| persons[*fact]);
             let counts = match person {
                 Some(person) => counts_for_owner && person != NOBODY,
-                None => is_live,
+                None => is_live || is_spent,
             };
             if counts && period == tally.period && !limit.names_user() {
                 let key = (limit.combination(share.combination), person.unwrap_or(NOBODY));
@@ -593,7 +608,8 @@ impl Campaign {
     pub(super) fn recount(&mut self) {
         let tallies = self.empty_tallies();
         let entered = self.empty_tallies();
-        self.counters = Counters { tallies, entered, live: 0, returned: 0, seed: self.counters.seed };
+        self.counters =
+            Counters { tallies, entered, live: 0, returned: 0, spent: 0, seed: self.counters.seed };
 
         let waitlist = core::mem::take(&mut self.waitlist);
         for (_, claim) in waitlist.unordered() {

@@ -67,10 +67,13 @@ impl Campaign {
     /// Number of units that can still be won. From rules 2 on, it is 0 when the code pattern has no more
     /// codes.
     ///
-    /// It excludes the units withheld for lost wins, which would otherwise be sold twice.
+    /// It excludes the spent units, and those withheld for lost wins, which would otherwise be sold twice.
     /// Example: with a stock of 100, 60 live units and 10 withheld ones, 30 are free.
     pub fn free(&self) -> u64 {
-        self.stock.saturating_sub(self.live()).saturating_sub(self.withheld()).min(self.unused_ranks())
+        self.stock
+            .saturating_sub(self.live() + self.spent_units())
+            .saturating_sub(self.withheld())
+            .min(self.unused_ranks())
     }
 
     /// Number of ranks that are left for new wins.

@@ -48,6 +48,7 @@ fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
         Command::Create(_)
         | Command::Expire { .. }
         | Command::Codes { .. }
+        | Command::BindCodes
         | Command::RemoveCodes { .. }
         | Command::Open
         | Command::End
@@ -119,6 +120,7 @@ fn compare_states(state: &State, twin: &Twin) {
         let given =
             (1..=campaign.ranks()).filter_map(|r| Some((campaign.code_number(r)?.into(), r as usize)));
         assert_eq!(given.collect::<BTreeSet<_>>(), twin.given.iter().copied().collect());
+        assert_eq!(campaign.spent_units(), twin.spent());
     }
 }
 
@@ -141,6 +143,8 @@ fn goals() -> Vec<&'static str> {
         "not_cancellable",
         "a release",
         "a sweep",
+        "a spent unit",
+        "a unit that is spent afterwards",
         "an admission",
         "queued",
         "recalled",
@@ -170,6 +174,7 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
         let mut state = State::new(7);
         for step in schedules.new_tree(&mut runner).unwrap().current() {
             let deadline = state.campaign("c").and_then(Campaign::first_deadline);
+            let spent = state.campaign("c").map_or(0, Campaign::spent_units);
             let (verdict, events) = apply(&mut state, &step);
             reached.insert(verdict.name());
             let Some(campaign) = state.campaign("c") else {
@@ -191,6 +196,10 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
                 Command::Release { .. } if !events.is_empty() => reached.extend(["a release"]),
                 Command::RedeemFor { .. } if verdict == Verdict::NotRedeemed => {
                     reached.extend(["a blocked order"])
+                }
+                Command::Cancel { .. } if campaign.spent_units() > spent => reached.extend(["a spent unit"]),
+                Command::BindCodes if campaign.spent_units() > spent => {
+                    reached.extend(["a unit that is spent afterwards"])
                 }
                 Command::Sweep if !events.is_empty() => reached.extend(["a sweep"]),
                 Command::Dequeue if !events.is_empty() => reached.extend(["an admission"]),

@@ -8,7 +8,7 @@ use serde::{
     de::{self, DeserializeSeed, IntoDeserializer, MapAccess, Visitor, value::MapAccessDeserializer},
 };
 
-use super::{Brake, Canceller, Command, CommandKind, FROM_OPENING_RULES, Grant, LostWin, canonical};
+use super::{Brake, Canceller, Command, CommandKind, Grant, LostWin, RULES_12, canonical};
 use crate::{
     CampaignSpec, ClaimParams, IdempotencyKey, Keys, Rank, Rule, Salt, Setting, SpecChange, Timestamp,
     UserId,
@@ -190,6 +190,8 @@ impl<'a> RawCommand<'a> {
                 per: self.restock_per.unwrap_or_default(),
             },
             CommandKind::Codes => Command::Codes { imported: self.imported()? },
+            CommandKind::BindCodes if self.rules == Some(RULES_12) => Command::BindCodes,
+            CommandKind::BindCodes => return Err(missing("rules")),
             CommandKind::RemoveCodes => self.remove_codes()?,
             // The new definition as a whole is checked when the command is applied.
             CommandKind::Change => Command::Change { change: change(settings, json)?, key: self.key()? },
@@ -226,7 +228,7 @@ impl<'a> RawCommand<'a> {
     }
 
     fn counts_from_opening(&self) -> bool {
-        self.rules == Some(FROM_OPENING_RULES)
+        self.rules == Some(RULES_12)
     }
 
     fn grant(&self, json: &[u8]) -> Result<Grant, Malformed> {

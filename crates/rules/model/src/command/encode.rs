@@ -68,6 +68,7 @@ impl Command<'_> {
             }
             Command::Brake { brake, key } => object.fields_of(brake).key(key),
             Command::Open
+            | Command::BindCodes
             | Command::End
             | Command::Remind
             | Command::Sweep

@@ -102,6 +102,7 @@ fn command_json_equals_the_stored_samples() {
         Command::Release { rank: 3 },
         Command::Keep { rank: 3 },
         Command::RedeemFor { rank: 3, by: "web".into(), order: "A-1".into(), sender: Some("".into()) },
+        Command::BindCodes,
     ]
     .map(|c| String::from_utf8(c.to_json()).unwrap());
     assert_eq!(lines.join("\n"), include_str!("../../testdata/commands.jsonl").trim_end());

@@ -181,7 +181,7 @@ fn running() -> Vec<Route> {
             .answers::<Campaign>()
             .with_revision()
             .appends_command()
-            .problems(&[WinsMayBeMissing, NoEffect, Closed]),
+            .problems(&[WinsMayBeMissing, NoEffect, Closed, CodesMissing]),
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/close", pauses::close)
             .named("campaigns", "close", "Close a campaign permanently")
             .answers::<Campaign>()
@@ -226,7 +226,7 @@ fn attachments() -> Vec<Route> {
             .with_revision()
             .appends_command()
             .allowed_before_creation()
-            .problems(&[CampaignConflict]),
+            .problems(&[CampaignConflict, CodesMissing]),
         read(Key(READ), "/v1/campaigns/{id}/page", pages::show)
             .named("campaigns", "getPage", "Read the texts and pictures of the event page")
             .answers::<Offer>()

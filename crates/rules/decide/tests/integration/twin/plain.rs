@@ -90,6 +90,9 @@ pub(crate) struct Twin {
     /// Ranks by the number of their imported code, and the removed numbers.
     pub(crate) given: Vec<(u64, usize)>,
     removed: Vec<u64>,
+    are_codes_bound: bool,
+    /// Indexes of the wins that have kept their units when they ended.
+    spent: BTreeSet<usize>,
     waits: bool,
     withheld: u64,
     /// For each earlier restore: the number of ranks before the next one, and its units.
@@ -135,7 +138,34 @@ impl Twin {
     }
 
     fn free(&self) -> u64 {
-        (self.stock - self.live()).saturating_sub(self.withheld)
+        (self.stock - self.live()).saturating_sub(self.withheld + self.spent())
+    }
+
+    pub(crate) fn spent(&self) -> u64 {
+        self.spent.iter().filter(|i| !self.wins[**i].status.is_live()).count() as u64
+    }
+
+    fn has_code(&self, i: usize) -> bool {
+        self.given.iter().any(|(_, rank)| *rank == i + 1)
+    }
+
+    fn bind_codes(&mut self) -> Verdict {
+        if !std::mem::replace(&mut self.are_codes_bound, true) {
+            let is_pending = |i: &usize| self.wins[*i].status.is_pending() && self.rules() >= 3;
+            let promised =
+                self.given.len() + (0..self.wins.len()).filter(is_pending).count() + self.replacing.len();
+            let left = self.codes.saturating_sub(self.removed_count()).saturating_sub(promised as u64);
+            let ended = self.in_order(None).into_iter().rev().filter(|i| !self.wins[*i].status.is_live());
+            let without_code = self.free().saturating_sub(left) as usize;
+            self.spent = ended.filter(|i| self.has_code(*i)).take(without_code).collect();
+        }
+        Verdict::Done
+    }
+
+    /// The numbers that were removed or passed over.
+    fn removed_count(&self) -> u64 {
+        let numbers = BTreeSet::from_iter((1..=self.last_given()).chain(self.removed.iter().copied()));
+        (numbers.len() - self.given.len()) as u64
     }
 
     /// Indexes of the wins of a user, or of all, in the order of the log.
@@ -300,7 +330,10 @@ impl Twin {
                 self.unredeem_for(*rank, Till { by, sender: sender.as_deref() }, order, key)
             }
             Command::Restock { units, key, .. } => self.restock(&spec, *units, key),
-            Command::Codes { .. } if spec.codes != CodeSource::Imported => Verdict::Conflict,
+            Command::Codes { .. } | Command::BindCodes if spec.codes != CodeSource::Imported => {
+                Verdict::Conflict
+            }
+            Command::BindCodes => self.bind_codes(),
             Command::Codes { imported } => {
                 self.codes = self.codes.max(*imported);
                 Verdict::Done

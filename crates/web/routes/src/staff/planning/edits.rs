@@ -33,7 +33,7 @@ use crate::{
     RouteState,
     staff::running::{
         campaigns::{no_effect, subject},
-        codes,
+        codes::{self, balance::is_over},
         take_over::wins_may_be_missing,
     },
     view,
@@ -51,8 +51,7 @@ pub(crate) async fn create(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
     let existing = stored.map(|stored| stored.spec);
     let is_new = existing.is_none();
 
-    codes::check_quantity(&spec, existing.as_ref())?;
-    check_codes(&write.app, &id, &spec)?;
+    codes::check_settings(&spec, existing.as_ref())?;
     if is_new {
         check_data(&write.app, &spec)?;
     }
@@ -104,15 +103,6 @@ fn creation(id: &CampaignId, spec: &CampaignSpec) -> Work {
 
 fn spec_of(app: &RouteState, id: &str) -> Option<CampaignSpec> {
     app.flow.partition(id).state().campaign(id).map(|campaign| campaign.spec().clone())
-}
-
-/// A draft can get its codes later. So no codes are imported for a campaign that is then rejected.
-fn check_codes(app: &RouteState, id: &CampaignId, spec: &CampaignSpec) -> Result<(), Problem> {
-    if spec.codes == CodeSource::Imported && !spec.draft {
-        codes::check_stock(app, id, spec.stock)
-    } else {
-        Ok(())
-    }
 }
 
 /// After the first win, a wrong value could no longer be corrected.
@@ -275,14 +265,14 @@ impl CheckedChange {
                 );
             }
         };
-        codes::check_quantity(&after, Some(&before))?;
+        codes::check_settings(&after, Some(&before))?;
 
         let timeline = write.app.flow.partition(id.as_str()).state().timeline();
-        let must_recheck_codes = write.campaign(id.as_str(), |campaign| {
+        write.campaign(id.as_str(), |campaign| {
             // Skip the other checks if the log is going to reject the change, because its reason is more
             // useful.
             if campaign.is_closed() || campaign.check_change(&change, now()).is_err() {
-                return Ok(false);
+                return Ok(());
             }
             if change.has(Setting::Limits) {
                 check_reductions(campaign, &after)?;
@@ -292,26 +282,20 @@ impl CheckedChange {
             // After a restore, the lost records may have extended an ended campaign and given out more ranks.
             // The restore sets no ranks aside for ended campaigns, so reopening this one could give a rank
             // out twice.
-            let reopens = reopens(campaign, &before, &after);
-            if reopens && before.ends_at() <= now() && campaign.may_reuse_lost_rank(timeline) {
+            if reopens(campaign, &before, &after)
+                && before.ends_at() <= now()
+                && campaign.may_reuse_lost_rank(timeline)
+            {
                 return Err(wins_may_be_missing(id.as_str(), campaign.uncertain_units()));
             }
-            // The unused codes of an ended campaign may have moved to another campaign.
-            Ok(reopens || after.codes != before.codes)
+            Ok(())
         })??;
 
-        // The codes must cover the current total, or the new one if the change sets it.
-        if must_recheck_codes && !change.has(Setting::Stock) {
-            check_codes(&write.app, &id, &CampaignSpec { stock, ..after.clone() })?;
-        }
-        let is_published = before.draft && !after.draft;
-        if change.has(Setting::Stock) || is_published {
-            check_codes(&write.app, &id, &after).map_err(|problem| problem.field("stock"))?;
-        }
         if change.has(Setting::Data) {
             check_data(&write.app, &after)?;
         }
 
+        let is_published = before.draft && !after.draft;
         let change = if is_published { with_publication(change, &after, now())? } else { change };
         let command = write.keyed(id.as_str(), |key| Command::Change { change: change.clone(), key });
         Ok(CheckedChange { id, change, command, before, after, stock, warning: None })
@@ -401,10 +385,6 @@ impl CheckedChange {
     }
 }
 
-fn is_over(spec: &CampaignSpec, now: Timestamp) -> bool {
-    !spec.draft && (spec.ends_at().min(spec.validity.until) <= now || spec.have_values_closed(now))
-}
-
 /// Whether a change lets people win again in a campaign that is over.
 fn reopens(campaign: &Campaign, before: &CampaignSpec, after: &CampaignSpec) -> bool {
     is_over(before, now())
@@ -459,8 +439,7 @@ async fn apply_to_new(
     id: CampaignId,
     wanted: CampaignSpec,
 ) -> Result<PreparedWrite, Problem> {
-    codes::check_quantity(&wanted, None)?;
-    check_codes(&write.app, &id, &wanted)?;
+    codes::check_settings(&wanted, None)?;
     check_data(&write.app, &wanted)?;
     write.expect_revision(0)?;
 

@@ -2,6 +2,7 @@
 //! show [`outline`].
 
 mod bounds;
+mod codes;
 mod hazards;
 mod mistakes;
 mod periods;
@@ -143,13 +144,14 @@ pub(super) async fn prepare(
         hazards::find(app, id, &spec).into_iter().chain(of_change).chain(of_table).partition(is_shown);
 
     // The journal records the hazards that the request accepts and the campaign really has.
-    let accepted_hazards = accepted_in_request
-        .into_iter()
-        .filter(|hazard| accepted.iter().any(|mistake| mistake.hazard == Some(*hazard)))
+    let mut accepted_hazards: Vec<String> = accepted_in_request
+        .iter()
+        .filter(|hazard| accepted.iter().any(|mistake| mistake.hazard == Some(**hazard)))
         .map(|hazard| hazard.info().name.to_owned())
         .collect();
 
     if effect != Effect::None {
+        accepted_hazards.extend(codes::check_definition(app, id, &spec, new_total, &accepted_in_request)?);
         let before = current.as_ref().map(|current| &current.spec);
         rejection::check(app, id, before, &spec, &found).await?;
     }

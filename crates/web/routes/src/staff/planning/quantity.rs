@@ -34,7 +34,7 @@ struct Reading {
 /// `POST /v1/campaigns/{id}/quantity`
 pub(crate) async fn set(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
     let id = &write.variable;
-    let NewQuantity { quantity: to, per } = write.body()?;
+    let NewQuantity { quantity: to, per, accept } = write.body()?;
     let per = keys_of(&per)?;
     let least = u64::from(per.is_empty());
     if !(least..=STOCK).contains(&to) {
@@ -58,7 +58,7 @@ pub(crate) async fn set(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
             return prepare_change(write.clone(), change).await;
         }
         Step::Restock => {
-            check_codes_for(&write, units)?;
+            work.accepted_hazards = check_codes_for(&write, units, &accept)?;
             write.keyed(id, |key| Command::Restock { units, key, per: per.clone() })
         }
         Step::Reduce => brake(Brake::Reduce { units, per: per.clone() }),

@@ -6,15 +6,14 @@ use axum::{Json, extract::State, http::HeaderMap, response::IntoResponse};
 use dibs_api::{
     Page,
     campaigns::{CampaignFilter, CampaignPage, Lean, OfRound, Restock},
+    hazards::Hazard,
 };
 use dibs_decide::{Campaign, Phase};
 use dibs_flow::Work;
-use dibs_model::{
-    CampaignId, CodeSource, Command, Keys, Verdict, allotment::text_of, campaign::Audience, limits::STOCK,
-};
+use dibs_model::{CampaignId, Command, Keys, Verdict, allotment::text_of, campaign::Audience, limits::STOCK};
 use serde_json::Value;
 
-use super::{codes, intake};
+use super::{codes::balance::check_codes, intake};
 use crate::{
     RouteState,
     view::Detail,
@@ -115,20 +114,20 @@ pub(crate) async fn show(
 /// `POST /v1/campaigns/{id}/restock`
 pub(crate) async fn restock(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
     let id = &write.variable;
-    let Restock { units, per } = write.body()?;
+    let Restock { units, per, accept } = write.body()?;
     check_units(units)?;
     let per = keys_of(&per)?;
 
     let command = write.keyed(id, |key| Command::Restock { units, key, per: per.clone() });
+    let mut work = Work { subject: subject(&per), count: Some(units), ..work("restock", Some(id)) };
     // A retry adds nothing, so it needs no codes.
     if write.campaign(id, |campaign| campaign.is_retry(&command).is_none())? {
         write.campaign(id, |campaign| check_units_can_be_won(campaign, &per))??;
-        check_codes_for(&write, units)?;
+        work.accepted_hazards = check_codes_for(&write, units, &accept)?;
     }
 
     let stock = write.campaign(id, Campaign::stock)?;
-    let changes = vec![difference("stock", stock, stock + units)];
-    let work = Work { subject: subject(&per), count: Some(units), changes, ..work("restock", Some(id)) };
+    work.changes.push(difference("stock", stock, stock + units));
     Ok(PreparedWrite::of_commands(&write, work, vec![command.clone()], Problem::verdict)
         .with_preview(&write, command, per, None))
 }
@@ -153,24 +152,14 @@ pub(crate) fn wrong_keys(detail: &str) -> Problem {
     Problem::invalid(format!("per: {detail}")).field("per")
 }
 
-/// Rejects more units than the campaign has codes for.
-pub(crate) fn check_codes_for(write: &Write, units: u64) -> Result<(), Problem> {
-    let codes_needed = write.campaign(&write.variable, |campaign| {
-        if !campaign.has_codes_for(units) {
-            return Err(Problem::verdict(Verdict::StockLimit).detail(
-                "the codes of so many coupons could be guessed: create a campaign with a longer code pattern",
-            ));
-        }
-
-        let is_imported = campaign.spec().codes == CodeSource::Imported;
-        Ok(is_imported.then(|| (campaign.id().clone(), campaign.stock() + units)))
-    })??;
-
-    // Counting the codes locks the state too, so it comes afterwards.
-    match codes_needed {
-        Some((id, stock)) => codes::check_stock(&write.app, &id, stock),
-        None => Ok(()),
+/// Rejects more units than the campaign has codes for. Returns the hazards that the request had to accept.
+pub(crate) fn check_codes_for(write: &Write, units: u64, accept: &[Hazard]) -> Result<Vec<String>, Problem> {
+    if !write.campaign(&write.variable, |campaign| campaign.has_codes_for(units))? {
+        return Err(Problem::verdict(Verdict::StockLimit).detail(
+            "the codes of so many coupons could be guessed: create a campaign with a longer code pattern",
+        ));
     }
+    check_codes(&write.app, &write.variable, Some(accept), |balance| balance.free += units)
 }
 
 /// Rejects keys that no limit has, and units that nobody could win.

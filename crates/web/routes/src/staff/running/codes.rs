@@ -1,5 +1,6 @@
 //! Imported codes of a campaign: import, list, remove.
 
+pub(crate) mod balance;
 mod reuse;
 
 use std::{collections::HashSet, sync::Arc, thread};
@@ -14,42 +15,42 @@ use dibs_api::{
     },
 };
 use dibs_decide::CodeNumbers;
-use dibs_flow::{RemoveCodesError, lower_thread_priority};
-use dibs_model::{CampaignId, CampaignSpec, CodeSource, Verdict};
+use dibs_flow::{RemoveCodesError, Work, lower_thread_priority};
+use dibs_model::{CampaignId, CampaignSpec, CodeSource, UnusedCoupons, Verdict};
 use dibs_sheets::{CodeFile, CodeFileOptions, Unclear};
 use tokio::sync::oneshot;
 
-use self::reuse::OtherLists;
+use self::{balance::check_codes, reuse::OtherLists};
 use crate::{
     RouteState,
     caller::access::Caller,
     downloads,
     wire::{
         extract::{Body, Path, Query},
-        problem::{Problem, ProblemType},
+        problem::Problem,
     },
     write::{Done, PreparedWrite, Write, work},
 };
 
-/// Rejects a stock for which there are not enough codes.
-pub(crate) fn check_stock(app: &RouteState, id: &CampaignId, stock: u64) -> Result<(), Problem> {
-    let imported = count(app, id);
-    if imported >= stock {
+/// Rejects the settings that imported codes rule out. A campaign that has such a value already keeps it.
+pub(crate) fn check_settings(spec: &CampaignSpec, before: Option<&CampaignSpec>) -> Result<(), Problem> {
+    if spec.codes != CodeSource::Imported {
         return Ok(());
     }
-    Err(Problem::new(ProblemType::CodesMissing)
-        .detail(format!("{imported} codes are imported for a stock of {stock}: import the others first"))
-        .with(|members| members.imported = Some(imported)))
-}
+    let before = before.filter(|before| before.codes == CodeSource::Imported);
 
-/// Rejects imported codes with quantities. A campaign that has this `max_quantity` already keeps it.
-pub(crate) fn check_quantity(spec: &CampaignSpec, before: Option<&CampaignSpec>) -> Result<(), Problem> {
     let quantity = spec.allotment.max_quantity();
-    let is_new = before.is_none_or(|before| before.allotment.max_quantity() != quantity);
-    if spec.codes == CodeSource::Imported && quantity > 1 && is_new {
+    if quantity > 1 && before.is_none_or(|before| before.allotment.max_quantity() != quantity) {
         let detail = "max_quantity must be 1 with imported_codes, because a win has one code for all its units. \
              To give a person several codes, raise per_user_limit and claim once for each";
         return Err(Problem::invalid(detail).field("max_quantity"));
+    }
+
+    let unused = spec.unused_coupons;
+    if unused != UnusedCoupons::Keep && before.is_none_or(|before| before.unused_coupons != unused) {
+        let detail = "unused_coupons must be keep with imported_codes, because an expired coupon keeps its code and its \
+             unit. To give out more coupons, import more codes and restock";
+        return Err(Problem::invalid(detail).field("unused_coupons"));
     }
     Ok(())
 }
@@ -296,8 +297,18 @@ pub(crate) async fn remove(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
     write.check_idle(write.revision(id.as_str()))?;
     let file = Arc::new(read_codes_to_remove(&write).await?);
 
+    let WhichCodes { accept, .. } = write.query()?;
+    let mut numbers = write.app.flow.codes_to_remove(&id, codes_of(&file).as_deref());
+    with_numbers(&write.app, &id, |own| {
+        numbers.retain(|number| own.rank(*number).is_none() && !own.is_removed(*number))
+    });
+    let accepted_hazards = check_codes(&write.app, id.as_str(), Some(accept.as_slice()), |balance| {
+        balance.codes = balance.codes.saturating_sub(numbers.len() as u64);
+    })?;
+
+    let work = Work { accepted_hazards, ..work("remove_codes", Some(id.as_str())) };
     let trial = try_removal(write.clone(), id.clone(), file.clone());
-    Ok(PreparedWrite::new(work("remove_codes", Some(id.as_str())), trial, async move {
+    Ok(PreparedWrite::new(work, trial, async move {
         let counts = remove_unused(&write, &id, codes_of(&file).as_deref()).await?;
         Ok(removal_response(&write, counts))
     }))
@@ -305,7 +316,7 @@ pub(crate) async fn remove(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
 
 /// `None` stands for all codes.
 async fn read_codes_to_remove(write: &Write) -> Result<Option<CodeFile>, Problem> {
-    let WhichCodes { all } = write.query()?;
+    let WhichCodes { all, .. } = write.query()?;
     let query: FileOptions = write.query()?;
     if all {
         let names_file = query.column.is_some() || query.sheet.is_some() || query.skip_lines.is_some();
@@ -377,7 +388,7 @@ mod tests {
             CampaignSpec::from_values(RULES, values).unwrap()
         };
         let is_accepted =
-            |quantity| check_quantity(&with_quantity(quantity), Some(&with_quantity(2))).is_ok();
+            |quantity| check_settings(&with_quantity(quantity), Some(&with_quantity(2))).is_ok();
         assert_eq!([1, 2, 3].map(is_accepted), [true, true, false]);
     }
 }

@@ -15,7 +15,10 @@ use dibs_model::{ClaimParams, CodeSource, Command, Grant, Keys, Rank, Verdict, a
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::{campaigns::no_effect, codes};
+use super::{
+    campaigns::no_effect,
+    codes::{self, balance::check_codes},
+};
 use crate::{
     host::{RowError, Unavailable},
     shop::checkout::{explain_in_use, is_kept_by_shop, read_row, row_is_missing, written_row},
@@ -41,7 +44,7 @@ pub(crate) async fn grant(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
         if let Some(refusal) = write.predict(id, &command)? {
             return Err(explain(&write, &grant, refusal).await);
         }
-        check_code_is_left(&write)?;
+        check_code_is_left(&write, &grant)?;
     }
     let row =
         write.campaign(id, |campaign| granted_row(campaign, &user, &grant, write.app.flow.codes(), now()))?;
@@ -226,18 +229,23 @@ fn describe(campaign: &Campaign, grant: &Grant, old: Option<&OldCoupon>) -> Work
     }
 }
 
-fn check_code_is_left(write: &Write) -> Result<(), Problem> {
+/// A grant needs its code now. If it takes no free unit, that must be a spare one.
+fn check_code_is_left(write: &Write, grant: &Grant) -> Result<(), Problem> {
     let needed = write.campaign(&write.variable, |campaign| {
         let is_imported = campaign.spec().codes == CodeSource::Imported;
         is_imported.then(|| (campaign.id().clone(), campaign.code_numbers().given() + 1))
     })?;
-    match needed {
-        Some((id, needed)) if codes::count(&write.app, &id) < needed => {
-            Err(Problem::new(ProblemType::CodesMissing)
-                .detail("every imported code is given out or removed. Import another one first"))
-        }
-        _ => Ok(()),
+    if needed.is_some_and(|(id, needed)| codes::count(&write.app, &id) < needed) {
+        return Err(Problem::new(ProblemType::CodesMissing)
+            .detail("every imported code is given out or removed. Import another one first"));
     }
+
+    let takes_free_unit = grant.replaces.is_none() && !grant.adds_unit;
+    check_codes(&write.app, &write.variable, None, |balance| {
+        balance.promised += 1;
+        balance.free = balance.free.saturating_sub(takes_free_unit.into());
+    })?;
+    Ok(())
 }
 
 /// Whether an earlier coupon of the user has the key of a new one in the shop's table.

@@ -14,6 +14,7 @@ use serde_json::json;
 
 use super::{
     campaigns::no_effect,
+    codes::balance::check_codes,
     take_over::{check_ledger_is_compared, wins_may_be_missing},
 };
 use crate::{
@@ -107,6 +108,13 @@ async fn settlement(
         let uncertain = write.campaign(id, Campaign::uncertain_units)?;
         check_ledger_is_compared(&write.app, id, uncertain).await?;
     }
+
+    // The first settlement adds to the withheld units, and a later one replaces their number.
+    let released = if is_awaited { 0 } else { write.campaign(id, Campaign::withheld)? };
+    check_codes(&write.app, id, None, |balance| {
+        balance.awaits_settlement = false;
+        balance.free = (balance.free + released).saturating_sub(units);
+    })?;
 
     let mut commands = Vec::from_iter(lost_ranks.map(Command::SetAside));
     commands.push(Command::Settle { units });

@@ -28,7 +28,11 @@ impl Twin {
         {
             return Verdict::DrawPending;
         }
-        let taken = if self.is_running(&spec) { self.stock - self.free() } else { self.live() };
+        let taken = if self.is_running(&spec) {
+            self.stock - self.free()
+        } else {
+            self.stock.min(self.live() + self.spent())
+        };
         let oversells = change.has(Setting::Stock) && changed.stock < taken;
         let rereads_claims =
             changed.intake != spec.intake && !(self.wins.is_empty() && self.waitlist.is_empty());

@@ -48,6 +48,9 @@ impl Twin {
         }
         self.wins[i].is_unpaid = self.wins[i].status.is_pending();
         self.wins[i].status = status;
+        if self.are_codes_bound && self.has_code(i) {
+            self.spent.insert(i);
+        }
         if may_be_paid && self.spec.as_ref().unwrap().rules >= 7 {
             self.withheld = (self.withheld + 1).min(self.uncertain());
         }
