@@ -269,7 +269,9 @@ impl<'a> Command<'a> {
         match self {
             Command::Create(spec) => Some(spec.rules),
             Command::Brake { brake, .. } => brake.stated_rules(),
-            Command::Leave { .. } | Command::BindCodes => Some(RULES_12),
+            Command::Leave { .. }
+            | Command::BindCodes
+            | Command::Cancel { by: Some(Canceller::StaffForAbuse), .. } => Some(RULES_12),
             Command::Grant { grant, .. } => grant.counts_from_opening.then_some(RULES_12),
             Command::Recover(win) => win.counts_from_opening.then_some(RULES_12),
             _ => None,
@@ -327,11 +329,13 @@ pub enum Canceller {
     Recall,
     /// A grant that has replaced the coupon.
     Grant,
+    /// Staff, for abuse. The coupon goes on counting for its owner. The record says so with its rules version.
+    StaffForAbuse,
 }
 
 impl Canceller {
     /// All of them. Snapshots store the index.
-    pub const ALL: [Canceller; 7] = [
+    pub const ALL: [Canceller; 8] = [
         Canceller::Customer,
         Canceller::Backend,
         Canceller::Staff,
@@ -339,6 +343,7 @@ impl Canceller {
         Canceller::Expiry,
         Canceller::Recall,
         Canceller::Grant,
+        Canceller::StaffForAbuse,
     ];
 
     /// Stable name, as the log and the events have it.
@@ -346,7 +351,7 @@ impl Canceller {
         match self {
             Canceller::Customer => "customer",
             Canceller::Backend => "backend",
-            Canceller::Staff => "staff",
+            Canceller::Staff | Canceller::StaffForAbuse => "staff",
             Canceller::Saga => "saga",
             Canceller::Expiry => "expiry",
             Canceller::Recall => "recall",

@@ -102,7 +102,8 @@ impl From<dibs_model::GrantReason> for GrantReason {
 }
 
 names! {
-    /// Why staff cancel a coupon. A free text would collect personal data that no erasure finds.
+    /// Why staff cancel a coupon. A free text would collect personal data that no erasure finds. After
+    /// `abuse`, the coupon still counts against the limits of its user, card or device.
     CancelReason { CustomerRequest = "customer_request", Abuse = "abuse", Mistake = "mistake", Other = "other" }
 }
 

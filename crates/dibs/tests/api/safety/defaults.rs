@@ -106,3 +106,26 @@ fn a_second_win_after_a_cancellation_is_no_default_if_it_would_get_no_row() {
     assert!(claims_again(&Server::start(&[])));
     assert!(!claims_again(&start_with_table(&[]).0));
 }
+
+#[test]
+fn a_cancellation_for_abuse_frees_no_limit_of_its_user_or_device() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    let limits = json!([{"per": ["user"], "max": 1}, {"per": ["device"], "max": 1}]);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 1, "limits": limits})).expect_status(201);
+    let claim = |user, device| {
+        api.post("/v1/campaigns/c/claims", &json!({"user": user, "facts": {"device": device}}))
+    };
+    let win_and_lose = |reason| {
+        let win = claim("kim", "phone").expect_status(201);
+        let path = format!("/v1/coupons/{}/cancel", win["code"].as_str().unwrap());
+        api.post(&path, &json!({"cancel_reason": reason})).expect_status(200);
+    };
+
+    win_and_lose("customer_request");
+    win_and_lose("abuse");
+    for (user, device) in [("kim", "phone"), ("kim", "tablet"), ("kim-2", "phone")] {
+        assert_eq!(claim(user, device).status, 409, "{user} with {device}");
+    }
+    claim("lee", "tablet").expect_status(201);
+}

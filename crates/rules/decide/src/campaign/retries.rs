@@ -137,7 +137,10 @@ impl Campaign {
             _ if !spec.has(Rule::SecondChance) => true,
             Status::Expired => win.issued && spec.unused_coupons == UnusedCoupons::Forfeit,
             Status::Cancelled if !win.issued && spec.has(Rule::CancelledReservationIsFree) => false,
-            Status::Cancelled => !spec.claim_again_after_cancel && !self.is_reissued(win),
+            Status::Cancelled => {
+                (!spec.claim_again_after_cancel || self.is_cancelled_for_abuse(win.rank))
+                    && !self.is_reissued(win)
+            }
             Status::Queued | Status::Reserved | Status::Won | Status::Redeemed => true,
         }
     }

@@ -46,6 +46,10 @@ impl Campaign {
         self.withdrawals.cancellations.get(&rank).copied()
     }
 
+    pub(super) fn is_cancelled_for_abuse(&self, rank: Rank) -> bool {
+        self.cancellation(rank).is_some_and(|cancellation| cancellation.by == Some(Canceller::StaffForAbuse))
+    }
+
     /// The coupons that the shop's table has yet to withdraw, each with the offset of the record that asks
     /// for it.
     pub fn withdrawals(&self) -> impl Iterator<Item = (Rank, Offset)> {

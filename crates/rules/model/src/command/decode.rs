@@ -165,7 +165,10 @@ impl<'a> RawCommand<'a> {
                 user: self.user()?,
                 rank: self.rank,
                 key: self.key_or_empty(),
-                by: canceller(json),
+                by: match canceller(json) {
+                    Some(Canceller::Staff) if self.rules == Some(RULES_12) => Some(Canceller::StaffForAbuse),
+                    by => by,
+                },
             },
             CommandKind::Leave => Command::Leave { user: self.user()?, key: self.key()? },
             CommandKind::Checkout => Command::Checkout { is_in_shop: read_again::<Checkout>(json)?.in_shop },

@@ -137,6 +137,7 @@ fn the_json_of_grants_deletions_and_outages_is_a_format() {
         r#"{"type":"grant","user":"u","reason":"leaked_code","replaces":3,"adds_unit":false,"skips_waitlist":false,"key":"k"}"#,
         r#"{"type":"grant","user":"u","reason":"sponsor","wish":{"choice":{"store":"a"},"quantity":2},"adds_unit":true,"skips_waitlist":true}"#,
         r#"{"type":"grant","rules":12,"user":"u","reason":"sponsor","adds_unit":false,"skips_waitlist":false}"#,
+        r#"{"type":"cancel","rules":12,"user":"u","rank":3,"cancelled_by":"staff"}"#,
         r#"{"type":"leave","rules":12,"user":"u","key":"k"}"#,
         r#"{"type":"delete_draft"}"#,
         r#"{"type":"outage","since":1800000000000}"#,

@@ -355,8 +355,8 @@ pub(crate) async fn cancel(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
     })?;
     let (user, status) = win.expect("a found win exists");
 
-    let command =
-        Command::Cancel { user: user.into(), rank: Some(rank), key: "".into(), by: Some(Canceller::Staff) };
+    let by = if reason == Some(CancelReason::Abuse) { Canceller::StaffForAbuse } else { Canceller::Staff };
+    let command = Command::Cancel { user: user.into(), rank: Some(rank), key: "".into(), by: Some(by) };
     let predicted_refusal = write.predict(id.as_str(), &command)?;
     let dry_run = try_cancellation(write.clone(), id.clone(), rank, status, predicted_refusal);
     let work = work_on(&write, "cancel", &id, rank, Some(Status::Cancelled))?;

@@ -93,6 +93,8 @@ pub(crate) struct Twin {
     are_codes_bound: bool,
     /// Indexes of the wins that have kept their units when they ended.
     spent: BTreeSet<usize>,
+    /// Ranks of the coupons whose cancellation was for abuse.
+    abused: BTreeSet<u32>,
     waits: bool,
     withheld: u64,
     /// For each earlier restore: the number of ranks before the next one, and its units.
@@ -421,7 +423,7 @@ impl Twin {
             {
                 false
             }
-            Status::Cancelled => !spec.claim_again_after_cancel,
+            Status::Cancelled => !spec.claim_again_after_cancel || self.abused.contains(&(i as u32 + 1)),
             _ => true,
         }
     }
@@ -751,6 +753,10 @@ impl Twin {
         let Some(i) = found else { return Verdict::NoSuchWin };
         let (rank, spec) = (i as u32 + 1, self.spec.as_ref().unwrap());
         let is_late = spec.service_cancels || self.now >= spec.cancel_until.0;
+        let is_cancellable = self.wins[i].status.is_pending() || self.wins[i].status == Status::Won;
+        if is_cancellable && !self.withdrawing.contains(&rank) && by == Some(Canceller::StaffForAbuse) {
+            self.abused.insert(rank);
+        }
         match self.wins[i].status {
             _ if self.withdrawing.contains(&rank) => Verdict::Withdrawing { rank },
             Status::Won if is_late && by == Some(Canceller::Customer) => Verdict::NotCancellable,

@@ -181,7 +181,10 @@ fn commands_of_win(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) 
         ),
         CommandKind::Cancel => (
             24,
-            (which(), option::of(select(&[Canceller::Customer, Canceller::Staff][..])))
+            (
+                which(),
+                option::of(select(&[Canceller::Customer, Canceller::Staff, Canceller::StaffForAbuse][..])),
+            )
                 .prop_map(|((user, rank, key), by)| Command::Cancel { user, rank, key, by })
                 .boxed(),
         ),

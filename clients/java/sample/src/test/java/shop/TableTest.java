@@ -20,6 +20,7 @@ import java.util.List;
 import org.junit.jupiter.api.Test;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.test.context.SpringBootTest;
+import org.springframework.jdbc.core.simple.JdbcClient;
 
 /** Its property gives it a second context, for which Hibernate creates the table again. */
 @SpringBootTest(properties = "spring.main.banner-mode=off")
@@ -90,5 +91,14 @@ class TableTest {
         server.reset();
         server.settle();
         assertThatThrownBy(() -> dibs.apply(campaign)).hasMessageContaining("rows_exist");
+    }
+
+    @Test
+    void settling_fails_if_the_database_rejects_a_row(@Autowired Dibs dibs, @Autowired DibsTestServer server, @Autowired JdbcClient sql) {
+        server.reset();
+        sql.sql("ALTER TABLE member_coupon ADD CONSTRAINT unlucky CHECK (member_id <> 13)").update();
+        dibs.apply(Campaign.of("checked", 5).data("policy_id", 13));
+        dibs.claim("checked", 13);
+        assertThatThrownBy(server::settle).hasMessageContaining("unlucky");
     }
 }

@@ -59,6 +59,7 @@ impl Twin {
             && self.withdrawing.contains(rank)
         {
             self.recalled.remove(rank);
+            self.abused.remove(rank);
         }
         let verdict = self.carry_out(command);
         if [
