@@ -395,7 +395,7 @@ fn the_rejection_of_a_name_says_what_to_send_instead() {
     assert_eq!(detail(misspelt), "stor: this route does not take it. Do you mean store?");
 
     let without_key = run_dibs(&["claim", "c", "kim", "--key", "", "--url", &server.url()]);
-    assert!(expect_exit(&without_key, 1).contains("the idempotency key is empty"));
+    assert!(expect_exit(&without_key, 3).contains("the idempotency key is empty"));
 
     api.get("/v1/campaigns/c/choices?store=north").expect_status(200);
     let claim = json!({"campaign": "c", "user": "kim", "choice": {"store": "south"}});
