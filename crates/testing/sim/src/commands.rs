@@ -161,13 +161,13 @@ fn random_change(random: &mut Rng) -> SpecChange {
 fn weight(kind: CommandKind) -> usize {
     match kind {
         CommandKind::Confirm => 20,
-        CommandKind::Cancel | CommandKind::Draw => 16,
+        CommandKind::Draw => 16,
+        CommandKind::Cancel => 15,
         CommandKind::Redeem | CommandKind::Change => 12,
         CommandKind::Unredeem | CommandKind::Restock | CommandKind::Resume => 8,
         CommandKind::RedeemFor
         | CommandKind::UnredeemFor
         | CommandKind::Extend
-        | CommandKind::Leave
         | CommandKind::Checkout
         | CommandKind::Pause
         | CommandKind::Brake
@@ -179,6 +179,7 @@ fn weight(kind: CommandKind) -> usize {
         CommandKind::BindCodes => 0,
         CommandKind::Create
         | CommandKind::Claim
+        | CommandKind::Leave
         | CommandKind::Codes
         | CommandKind::Open
         | CommandKind::End
@@ -211,11 +212,13 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
         CommandKind::Extend => {
             Command::Extend { user, rank: None, seconds: pick(random, &[2, 5, 9_000]), key }
         }
-        CommandKind::Cancel => {
+        CommandKind::Cancel | CommandKind::Leave => {
             let by = random.bool().then(|| pick(random, &Canceller::ALL));
-            Command::Cancel { user, rank: random.bool().then_some(rank), key, by }
+            match random.bool().then_some(rank) {
+                None if kind == CommandKind::Leave => Command::Leave { user, key },
+                rank => Command::Cancel { user, rank, key, by },
+            }
         }
-        CommandKind::Leave => Command::Leave { user, key },
         CommandKind::Checkout => Command::Checkout { is_in_shop: random.u32(..4) > 0 },
         CommandKind::Release => Command::Release { rank },
         CommandKind::Keep => Command::Keep { rank },
