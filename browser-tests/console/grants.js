@@ -121,7 +121,7 @@ await test('a sponsor gets a coupon for one store before the opening', async () 
   await store.selectOption('yeonnam');
   await press(dialog, '다음');
   await see(dialog, '매장: 연남점');
-  await see(dialog, '이벤트가 시작되기 전에 이 쿠폰의 기한이 끝납니다');
+  await see(dialog, '새 쿠폰은 2099년 1월 8일');
   await press(dialog, '직접 발급');
   await see(page, '담당자가 발급한 쿠폰입니다');
   equal([(await winOf('soon', 'sponsor')).choice, (await stored('soon')).stock], [{ store: 'yeonnam' }, 9]);
