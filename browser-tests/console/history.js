@@ -63,7 +63,10 @@ await test('a save is one entry without its generated preview, and an accepted h
   await server.api('campaigns/sale/page', { ...stored, description: '직접 쓴 설명' }, 'PUT');
 
   const page = await open(`${server.url}/console/campaigns#campaign=sale&tab=history`);
-  await see(page.locator('.log li').last(), '감수한 위험: 끝나지 않는 이벤트라 보관 기간이 지나도 고객 ID가 파기되지 않습니다.');
+  await see(
+    page.locator('.log li').last(),
+    '감수한 위험: 끝나지 않는 이벤트라 보관 기간이 지나도 고객 ID가 파기되지 않습니다.',
+  );
   await see(page.locator('.log li', { hasText: /커피.* → .*라떼/ }), /5.* → 8/);
   equal(await page.locator('.log summary').count(), 1, 'only the typed preview');
   await page.locator('.log summary').click();

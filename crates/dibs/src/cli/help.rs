@@ -120,7 +120,8 @@ fn keep_common(command: Command, page: &Page) -> Command {
         let is_common =
             page.common.is_none() || arg.get_long().is_none_or(|long| common().any(|name| name == long));
         let summary = summarize(&arg);
-        let takes_value = arg.get_action().takes_values();
+        let takes_value =
+            arg.get_action().takes_values() || arg.get_num_args().is_some_and(|range| range.takes_values());
         arg.help(summary)
             .help_heading(None)
             .hide_short_help(!is_common)

@@ -131,7 +131,7 @@ fn fill_the_disk(served: &mut Served) {
     std::fs::write(&sagas, SAGAS).unwrap();
     let server = Server::start(&["--sagas", sagas.to_str().unwrap(), "--erase-after-days", "30"]);
     let api = Api::new(&server.address);
-    api.post("/v1/campaigns", &json!({"id": "c", "stock": 5})).expect_status(201);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 5, "accept": ["never_erased"]})).expect_status(201);
     api.claim("c", "kim").expect_status(201);
     served.expect(&server, "dibs_sagas{", is_positive);
     served.expect(&server, "dibs_saga_queue_commands{", is_positive);
@@ -154,7 +154,11 @@ fn fill_the_disk(served: &mut Served) {
     limit_file_size(&server, "0");
     api.claim("c", "lee").expect_status(503);
     served.expect(&server, "dibs_log_failed_commits_total", is_positive);
-    served.expect(&Server::start_in(&copy, &[]), "dibs_restore_waiting_campaigns", is_positive);
+    served.expect(
+        &Server::start_in(&copy, &["--drop-protections"]),
+        "dibs_restore_waiting_campaigns",
+        is_positive,
+    );
 }
 
 #[test]

@@ -157,7 +157,7 @@ fn every_trial_the_checks_and_the_commands_show_the_same_plan() {
         api.post("/v1/campaigns/a/publish", &json!({})).expect_status(200);
     }
     assert_eq!(api.get("/v1/campaigns/a/checks").expect_status(200)["plan"], expected);
-    assert_eq!(plan("/a/change", &json!({"service_confirms": false}))["mistakes"], json!([]));
+    assert_eq!(plan("/a/change", &json!({"per_user_limit": 5}))["mistakes"], json!([]));
 
     let (mistake, file) = (expected["mistakes"][0]["text"].as_str().unwrap(), body.to_string());
     let (files, warning) = ([("a.json", file.as_bytes())], format!("warning: a: {mistake}\n"));

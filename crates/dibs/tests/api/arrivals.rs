@@ -234,7 +234,7 @@ fn hold_the_outbox(expect: Expect<'_>) {
 
     drop(lock);
     expect(&server, false);
-    assert!(!webhook.requests().is_empty());
+    wait_until("the event arrives", || webhook.requests().pop());
 }
 
 fn stop_the_service(expect: Expect<'_>) {

@@ -359,7 +359,10 @@ fn new_times_keep_the_rounds_and_periods_that_something_refers_to() {
             .expect_status(201);
     }
     let change = |id: &str, times, days| {
-        api.post(&format!("/v1/campaigns/{id}/change"), &json!({"rounds": daily(times, days)}))
+        api.post(
+            &format!("/v1/campaigns/{id}/change"),
+            &json!({"rounds": daily(times, days), "accept": ["periods_shifted"]}),
+        )
     };
     for (id, (route, body)) in ["c0", "c1", "c2"].into_iter().zip(marks) {
         api.post(&format!("/v1/campaigns/{id}/{route}"), &body).expect_status(200);

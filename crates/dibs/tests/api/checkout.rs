@@ -38,10 +38,7 @@ pub(crate) fn roll_orders_back(api: &Api<'_>) {
     api.post(&path("cancel?owner=lee"), &Value::Null).expect_problem(422, "invalid_request");
     api.post(&path("cancel?user=lee"), &Value::Null).expect_problem(404, "unknown_coupon");
     for _ in 0..2 {
-        assert_eq!(
-            api.post(&path("cancel?user=kim&_=1"), &Value::Null).expect_status(200)["state"],
-            "cancelled"
-        );
+        assert_eq!(api.post(&path("cancel?user=kim"), &Value::Null).expect_status(200)["state"], "cancelled");
     }
     redeem(json!(1)).expect_problem(409, "no_such_win");
 }
@@ -75,10 +72,8 @@ pub(crate) fn pay_once(api: &Api<'_>) {
 
     let twice = json!({ "id": "paid-twice", "stock": 2, "hold_seconds": 600, "per_user_limit": 2 });
     api.post("/v1/campaigns", &twice).expect_status(201);
-    let pay = |order: &str| {
-        let path = "/v1/campaigns/paid-twice/claims/kim/confirm";
-        api.post(path, &json!({ "order": order })).expect_status(200)["rank"].take()
-    };
+    let confirm = |body| api.post("/v1/campaigns/paid-twice/claims/kim/confirm", &body);
+    let pay = |order: &str| confirm(json!({ "order": order })).expect_status(200)["rank"].take();
     let reserve = |key: &str| {
         api.post_with_key("/v1/campaigns/paid-twice/claims", key, &json!({ "user": "kim" }))
             .expect_status(201)
@@ -86,7 +81,9 @@ pub(crate) fn pay_once(api: &Api<'_>) {
     reserve("1");
     assert_eq!(pay("A"), 1);
     reserve("2");
-    assert_eq!([pay("A"), pay("B")], [1, 2]);
+    assert_eq!(pay("A"), 1);
+    confirm(json!({ "order": "B" })).expect_problem(422, "invalid_request");
+    confirm(json!({ "order": "B", "rank": 2 })).expect_status(200);
 }
 
 /// Every order of two tills' redemptions and undos, with one order number and one coupon. No till is told

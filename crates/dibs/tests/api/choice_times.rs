@@ -166,8 +166,8 @@ fn daily_rounds_skip_other_weekdays_and_the_hour_that_summer_time_removes() {
     create(&api, &on(json!([]))).expect_status(422);
     create(&api, &on(json!(["mon", "fri"]))).expect_status(201);
     assert_eq!(
-        read(&api, "", &["/rounds/at", "/rounds/weekdays", "/closes_at"]),
-        json!([[may(3), may(6)], ["mon", "fri"], may(8)])
+        read(&api, "", &["/rounds/at", "/rounds/weekdays", "/ends_at"]),
+        json!([[may(3), may(6)], ["mon", "fri"], "2080-05-06T15:00:00.000Z"])
     );
     let hours = Vec::from_iter((0..24).map(|hour| format!("{hour}:00")));
     let rounds = json!({"daily": hours, "zone": "Europe/Berlin", "from": "2080-03-30", "days": 3});

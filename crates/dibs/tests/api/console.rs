@@ -208,9 +208,9 @@ fn refuse_events(coverage: &Coverage) {
     wait_until("all events are accepted", || {
         (api.get("/v1/refused-events").expect_status(200) == json!({"causes": []})).then_some(())
     });
-    // There are no API keys, and the request names another host than this machine.
+    // There are no API keys, so this machine needs no sign-in.
     let session = api.get("/v1/session").expect_status(200);
-    assert_eq!((&session["signed_in"], &session["keys_exist"]), (&json!(false), &json!(false)));
+    assert_eq!((&session["signed_in"], &session["keys_exist"]), (&json!(true), &json!(false)));
 }
 
 /// Replaces the table of refused events, so that no operation can read it. Then without events at all.

@@ -341,17 +341,24 @@ fn the_checks_follow_the_shared_link_and_warn_of_a_confirmation_without_payment(
 
 #[test]
 fn a_page_that_was_saved_follows_a_new_public_url() {
-    let mut server = start(&["--public-url", "https://old.example.com"]);
+    let mut server = start(&["--links-only", "--public-url", "https://old.example.com"]);
     let api = Api::new(&server.address);
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
     put_page(&api, "c", &api.get_as_admin("/v1/campaigns/c/page").json()).expect_status(200);
     server.kill();
     let server = Server::start_in(
         server.folder(),
-        &["--admin-key", ADMIN_KEY, "--test-clock", "--public-url", "https://new.example.com"],
+        &[
+            "--admin-key",
+            ADMIN_KEY,
+            "--test-clock",
+            "--links-only",
+            "--public-url",
+            "https://new.example.com",
+        ],
     );
     assert_eq!(
-        Api::new(&server.address).get("/v1/campaigns/c/page").json()["url"],
+        Api::new(&server.address).get_as_admin("/v1/campaigns/c/page").json()["url"],
         "https://new.example.com/e/c"
     );
 }

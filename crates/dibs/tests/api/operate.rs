@@ -219,7 +219,11 @@ fn first_steps_and_their_mistakes_lead_to_the_next_step() {
     let server = Server::start(&[]);
     let api = Api::new(&server.address);
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
-    assert_eq!(api.post("/v1/campaigns/c/claims", &json!({"userId": 1})).expect_status(422)["field"], "user");
+    let rejection = api.post("/v1/campaigns/c/claims", &json!({"userId": 1})).expect_status(422);
+    assert!(
+        rejection["field"] == "userId" && rejection["detail"].as_str().unwrap().contains("user"),
+        "{rejection}"
+    );
     assert!(run_dibs(&["claim", "c", "kim", "--url", &server.url()]).stdout.starts_with(b"verdict "));
     server.wait_for_ledger();
     let (other, ledger) = (tempfile::tempdir().unwrap(), server.folder().join("ledger.db"));

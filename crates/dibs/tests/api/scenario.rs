@@ -388,15 +388,18 @@ fn claim_coupons(api: &Api<'_>) {
     let over = json!({"id": "over", "stock": 1, "closes_at": "2020-01-01T00:00:00Z"});
     api.post("/v1/campaigns", &over).expect_status(201);
     api.claim("over", "u").expect_problem(410, "closed");
-    let shown = api.get("/v1/campaigns/summer/claims/u-1").expect_status(200);
+    let shown = api.get_as_admin("/v1/campaigns/summer/claims/u-1").expect_status(200);
     assert_eq!((&shown["code"], &shown["verdict"]), (&first["code"], &json!("won")));
     let encoded = "%EA%B9%80%EC%B2%A0%EC%88%98";
-    assert_eq!(api.get(&format!("/v1/campaigns/summer/claims/{encoded}")).expect_status(200)["rank"], 2);
-    api.get("/v1/campaigns/summer/claims/nobody").expect_problem(404, "no_claim");
-    api.get("/v1/campaigns/none/claims/u").expect_problem(404, "unknown_campaign");
-    let mine = api.get("/v1/users/u-1/coupons").expect_status(200);
+    assert_eq!(
+        api.get_as_admin(&format!("/v1/campaigns/summer/claims/{encoded}")).expect_status(200)["rank"],
+        2
+    );
+    api.get_as_admin("/v1/campaigns/summer/claims/nobody").expect_problem(404, "no_claim");
+    api.get_as_admin("/v1/campaigns/none/claims/u").expect_problem(404, "unknown_campaign");
+    let mine = api.get_as_admin("/v1/users/u-1/coupons").expect_status(200);
     assert_eq!(mine["coupons"].as_array().unwrap().len(), 1);
-    assert_eq!(api.get("/v1/users/nobody/coupons").expect_status(200), json!({"coupons": []}));
+    assert_eq!(api.get_as_admin("/v1/users/nobody/coupons").expect_status(200), json!({"coupons": []}));
     wait_until("both coupons are written", || {
         let issued = api.get("/v1/campaigns/summer").expect_status(200)["issued"] == 2;
         issued.then(|| {
@@ -417,24 +420,25 @@ fn confirm_wins(api: &Api<'_>) {
         assert_eq!(api.claim("held", user).expect_status(202)["position"], i + 1);
     }
     assert_eq!(api.claim("held", "c").expect_status(202)["position"], 2);
-    assert_eq!(api.get("/v1/campaigns/held/claims/d").expect_status(200)["position"], 3);
+    assert_eq!(api.get_as_admin("/v1/campaigns/held/claims/d").expect_status(200)["position"], 3);
     assert_eq!(
         api.post(&path("d", "cancel"), &Value::Null).expect_status(200),
         json!({"verdict": "cancelled", "campaign": "held", "user": "d"})
     );
-    api.get("/v1/campaigns/held/claims/d").expect_problem(404, "no_claim");
+    api.get_as_admin("/v1/campaigns/held/claims/d").expect_problem(404, "no_claim");
     let state = |user: &str| {
-        api.get(&format!("/v1/campaigns/held/claims/{user}")).expect_status(200)["state"].clone()
+        api.get_as_admin(&format!("/v1/campaigns/held/claims/{user}")).expect_status(200)["state"].clone()
     };
     // The win expires without a request.
     api.advance(600);
     assert_eq!(state("a"), "expired");
-    api.post(&path("a", "confirm"), &Value::Null).expect_problem(409, "expired");
+    let late = api.post(&path("a", "confirm"), &Value::Null).expect_problem(409, "expired");
+    assert!(late["detail"].as_str().unwrap().contains("refund"), "{late}");
     api.post(&path("a", "cancel"), &json!({"rank": 1})).expect_problem(409, "expired");
     // The user may try again, behind those who wait.
     api.claim("held", "a").expect_status(202);
     api.post(&path("b", "confirm"), &Value::Null).expect_status(200);
-    let kept = api.get("/v1/campaigns/held/claims/b").expect_status(200);
+    let kept = api.get_as_admin("/v1/campaigns/held/claims/b").expect_status(200);
     assert_eq!(kept["state"], "won");
     assert!(kept["code"].is_string());
     assert_eq!(api.post(&path("b", "confirm"), &Value::Null).expect_status(200)["verdict"], "confirmed");
@@ -477,15 +481,17 @@ fn claim_several_coupons_per_user(api: &Api<'_>) {
     assert_eq!(press("two").expect_status(201)["rank"], 2);
     assert_eq!(press("three").expect_status(200)["rank"], 2);
     assert_eq!(press("one").expect_status(200)["rank"], 1);
-    let mine = api.get("/v1/users/u/coupons").expect_status(200);
+    let mine = api.get_as_admin("/v1/users/u/coupons").expect_status(200);
     let ranks =
         |v: &Value| v["coupons"].as_array().unwrap().iter().filter(|c| c["campaign"] == "twice").count();
     assert_eq!(ranks(&mine), 2);
 }
 
 fn redeem_coupons(api: &Api<'_>) {
-    let code =
-        api.get("/v1/campaigns/summer/claims/u-1").expect_status(200)["code"].as_str().unwrap().to_owned();
+    let code = api.get_as_admin("/v1/campaigns/summer/claims/u-1").expect_status(200)["code"]
+        .as_str()
+        .unwrap()
+        .to_owned();
     let (show, redeem) = (format!("/v1/coupons/{code}"), format!("/v1/coupons/{code}/redeem"));
     let unredeem = format!("/v1/coupons/{code}/unredeem");
     assert_eq!(api.get_as_admin(&show).expect_status(200)["user"], "u-1");
@@ -593,7 +599,7 @@ fn watch_a_campaign(api: &Api<'_>) {
 fn verify_receipts(api: &Api<'_>) {
     let key = api.get("/v1/keys").expect_status(200)["keys"][0]["public_key"].as_str().unwrap().to_owned();
     let now = api.claim("plain", "r").expect_status(201);
-    let later = api.get("/v1/campaigns/plain/claims/r").expect_status(200);
+    let later = api.get_as_admin("/v1/campaigns/plain/claims/r").expect_status(200);
     for win in [now, later] {
         let receipt = win["receipt"].as_str().unwrap();
         let checked = run_dibs(&["receipt", "verify", receipt, "--public-key", &key]);
@@ -670,7 +676,7 @@ fn call_with_invalid_requests(api: &Api<'_>) {
     }
     api.get("/v1/campaigns/summer/codes").expect_problem(401, "admin_key_required");
     for path in ["/v1/users/%FF/coupons", "/v1/campaigns/summer/claims/%FF"] {
-        api.get(path).expect_problem(422, "invalid_request");
+        api.get_as_admin(path).expect_problem(422, "invalid_request");
     }
     api.post("/v1/coupons/%FF/unredeem", &Value::Null).expect_problem(422, "invalid_request");
 }

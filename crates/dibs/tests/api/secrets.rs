@@ -271,6 +271,9 @@ fn no_variable_of_a_server_prints_a_secret_in_place_of_its_file() {
             if name.contains("WEBHOOK") {
                 command.args(["--events", "http://127.0.0.1:1"]);
             }
+            if name.contains("LEDGER_PASSWORD") {
+                command.args(["--ledger", "postgres://dibs@127.0.0.1:1/shop"]);
+            }
             let stderr = crate::support::commands::stderr(&command.env(name, value).output().unwrap());
             assert!(!stderr.contains(MARKER), "{name}: {stderr}");
             stderr

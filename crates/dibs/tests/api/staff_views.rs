@@ -27,9 +27,12 @@ fn advance_to(api: &Api<'_>, time: impl serde::Serialize) {
 
 #[test]
 fn a_grant_and_a_link_go_to_one_person_in_either_order() {
-    for (flags, is_grant_first) in
-        [(&["--links-only"][..], false), (&["--links-only"], true), (&[], false), (&[], true)]
-    {
+    for (flags, is_grant_first) in [
+        (&["--links-only"][..], false),
+        (&["--links-only"], true),
+        (&["--user-header=x-user"], false),
+        (&["--user-header=x-user"], true),
+    ] {
         let server = start(flags);
         let api = Api::new(&server.address);
         api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);

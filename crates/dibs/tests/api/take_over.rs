@@ -484,7 +484,7 @@ fn a_log_that_has_gone_on_without_the_records_deletes_them_only_on_request() {
             )
             .stop();
         } else {
-            pair.take_over(&["--missing-wins", "0"]).stop();
+            pair.take_over(&["--missing-wins", "0", "--drop-protections"]).stop();
         }
         fs::rename(&away, &mounted).unwrap();
         let before = epoch(&pair.ledger);

@@ -172,8 +172,8 @@ impl Decider {
         // The partition is ready when all records from before the start are decided.
         let is_replayed = self.reader.next_offset() >= self.partition.required.load(Ordering::Acquire);
         if is_replayed {
-            // The log must have the outage, the checkout mode and the binding of codes before this node accepts
-            // a command that depends on them.
+            // The log must have the outage, the checkout mode and the binding of codes before this node
+            // accepts a command that depends on them.
             self.partition.report_outage();
             if !self.partition.is_ready() {
                 self.own_commands.send_first(&self.partition);

@@ -329,7 +329,8 @@ pub enum Canceller {
     Recall,
     /// A grant that has replaced the coupon.
     Grant,
-    /// Staff, for abuse. The coupon goes on counting for its owner. The record says so with its rules version.
+    /// Staff, for abuse. The coupon goes on counting for its owner. The record says so with its rules
+    /// version.
     StaffForAbuse,
 }
 

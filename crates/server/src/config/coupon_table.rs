@@ -20,7 +20,10 @@ const EXAMPLE: &str = r#"A mapping looks like this. Every line below [columns] i
 
 /// Reads and validates the file of `--coupon-table`. The ledger checks it against the database.
 pub fn read_coupon_table(file: &Path) -> anyhow::Result<CouponTable> {
-    toml::from_str(&text_file::read(file)?)
+    let text = text_file::read(file).map_err(|error| {
+        anyhow!("{error:#}. --coupon-table needs a TOML file that describes your table\n{EXAMPLE}")
+    })?;
+    toml::from_str(&text)
         .map_err(|error| anyhow!("{}\n{EXAMPLE}", invalid_file(file, &error).to_string().trim_end()))
 }
 

@@ -222,8 +222,8 @@ pub struct ServerSettings {
     #[serde(default)]
     pub test_clock: bool,
 
-    /// Let only the shop's backend claim, confirm and cancel, with an API key of the role service. Without a login
-    /// setting, that is the default once a key exists
+    /// Let only the shop's backend claim, confirm and cancel, with an API key of the role service. Without a
+    /// login setting, that is the default once a key exists
     #[arg(long, env = "DIBS_BACKEND_ONLY", help_heading = "Logins")]
     #[serde(default)]
     pub backend_only: bool,

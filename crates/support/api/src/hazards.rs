@@ -1,5 +1,5 @@
-//! Setups that usually cost money or data, but that a real shop can intend. Dibs rejects each, unless `accept`
-//! names it (docs/decisions/0057).
+//! Setups that usually cost money or data, but that a real shop can intend. Dibs rejects each, unless
+//! `accept` names it (docs/decisions/0057).
 //!
 //! The start, plans, the pre-launch checks, the command line and the reference all take their names and
 //! sentences from here.
@@ -70,7 +70,7 @@ hazards! {
         "Give this campaign its own policy with `\"data\": {\"FIELD\": VALUE}`, or add campaign to the key. See \"Change the key\" in docs/coupon-table.md."
     RowsExist("rows_exist", Campaign)
         "Your coupon table already has rows with this campaign's key, such as its policy id. The stock comes on top of them. \
-         Their owners would win stock, and get no new row."
+         Their owners would win stock, and get no new row, even if they pay."
         "If Dibs wrote these rows and has lost its data, recover it first (docs/disaster-recovery.md). Otherwise use a new policy with \
          `\"data\": {\"FIELD\": VALUE}`, or see \"Move a running policy\" in docs/coupon-table.md."
     NotEnforced("not_enforced", Campaign)
@@ -175,8 +175,8 @@ pub struct Acceptance {
     pub accept: Vec<Hazard>,
 }
 
-/// Says how to allow a hazard that was rejected. It names only this one, because a line that accepts all would
-/// invite copying.
+/// Says how to allow a hazard that was rejected. It names only this one, because a line that accepts all
+/// would invite copying.
 pub fn how_to_accept(hazard: Hazard) -> String {
     let HazardInfo { name, scope, .. } = hazard.info();
     let line = match scope {

@@ -328,6 +328,11 @@ fn classify(error: &Error, account: &str, opts: &Opts) -> SqlError {
     let detail = server.message.clone();
     match server.code {
         1062 => SqlError::Duplicate(detail.into()),
+        // Without a user, the server tries its anonymous account, which must get no grant.
+        1044 | 1045 | 1142 if opts.user().is_none_or(str::is_empty) => SqlError::transient(
+            TransientCause::Denied,
+            format!("{detail}. The URL has no user. Add one, as in mysql://dibs@HOST/DATABASE"),
+        ),
         // A privilege for the database, a table, a column or a routine is missing.
         1044 | 1142 | 1143 | 1227 | 1370 => {
             let grant = grant(account, opts);
@@ -383,6 +388,12 @@ mod tests {
     fn error(code: u16, state: &str) -> SqlError {
         let error = ServerError { code, message: "no".into(), state: state.into() };
         classify(&Error::Server(error), "dibs@%", &Opts::default())
+    }
+
+    #[test]
+    fn a_url_without_a_user_gets_no_grant() {
+        let message = error(1044, "42000").to_string();
+        assert!(message.contains("no user") && !message.contains("GRANT"), "{message}");
     }
 
     #[test]

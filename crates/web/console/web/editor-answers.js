@@ -73,7 +73,11 @@ function scheduleAnswers(campaign) {
     count: rounds?.every_seconds ? text(rounds.count) : '4',
     openFor: span(rounds?.open_seconds, 3600),
     untilNext: Boolean(rounds) && !endsEarly,
-    midnight: { zone: rounds?.midnight_zone, hasLength: Boolean(rounds?.open_seconds), isSkipped: Boolean(rounds?.weekdays) && !endsEarly },
+    midnight: {
+      zone: rounds?.midnight_zone,
+      hasLength: Boolean(rounds?.open_seconds),
+      isSkipped: Boolean(rounds?.weekdays) && !endsEarly,
+    },
     periods: Object.fromEntries(Object.entries(rounds?.periods ?? {}).filter(isOwn)),
   };
   for (const name of MOMENTS) answers[name] = campaign[name] ? localTime(campaign[name]) : '';

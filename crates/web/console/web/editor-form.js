@@ -134,7 +134,8 @@ function Opening(form) {
     every: () => [First(), Pair(Span(form, 'every'), Amount(form, 'count', t.units.rounds))],
     listed: () => [Times(form, 'listed', 'datetime-local')],
   };
-  const asksForEnd = hasRounds(answers) && midnightZone(answers) && !Number(answers.openFor.amount) && canLastUntilNext(answers);
+  const asksForEnd =
+    hasRounds(answers) && midnightZone(answers) && !Number(answers.openFor.amount) && canLastUntilNext(answers);
   // One element, so that the fields below keep their place and their caret when the checkbox disappears.
   return html`<div class="fields">${parts[answers.repeat]()}${asksForEnd && Check(form, 'untilNext')}</div>`;
 }

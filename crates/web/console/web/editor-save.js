@@ -411,7 +411,7 @@ export class Work {
     if (isDerived && this.canChange.per_user_limit === 'freely') changes.per_user_limit = definition.per_user_limit;
     // The server would derive these from a time to pay, too.
     if ('hold_seconds' in changes || 'cancel_until' in changes) {
-      for (const flag of ['service_confirms', 'service_cancels']) {
+      for (const flag of /** @type {const} */ (['service_confirms', 'service_cancels'])) {
         if (this.canChange[flag] === 'freely') changes[flag] = definition[flag];
       }
     }

@@ -3,7 +3,7 @@
 import { count } from './html.js';
 
 /**
- * @typedef {Extract<Schemas['PlanStatement']['kind'], Schemas['Hazard']> | 'customers_confirm' | 'nothing_to_confirm' | 'customers_cancel'
+ * @typedef {Extract<Schemas['PlanStatement']['kind'], Schemas['Hazard']> | 'codes_missing' | 'customers_confirm' | 'nothing_to_confirm' | 'customers_cancel'
  *   | 'data_missing' | 'key_repeats' | 'key_repeats_after_cancel' | 'rows_rejected' | 'open_on_days_off'} RiskyKind
  */
 /** @typedef {Record<RiskyKind, (value: Schemas['StatementValue']) => string>} Sentences */
@@ -23,7 +23,8 @@ const ko = {
     '쇼핑몰 쿠폰 테이블에는 한 사람의 쿠폰을 한 장만 저장할 수 있습니다. 1인 1장으로 바꾸거나 개발팀에 문의해 주세요.',
   key_repeats_after_cancel: () =>
     '취소나 만료 후 다시 받은 쿠폰은 쇼핑몰 쿠폰 테이블에 저장되지 않습니다. 재신청을 막거나 개발팀에 문의해 주세요.',
-  codes_missing: () => '남은 코드가 수량보다 적어 코드를 받지 못하는 당첨자가 생길 수 있습니다. 코드를 먼저 올려 주세요.',
+  codes_missing: () =>
+    '남은 쿠폰 번호가 수량보다 적어 번호를 받지 못하는 당첨자가 생길 수 있습니다. 번호를 먼저 등록해 주세요.',
   key_shared: ({ campaign }) =>
     `같은 쿠폰 정책을 쓰는 이벤트가 있습니다${aside(campaign)}. 양쪽에 당첨된 고객은 한 장만 받습니다. 새 쿠폰 정책의 값을 넣어 주세요.`,
   rows_exist: ({ rows }) =>
@@ -50,7 +51,8 @@ const en = {
     'Your coupon table can store only one of these coupons per person. Allow one per person, or ask your developers.',
   key_repeats_after_cancel: () =>
     'Your coupon table cannot store a second win after a cancellation or an expiry. Turn off rebooking, or ask your developers.',
-  codes_missing: () => 'There are fewer unused codes than coupons, so a winner can get no code. Upload more codes first.',
+  codes_missing: () =>
+    'There are fewer unused codes than coupons, so a winner can get no code. Upload more codes first.',
   key_shared: ({ campaign }) =>
     `Another event${aside(campaign)} has the same coupon policy, so a winner of both gets only one coupon. Use a new policy.`,
   rows_exist: ({ rows }) =>

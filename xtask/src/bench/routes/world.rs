@@ -79,7 +79,7 @@ impl Dimension {
             }),
             Self::Rounds => json!({
                 "id": CAMPAIGN, "stock": PLENTY, "rounds": {"every_seconds": DAY_SECONDS, "count": size + 1},
-                "limits": [{"per": ["user", "round"], "max": 1}],
+                "limits": [{"per": ["user", "round"], "max": 1}], "accept": ["stock_in_first_round"],
             }),
             Self::Waiting => json!({"id": CAMPAIGN, "stock": FEW_WINNERS, "waitlist": 1_000_000}),
             Self::Presses => json!({"id": CAMPAIGN, "stock": FEW_WINNERS}),

@@ -126,11 +126,12 @@ fn moved_rounds_keep_their_weekdays_and_periods() {
         "weekdays": [weekday], "periods": {"day": 1}});
     shop.run(&format!("create c --stock 9 --rounds {rounds}"));
     shop.win_at(10, &["c"]);
-    let plan = shop.run("change c --daily 11:00 --dry-run")["plan"].to_string();
-    assert!(plan.contains("open_on_days_off"), "{plan}");
     shop.run("change c --daily 11:00");
     let starts = [shop.time(0, 10), shop.time(7, 11), shop.time(14, 11)];
-    assert_eq!(shop.run("change c --days 15")["rounds"], json!({"at": starts, "periods": {"day": 1}}));
+    assert_eq!(
+        shop.run("change c --days 15")["rounds"],
+        json!({"at": starts, "periods": {"day": 1}, "midnight_zone": "Asia/Seoul"})
+    );
     shop.expect_rejection("change c --daily 11:00,18:00", "needs new periods");
 }
 

@@ -77,7 +77,8 @@ fn status_reports_the_checks_of_a_scheduled_campaign() {
     );
     assert!(!text.contains("Nothing needs attention"), "{text}");
 
-    shell.run(&format!("campaign create no-data {later}"));
+    let codes_later = "--imported-codes --accept codes_missing";
+    shell.run(&format!(r#"campaign create no-codes --data {{"policy_id":18}} {codes_later} {later}"#));
     wait_for_only_problem(&["--url", &url], "checks");
     expect_finding(&server, "failed_check", true);
 }

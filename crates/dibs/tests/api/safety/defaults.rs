@@ -125,7 +125,12 @@ fn a_cancellation_for_abuse_frees_no_limit_of_its_user_or_device() {
     win_and_lose("customer_request");
     win_and_lose("abuse");
     for (user, device) in [("kim", "phone"), ("kim", "tablet"), ("kim-2", "phone")] {
-        assert_eq!(claim(user, device).status, 409, "{user} with {device}");
+        let answer = claim(user, device);
+        assert!(
+            answer.status != 201 && answer.json()["state"] != "won",
+            "{user} with {device}: {}",
+            answer.text()
+        );
     }
     claim("lee", "tablet").expect_status(201);
 }

@@ -122,7 +122,8 @@ fn the_checks_foretell_whether_the_winner_of_another_campaign_gets_a_row() {
         for (id, policy) in
             [("first", json!(1)), ("other", json!(2)), ("copy", json!(1)), ("text", json!("2"))]
         {
-            shop.create(&json!({ "id": id, "stock": 1, "data": { "policy": policy } }));
+            let rounds = json!({ "every_seconds": 86_400 });
+            shop.create(&json!({ "id": id, "stock": 1, "rounds": rounds, "data": { "policy": policy } }));
             let check = table_check(&shop, id);
             shop.win(id, "kim");
             assert_eq!(

@@ -104,8 +104,8 @@ impl Flow {
     /// Records in the log how long a campaign's list of codes is. The ledger then gets the codes of wins that
     /// came before their codes. Also binds the campaign's units to its codes.
     ///
-    /// Call it after an import and after the creation of a campaign. It does nothing if the log is up to date.
-    /// `actor` is the name of the API key, or empty.
+    /// Call it after an import and after the creation of a campaign. It does nothing if the log is up to
+    /// date. `actor` is the name of the API key, or empty.
     pub async fn announce_codes(&self, campaign: &CampaignId, actor: &str) -> Result<(), CommandError> {
         let partition = self.partition(campaign.as_str());
         let imported = self.codes.imported(campaign);

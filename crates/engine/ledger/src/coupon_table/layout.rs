@@ -259,7 +259,7 @@ fn mapped_columns(
     let mut required = catalog.iter().filter(|column| !column.is_nullable && !column.has_default);
     if let Some(CatalogColumn { name, .. }) = required.find(|column| !column.is_among(&columns)) {
         return Err(format!(
-            "the column {name} is NOT NULL and has no default. Add it to [columns], an id as \"new_id\" or {{ sequence = \"NAME\" }}"
+            "the column {name} is NOT NULL and has no default. Add it to [columns]: a time as \"claimed_at\", an id as \"new_id\" or {{ sequence = \"NAME\" }}"
         ));
     }
     Ok(columns)

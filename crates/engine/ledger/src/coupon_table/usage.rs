@@ -269,8 +269,8 @@ impl TableLayout {
         let is_available = self.columns.iter().zip(row).all(|(column, stored)| {
             let Source::Status { issued, redeemed, cancelled, .. } = &column.source else { return true };
             // The shop may record a use with the value that Dibs writes for a cancellation. Mixing them up
-            // would oversell. Example: both set `usable` from 1 to 0, and the row of rank 7 has 0. Its unit is
-            // released only if `withdrawn_coupons` shows that Dibs wrote the 0.
+            // would oversell. Example: both set `usable` from 1 to 0, and the row of rank 7 has 0. Its unit
+            // is released only if `withdrawn_coupons` shows that Dibs wrote the 0.
             let is_unambiguous = is_withdrawn || redeemed.is_some() && redeemed != cancelled;
             column.has_label(stored, Some(issued)) || is_unambiguous && column.has_cancelled_label(stored)
         });

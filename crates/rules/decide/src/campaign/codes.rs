@@ -53,8 +53,8 @@ impl Campaign {
         }
     }
 
-    /// Number of imported codes that its wins have or can still get. A replaced coupon keeps its code, so this
-    /// can exceed the stock.
+    /// Number of imported codes that its wins have or can still get. A replaced coupon keeps its code, so
+    /// this can exceed the stock.
     pub fn needed_codes(&self) -> u64 {
         self.promised_codes() + self.free()
     }

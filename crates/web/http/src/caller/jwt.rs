@@ -442,7 +442,8 @@ impl Verifier {
     /// Verifies a token, and returns its user. Waits only if the token's key is unknown, and the keys must be
     /// fetched again.
     pub(crate) async fn user(&self, token: Option<&str>) -> Result<String, Problem> {
-        let missing = Reason::Missing.because("send a JWT as Authorization: Bearer TOKEN");
+        let missing = Reason::Missing
+            .because("send the customer's JWT, or your backend's API key, as Authorization: Bearer TOKEN");
         let token = token.ok_or_else(|| missing.report())?;
 
         self.follow_file();

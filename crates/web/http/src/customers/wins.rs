@@ -128,10 +128,12 @@ pub async fn confirm(
     match verdict {
 Verdict::Confirmed { rank } if is_confirmed_by_other(&app, &id, rank, key, &order) => {
             Err(Problem::new(ProblemType::AlreadyConfirmed)
-                .detail("another payment has confirmed it, so refund this one. A retry needs the order, or else the Idempotency-Key, of its first try"))
+                .detail("another payment has confirmed it, so refund this one, and do not cancel the win: the other payment has bought it. A retry needs the order, or else the Idempotency-Key, of its first try"))
         }
         Verdict::Recalled => Err(crate::view::recalled(&app, &id)),
         verdict @ Verdict::Confirmed { rank } => respond_with_win(&app, &caller, &id, rank, verdict),
+        unpaid @ (Verdict::Expired { .. } | Verdict::NoSuchWin) => Err(rejected_payment(&app, &id, unpaid)
+            .detail("the user has no reservation any more, and gets no coupon. If they have paid, refund them. To give a payment more time, call extend before confirm_by")),
         other => Err(rejected_payment(&app, &id, other)),
     }
 }

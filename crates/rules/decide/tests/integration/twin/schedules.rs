@@ -174,7 +174,7 @@ fn commands_of_win(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) 
                 .boxed(),
         ),
         CommandKind::Extend => (
-            20,
+            28,
             (which(), select(&[1, 1, 3, 9, 3_601, 2_592_003][..]))
                 .prop_map(|((user, rank, key), seconds)| Command::Extend { user, rank, seconds, key })
                 .boxed(),

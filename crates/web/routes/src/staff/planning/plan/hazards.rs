@@ -1,4 +1,5 @@
-//! The settings of a definition that can cost money or data. `table` has those that depend on the shop's table.
+//! The settings of a definition that can cost money or data. `table` has those that depend on the shop's
+//! table.
 
 use dibs_api::{
     hazards::{FoundHazard, Hazard},

@@ -14,8 +14,8 @@ use crate::{
     wire::problem::{Problem, ProblemType},
 };
 
-/// Fails if the change from `before` to `after` introduces one of these mistakes. `found` has those of `after`
-/// that are not accepted. A draft passes, and introduces its mistakes when it is published.
+/// Fails if the change from `before` to `after` introduces one of these mistakes. `found` has those of
+/// `after` that are not accepted. A draft passes, and introduces its mistakes when it is published.
 pub(super) async fn check(
     app: &RouteState,
     id: &str,

@@ -1,6 +1,7 @@
 //! Rejects a write that leaves a campaign with fewer imported codes than it can give out.
 //!
-//! Only staff can cause that. A claim takes one free unit and one code, and a cancelled coupon returns neither.
+//! Only staff can cause that. A claim takes one free unit and one code, and a cancelled coupon returns
+//! neither.
 
 use dibs_api::hazards::{Hazard, how_to_accept};
 use dibs_decide::{Campaign, CodeNumbers};
