@@ -346,7 +346,8 @@ await test('the editor asks for each field that the coupon table needs, and a co
   await press(page, '임시 저장');
   await refusedAt(page, POLICY, '쿠폰 테이블에 맞는 값');
   await fill(page, { [POLICY]: 16 });
-  await press(page, '게시하기');
+  await confirm(page, '게시하기');
+  await press(page, '더 수정하기');
   // It concerns all values together, and appears at the first one.
   await refusedAt(page, BRAND, '이 이벤트의 수량은 여기에 더해집니다');
   await inspect(page, 'editor-table-rows');

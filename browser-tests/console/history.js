@@ -4,7 +4,7 @@ import { equal, open, serve, sizes, test } from './kit.js';
 import { claim, create, inspectBoth, KEY, see, signIn } from './staff-kit.js';
 
 await test('each line of the history says who did what, to which coupon, and why', async () => {
-  const server = await serve([], KEY);
+  const server = await serve(['--links-only'], KEY);
   const { key } = await server.api('api-keys', { name: 'jiwoo', role: 'operator', display_name: '김지우' });
   const asJiwoo = async (path, body) => {
     const request = body && { method: 'POST', body: JSON.stringify(body) };

@@ -188,7 +188,8 @@ await test('an expired login is in the checks and in the reply, and a new event 
     const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
     return `${signed}.${createHmac('sha256', secret).update(signed).digest('base64url')}`;
   };
-  await create(shop, { id: 'pay', title: '특가', stock: 1, hold_seconds: 600 }, { url: `${shop.url}/old/e/pay` });
+  const unguarded = { hold_seconds: 600, service_confirms: false };
+  await create(shop, { id: 'pay', title: '특가', stock: 1, ...unguarded }, { url: `${shop.url}/old/e/pay` });
   await claimWith(jwt(-600), 'pay', {}, shop);
   await recorded('pay', 'kim', 'token_expired', shop);
   const page = await open(`${shop.url}/console/person#find=kim`, { ignore: /status of 401/ });

@@ -234,6 +234,7 @@ await test('a cancellation of a partner code warns, and support promises no use 
   await page.getByRole('dialog').getByRole('button', { name: 'Cancel coupon' }).click();
   await seen(page, 'excludes 1 cancelled');
 
+  await server.api('campaigns/gift/restock', { units: 1, accept: ['codes_missing'] });
   for (const user of ['lee', 'park']) await server.api('campaigns/gift/claims', { user });
   await page.getByRole('button', { name: 'Reload' }).click();
   await page.getByRole('row', { name: /park.*Waiting for a code/ }).waitFor();

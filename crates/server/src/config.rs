@@ -470,6 +470,12 @@ fn check_admin_key(
             "--admin-key must have at least 16 characters. Clients send it in a header, so only ASCII letters, digits \
              and punctuation are allowed"
         );
+        ensure!(
+            !dibs_keys::Token::has_form(key),
+            "--admin-key (DIBS_ADMIN_KEY) is a key from `dibs key create`. As the server's own key, it would outlive its \
+             revocation and its role. Give the server another one: DIBS_ADMIN_KEY=$(openssl rand -hex 16) dibs serve. \
+             The keys that you have created keep working"
+        );
         return Ok(());
     }
 
@@ -584,6 +590,14 @@ mod tests {
         assert!(ServerConfig::new(strong).is_ok());
         let weak = ServerSettings { admin_key: Some("short".to_owned().into()), ..public };
         assert!(error_of(weak).contains("at least 16"));
+    }
+
+    #[test]
+    fn a_created_key_cannot_be_the_admin_key_because_it_could_not_be_revoked() {
+        let with_key =
+            |key: &str| ServerSettings { admin_key: Some(key.to_owned().into()), ..Default::default() };
+        assert!(error_of(with_key(dibs_keys::Token::random().reveal())).contains("revocation"));
+        assert!(ServerConfig::new(with_key("dibs_key_of_our_own_making")).is_ok());
     }
 
     #[test]

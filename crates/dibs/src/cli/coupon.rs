@@ -1,8 +1,11 @@
 //! `dibs claim` and `dibs coupon`.
 
-use clap::Subcommand;
+use clap::{
+    Subcommand,
+    builder::{PossibleValuesParser, TypedValueParser},
+};
 use dibs_api::{
-    claims::{ClaimRequest, Win, WinDetails},
+    claims::{CancelReason, ClaimRequest, Win, WinDetails},
     coupons::{CancelCoupon, Redeem, Unredeem},
 };
 
@@ -94,9 +97,17 @@ pub(crate) enum CouponCommand {
     Cancel {
         /// Code of the coupon
         code: String,
+        /// Why it is cancelled. After abuse, it still counts against the limits of its user, card or device
+        #[arg(long, value_parser = reasons())]
+        reason: Option<CancelReason>,
         #[command(flatten)]
         confirm: Confirm,
     },
+}
+
+fn reasons() -> impl TypedValueParser<Value = CancelReason> {
+    PossibleValuesParser::new(CancelReason::ALL.iter().map(|reason| reason.name()))
+        .map(|name| CancelReason::parse(&name).expect("it is a possible value"))
 }
 
 pub(crate) fn run_coupon(command: &CouponCommand, api: &ApiClient) -> anyhow::Result<()> {
@@ -112,7 +123,7 @@ pub(crate) fn run_coupon(command: &CouponCommand, api: &ApiClient) -> anyhow::Re
             None,
             &Unredeem { order: order.clone().map(Into::into), ..Unredeem::default() },
         )?,
-        CouponCommand::Cancel { code, confirm } => {
+        CouponCommand::Cancel { code, reason, confirm } => {
             let path = format!("/v1/coupons/{}", encode_segment(code));
             let question = || {
                 let coupon = api.get(&path)?.read::<Win>()?;
@@ -120,7 +131,7 @@ pub(crate) fn run_coupon(command: &CouponCommand, api: &ApiClient) -> anyhow::Re
                 Ok(format!("Cancel the coupon of {user} in {campaign} permanently?"))
             };
             confirm.ask_and_send(api, question, |api| {
-                api.post(&format!("{path}/cancel"), None, &CancelCoupon::default())
+                api.post(&format!("{path}/cancel"), None, &CancelCoupon { cancel_reason: *reason })
             })?
         }
     };

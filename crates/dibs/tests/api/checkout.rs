@@ -57,7 +57,8 @@ pub(crate) fn pay_once(api: &Api<'_>) {
     assert_eq!(extend("slow", 900).expect_status(200)["verdict"], "extended");
     let with_key = |key: &str| api.post_with_key(&path("kim", "confirm"), key, &Value::Null);
     with_key("payment-1").expect_status(200);
-    with_key("payment-2").expect_problem(409, "already_confirmed");
+    let unknown = with_key("payment-2").expect_problem(409, "already_confirmed");
+    assert!(unknown["detail"].as_str().unwrap().contains("If the user has paid twice"), "{unknown}");
     with_key("payment-1").expect_status(200);
     api.advance(700);
     extend("slow", 30 * 86_400).expect_problem(409, "hold_limit");
@@ -65,7 +66,8 @@ pub(crate) fn pay_once(api: &Api<'_>) {
     let with_order =
         |key: &str, order: &str| api.post_with_key(&path("slow", "confirm"), key, &json!({ "order": order }));
     with_order("a", "PAY-1").expect_status(200);
-    with_order("b", "PAY-2").expect_problem(409, "already_confirmed");
+    let second = with_order("b", "PAY-2").expect_problem(409, "already_confirmed");
+    assert!(second["detail"].as_str().unwrap().contains("Refund this one"), "{second}");
     with_order("c", "PAY-1").expect_status(200);
     let found = api.get_as_admin("/v1/people?find=PAY-1").expect_status(200);
     assert_eq!((&found["found_by"], &found["user"]), (&json!("order"), &json!("slow")));

@@ -127,7 +127,7 @@ fn the_coupon_of_a_failed_saga_goes_to_the_next_user_unless_it_was_replaced() {
 }
 
 #[test]
-fn the_check_and_the_server_name_each_missing_declaration_and_its_line() {
+fn the_saga_of_the_docs_is_rejected_without_each_declaration_and_gets_its_line() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let path = file.path().to_str().unwrap();
     let definition = documented_definition("saga.md");

@@ -131,7 +131,9 @@ fn wait_for_files_without(node: &Server, text: &str) {
 
 /// `GONE` has rank 1 of 3, and `STAYS` rank 2. Returns the first win.
 fn two_winners(node: &Server) -> Value {
-    ready(node).post("/v1/campaigns", &json!({"id": "c", "stock": 3})).expect_status(201);
+    ready(node)
+        .post("/v1/campaigns", &json!({"id": "c", "stock": 3, "accept": ["never_erased"]}))
+        .expect_status(201);
     let won = claim(node, "c", GONE);
     claim(node, "c", STAYS);
     wait_for_exact_ledger(node);

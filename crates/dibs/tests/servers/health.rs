@@ -68,7 +68,9 @@ impl Event {
     }
 
     fn create(&self, campaign: &Value) {
-        let created = ready(&self.server).post("/v1/campaigns", campaign);
+        let mut campaign = campaign.clone();
+        campaign["accept"] = json!(["never_erased"]);
+        let created = ready(&self.server).post("/v1/campaigns", &campaign);
         assert!(matches!(created.status, 200 | 201), "{}", created.text());
     }
 

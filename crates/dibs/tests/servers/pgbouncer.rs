@@ -110,6 +110,7 @@ fn dibs_works_in_the_pool_of_the_shop_and_leaves_nothing_in_its_sessions() {
         &wrong,
         "--coupon-table",
         "off",
+        "--drop-protections",
     ]);
     assert!(String::from_utf8_lossy(&refused.stderr).contains("this ledger is empty"), "{refused:?}");
 

@@ -16,9 +16,12 @@ macro_rules! names {
         }
 
         impl $type {
+            /// All values.
+            pub const ALL: &[$type] = &[$($type::$variant),+];
+
             /// The value with this text.
             pub fn parse(text: &str) -> Option<$type> {
-                [$($type::$variant),+].into_iter().find(|value| value.name() == text)
+                $type::ALL.iter().copied().find(|value| value.name() == text)
             }
 
             /// Its text in the API.

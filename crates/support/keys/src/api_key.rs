@@ -50,6 +50,8 @@ impl Role {
     }
 }
 
+const TOKEN_BYTES: usize = 20;
+
 /// What the holder of an API key shows: `dibs_` and 160 random bits.
 pub struct Token(String);
 
@@ -59,9 +61,15 @@ impl Token {
     /// # Panics
     /// If the operating system gives no randomness.
     pub fn random() -> Token {
-        let mut bytes = [0; 20];
+        let mut bytes = [0; TOKEN_BYTES];
         getrandom::fill(&mut bytes).expect("the operating system gives randomness");
         Token(format!("dibs_{}", data_encoding::HEXLOWER.encode(&bytes)))
+    }
+
+    /// Whether a text has the form of a token.
+    pub fn has_form(text: &str) -> bool {
+        let digits = text.strip_prefix("dibs_").unwrap_or_default();
+        data_encoding::HEXLOWER.decode(digits.as_bytes()).is_ok_and(|bytes| bytes.len() == TOKEN_BYTES)
     }
 
     /// The text to show to its new owner, once.

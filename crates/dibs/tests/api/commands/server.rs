@@ -106,7 +106,7 @@ fn use_a_coupon(shell: &Shell, api: &Api<'_>, at: &str) {
     shell.expect(&format!("coupon redeem {code} --by web --order A-1 {at}"), "A-1");
     shell.expect(&format!("coupon unredeem {code} --order A-1 {at}"), "unredeemed");
     assert_eq!(state(), "won");
-    shell.expect(&format!("coupon cancel {code} {at}"), "cancelled");
+    shell.expect(&format!("coupon cancel {code} --reason mistake {at}"), "mistake");
     assert_eq!(state(), "cancelled");
     let keys = api.get("/v1/keys").expect_status(200);
     let key = keys["keys"][0]["public_key"].as_str().unwrap();

@@ -18,6 +18,7 @@ const UNDECLARED_STATUSES: &str = "the mapping does not say which status means u
 const NO_CANCELLATION: &str = "no column of your coupon table shows a cancellation. Add cancelled = \"CANCELLED\" to its status, \
     or cancelled = true if that is a boolean `used`. Or give the table a column, and add cancelled_at = \"cancelled_at\" to [columns]. \
     Your checkout must reject such rows. If it rejects expired rows, map valid_until and add checkout_reads_expiry = true instead. \
+    If it updates rows, also map its version column, or add checkout_updates_conditionally = true if its UPDATE changes only a usable row. \
     Then restart Dibs";
 const NO_USE: &str = "your checkout uses coupons in your coupon table, but no mapped column shows a use. Add a line such as \
     used_at = \"redeemed_at\" to [columns]. To mark a row as cancelled, Dibs also needs cancelled_at = \"cancelled_at\", or \

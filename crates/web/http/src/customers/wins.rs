@@ -28,6 +28,12 @@ use crate::{
     },
 };
 
+const LATE_PAYMENT: &str = "the user has no reservation any more, and gets no coupon. If they have paid, refund them. \
+    To give a payment more time, call extend before confirm_by";
+const OTHER_ORDER: &str = "another order has paid for this win. Refund this one, and do not cancel the win";
+const UNKNOWN_ORDER: &str = "another request has confirmed this win. If the user has paid twice, refund one payment, and do not \
+    cancel the win. Send order with every confirmation, so that Dibs can tell a retry from a second payment";
+
 /// Checks the optional rank that a body has named.
 fn checked_rank(rank: Option<dibs_api::claims::Rank>) -> Result<Option<Rank>, Problem> {
     match rank.map(|rank| rank.0) {
@@ -41,9 +47,9 @@ fn name_target<'c>(app: &App, id: &str, request: &Command<'c>) -> Result<Command
     let state = app.flow.partition(id).state();
     let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
     campaign.name_target(request).map_err(|why| match why {
-        NoTarget::NoWin => Problem::verdict(Verdict::NoSuchWin),
+        NoTarget::NoWin => Problem::verdict(Verdict::NoSuchWin).detail("the user has no win. If they have paid, refund them"),
         NoTarget::SeveralWins => Problem::invalid(
-            "rank: the user has had several wins, so name one. Send the rank from the response to its claim",
+            "rank: the user has had several wins, so name one. Send the rank that you stored with this payment or order, and not that of a later claim",
         )
         .field("rank"),
     })
@@ -126,22 +132,24 @@ pub async fn confirm(
     let (verdict, _) = app.send(&id, &name_target(&app, &id, &command)?, &caller.key, None).await?;
 
     match verdict {
-Verdict::Confirmed { rank } if is_confirmed_by_other(&app, &id, rank, key, &order) => {
-            Err(Problem::new(ProblemType::AlreadyConfirmed)
-                .detail("another payment has confirmed it, so refund this one, and do not cancel the win: the other payment has bought it. A retry needs the order, or else the Idempotency-Key, of its first try"))
+        Verdict::Confirmed { rank } if let Some(advice) = other_payment(&app, &id, rank, key, &order) => {
+            Err(Problem::new(ProblemType::AlreadyConfirmed).detail(advice))
         }
         Verdict::Recalled => Err(crate::view::recalled(&app, &id)),
         verdict @ Verdict::Confirmed { rank } => respond_with_win(&app, &caller, &id, rank, verdict),
-        unpaid @ (Verdict::Expired { .. } | Verdict::NoSuchWin) => Err(rejected_payment(&app, &id, unpaid)
-            .detail("the user has no reservation any more, and gets no coupon. If they have paid, refund them. To give a payment more time, call extend before confirm_by")),
+        unpaid @ (Verdict::Expired { .. } | Verdict::NoSuchWin) => {
+            Err(rejected_payment(&app, &id, unpaid).detail(LATE_PAYMENT))
+        }
         other => Err(rejected_payment(&app, &id, other)),
     }
 }
 
-/// Whether another payment than the one with this idempotency key and order has confirmed the win.
-fn is_confirmed_by_other(app: &App, id: &str, rank: Rank, key: &str, order: &str) -> bool {
+/// What to do if a request with another idempotency key or order has confirmed the win.
+fn other_payment(app: &App, id: &str, rank: Rank, key: &str, order: &str) -> Option<&'static str> {
     let state = app.flow.partition(id).state();
-    state.campaign(id).is_some_and(|campaign| campaign.is_confirmed_by_other(rank, key, order))
+    let campaign = state.campaign(id).filter(|campaign| campaign.is_confirmed_by_other(rank, key, order))?;
+    let is_known = !order.is_empty() && campaign.confirming_order(rank).is_some();
+    Some(if is_known { OTHER_ORDER } else { UNKNOWN_ORDER })
 }
 
 /// `POST …/extend`: gives a reservation more time to be confirmed.
