@@ -1,0 +1,292 @@
+SET statement_timeout = 0;
+SET lock_timeout = 0;
+SET idle_in_transaction_session_timeout = 0;
+SET client_encoding = 'UTF8';
+SET standard_conforming_strings = on;
+SELECT pg_catalog.set_config('search_path', '', false);
+SET check_function_bodies = false;
+SET xmloption = content;
+SET client_min_messages = warning;
+SET row_security = off;
+CREATE SCHEMA released;
+SET default_tablespace = '';
+SET default_table_access_method = heap;
+CREATE TABLE released.campaign_counts (
+    campaign_id text NOT NULL COLLATE pg_catalog."C",
+    issued bigint NOT NULL,
+    redeemed bigint NOT NULL,
+    cancelled bigint NOT NULL
+);
+CREATE TABLE released.campaigns (
+    campaign_id text NOT NULL COLLATE pg_catalog."C",
+    title text NOT NULL,
+    stock bigint NOT NULL,
+    state text NOT NULL,
+    opens_at timestamp with time zone NOT NULL,
+    closes_at timestamp with time zone,
+    log_partition bigint NOT NULL,
+    created_offset bigint NOT NULL,
+    valid_until timestamp with time zone,
+    valid_days bigint DEFAULT 0 NOT NULL,
+    data text,
+    CONSTRAINT campaigns_state_check CHECK ((state = ANY (ARRAY['active'::text, 'paused'::text, 'closed'::text])))
+);
+CREATE TABLE released.coupons (
+    campaign_id text NOT NULL COLLATE pg_catalog."C",
+    rank_no bigint NOT NULL,
+    user_id text NOT NULL,
+    code text,
+    status text NOT NULL,
+    log_partition bigint NOT NULL,
+    log_offset bigint NOT NULL,
+    claimed_at timestamp with time zone NOT NULL,
+    redeemed_by text,
+    redeemed_at timestamp with time zone,
+    valid_until timestamp with time zone,
+    round_no bigint,
+    round_rank bigint,
+    quantity bigint,
+    choice text,
+    facts text,
+    CONSTRAINT coupons_status_check CHECK ((status = ANY (ARRAY['issued'::text, 'redeemed'::text, 'cancelled'::text])))
+);
+CREATE TABLE released.issue_schedule (
+    id bigint NOT NULL,
+    next_at_us bigint NOT NULL
+);
+CREATE TABLE released.log_identity (
+    log_partition bigint NOT NULL,
+    installation text NOT NULL,
+    next_offset bigint NOT NULL,
+    record_ms bigint NOT NULL,
+    restored_ms bigint NOT NULL
+);
+CREATE TABLE released.log_tail (
+    topic text NOT NULL COLLATE pg_catalog."C",
+    log_partition bigint NOT NULL,
+    to_offset bigint NOT NULL,
+    from_offset bigint NOT NULL,
+    erasures bigint NOT NULL,
+    written_ms bigint NOT NULL,
+    content text NOT NULL
+);
+ALTER TABLE ONLY released.log_tail ALTER COLUMN content SET STORAGE EXTERNAL;
+CREATE TABLE released.outbox (
+    id text NOT NULL COLLATE pg_catalog."C",
+    aggregatetype text NOT NULL,
+    aggregateid text NOT NULL,
+    type text NOT NULL,
+    payload json NOT NULL
+);
+CREATE TABLE released.placed_coupons (
+    campaign_id text NOT NULL COLLATE pg_catalog."C",
+    rank_no bigint NOT NULL,
+    claimed_ms bigint NOT NULL,
+    written text
+);
+CREATE TABLE released.progress (
+    log_partition bigint NOT NULL,
+    epoch bigint NOT NULL,
+    next_offset bigint NOT NULL,
+    coupon_table bigint DEFAULT 0 NOT NULL
+);
+CREATE TABLE released.schema_version (
+    version bigint NOT NULL
+);
+CREATE TABLE released.waiting_coupons (
+    campaign_id text NOT NULL COLLATE pg_catalog."C",
+    rank_no bigint NOT NULL,
+    log_partition bigint NOT NULL,
+    reason text NOT NULL
+);
+CREATE TABLE released.windows (
+    log_partition bigint NOT NULL,
+    from_offset bigint NOT NULL,
+    to_offset bigint NOT NULL,
+    coupons bigint NOT NULL,
+    hash bigint NOT NULL
+);
+CREATE TABLE released.withdrawn_coupons (
+    campaign_id text NOT NULL COLLATE pg_catalog."C",
+    rank_no bigint NOT NULL,
+    claimed_ms bigint NOT NULL
+);
+INSERT INTO released.campaign_counts VALUES ('closed', 1, 0, 0);
+INSERT INTO released.campaign_counts VALUES ('expired', 1, 0, 0);
+INSERT INTO released.campaign_counts VALUES ('granted', 1, 0, 0);
+INSERT INTO released.campaign_counts VALUES ('old', 2, 0, 0);
+INSERT INTO released.campaign_counts VALUES ('paid', 2, 0, 0);
+INSERT INTO released.campaign_counts VALUES ('partner', 2, 0, 0);
+INSERT INTO released.campaign_counts VALUES ('recalled', 0, 0, 1);
+INSERT INTO released.campaign_counts VALUES ('several', 2, 0, 1);
+INSERT INTO released.campaign_counts VALUES ('stores', 2, 0, 0);
+INSERT INTO released.campaign_counts VALUES ('topic', 2, 0, 0);
+INSERT INTO released.campaign_counts VALUES ('line', 1, 0, 1);
+INSERT INTO released.campaign_counts VALUES ('paused', 1, 0, 0);
+INSERT INTO released.campaign_counts VALUES ('plain', 2, 1, 1);
+INSERT INTO released.campaigns VALUES ('closed', 'closed', 5, 'closed', '1970-01-01 00:00:00+00', NULL, 0, 22, NULL, 0, NULL);
+INSERT INTO released.campaigns VALUES ('expired', 'expired', 1, 'active', '1970-01-01 00:00:00+00', NULL, 0, 12, NULL, 0, NULL);
+INSERT INTO released.campaigns VALUES ('future', 'future', 5, 'active', '2100-01-01 00:00:00+00', '2100-01-02 00:00:00+00', 0, 21, NULL, 0, NULL);
+INSERT INTO released.campaigns VALUES ('granted', 'granted', 3, 'active', '1970-01-01 00:00:00+00', NULL, 0, 32, NULL, 0, NULL);
+INSERT INTO released.campaigns VALUES ('old', 'Old rules', 2, 'active', '1970-01-01 00:00:00+00', NULL, 0, 34, NULL, 0, NULL);
+INSERT INTO released.campaigns VALUES ('paid', 'paid', 2, 'active', '1970-01-01 00:00:00+00', NULL, 0, 5, NULL, 0, NULL);
+INSERT INTO released.campaigns VALUES ('partner', 'partner', 2, 'active', '1970-01-01 00:00:00+00', NULL, 0, 17, NULL, 0, NULL);
+INSERT INTO released.campaigns VALUES ('recalled', 'recalled', 2, 'closed', '1970-01-01 00:00:00+00', NULL, 0, 29, NULL, 0, NULL);
+INSERT INTO released.campaigns VALUES ('several', 'several', 10, 'active', '1970-01-01 00:00:00+00', NULL, 0, 0, NULL, 0, NULL);
+INSERT INTO released.campaigns VALUES ('stores', 'stores', 4, 'active', '1970-01-01 00:00:00+00', NULL, 0, 25, NULL, 0, '{"policy":7}');
+INSERT INTO released.campaigns VALUES ('topic', 'topic', 5, 'active', '1970-01-01 00:00:00+00', NULL, 0, 39, NULL, 0, NULL);
+INSERT INTO released.campaigns VALUES ('line', 'line', 1, 'active', '1970-01-01 00:00:00+00', NULL, 1, 10, NULL, 0, NULL);
+INSERT INTO released.campaigns VALUES ('paced', 'paced', 3, 'active', '1970-01-01 00:00:00+00', NULL, 1, 21, NULL, 0, NULL);
+INSERT INTO released.campaigns VALUES ('paused', 'paused', 5, 'paused', '1970-01-01 00:00:00+00', NULL, 1, 18, NULL, 0, NULL);
+INSERT INTO released.campaigns VALUES ('plain', '여름 쿠폰', 5, 'active', '1970-01-01 00:00:00+00', NULL, 1, 0, NULL, 0, NULL);
+INSERT INTO released.campaigns VALUES ('unpaid', 'unpaid', 5, 'active', '1970-01-01 00:00:00+00', NULL, 1, 15, NULL, 0, NULL);
+INSERT INTO released.coupons VALUES ('several', 1, 'kim', 'VHC8-5S3R-D450', 'issued', 0, 1, '2027-01-05 13:33:49.596+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('several', 2, 'kim', '4JP8-VSDK-HRQC', 'cancelled', 0, 2, '2027-01-05 13:33:49.598+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('several', 3, 'kim', 'S9WJ-1AA1-EEGN', 'issued', 0, 3, '2027-01-05 13:33:49.599+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('paid', 1, 'buyer', 'K4NQ-ZTD6-6QRY', 'issued', 0, 6, '2027-01-05 13:33:49.611+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('paid', 3, 'next', 'W2MV-HDBS-C1A9', 'issued', 0, 8, '2027-01-05 13:33:49.614+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('expired', 2, 'quick', 'J4NZ-FHNV-CW60', 'issued', 0, 14, '2027-01-05 13:33:49.63+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('partner', 1, 'kim', 'GIFT-1', 'issued', 0, 19, '2027-01-05 13:33:51.678+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('partner', 2, 'lee', 'GIFT-2', 'issued', 0, 20, '2027-01-05 13:33:51.679+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('closed', 1, 'kim', 'B5CQ-YM94-Q7AT', 'issued', 0, 23, '2027-01-05 13:33:51.692+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('stores', 1, 'lee', '8KC6-8ZHQ-CPMH', 'issued', 0, 26, '2027-01-05 13:33:51.697+00', NULL, NULL, NULL, NULL, NULL, 2, '{"store":"강남"}', NULL);
+INSERT INTO released.coupons VALUES ('stores', 2, '박', '3DZS-H2S3-5THK', 'issued', 0, 27, '2027-01-05 13:33:51.698+00', NULL, NULL, NULL, NULL, NULL, 1, '{"store":"pangyo"}', NULL);
+INSERT INTO released.coupons VALUES ('recalled', 1, 'lee', '1Z7P-F04S-Y7G5', 'cancelled', 0, 30, '2027-01-05 13:33:51.706+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('granted', 1, 'lee', 'X2B5-R93V-XNYE', 'issued', 0, 33, '2027-01-05 13:33:51.712+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('old', 1, 'kim', '8JTY-CKSX-PWMD', 'issued', 0, 35, '2027-01-05 13:33:51.736+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('old', 2, 'lee', '2YVH-ARPR-1GN0', 'issued', 0, 36, '2027-01-05 13:33:51.736+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('topic', 1, 'kim', 'ZDQQ-BFHH-RNXV', 'issued', 0, 41, '2027-01-05 13:33:52.044+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('topic', 2, 'lee', 'F5HK-B37Q-JZQF', 'issued', 0, 42, '2027-01-05 13:33:52.044+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('plain', 1, 'kim', 'PLAIN-TZSS-72ZB', 'redeemed', 1, 1, '2027-01-05 13:33:49.574+00', 'till 7', '2027-01-05 13:33:49.58+00', NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('plain', 2, 'lee', 'PLAIN-5D73-WD4Y', 'cancelled', 1, 2, '2027-01-05 13:33:49.576+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('plain', 3, '박', 'PLAIN-G18X-PVXE', 'issued', 1, 3, '2027-01-05 13:33:49.577+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('plain', 4, 'later', 'PLAIN-Z5CB-FKNX', 'issued', 1, 9, '2027-01-05 13:33:49.59+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('line', 1, 'first', 'R0HH-5S66-0QFE', 'cancelled', 1, 11, '2027-01-05 13:33:49.604+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('line', 2, 'second', 'A21D-RWJP-KB6W', 'issued', 1, 12, '2027-01-05 13:33:49.605+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.coupons VALUES ('paused', 1, 'kim', 'EKZZ-Y5CA-1NR0', 'issued', 1, 19, '2027-01-05 13:33:51.686+00', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO released.issue_schedule VALUES (1, 0);
+INSERT INTO released.log_identity VALUES (0, 'dc500a047aa3c85abec32b8e9f683c3d', 43, 1799156032044, 0);
+INSERT INTO released.log_identity VALUES (1, 'dc500a047aa3c85abec32b8e9f683c3d', 23, 1799156031716, 0);
+INSERT INTO released.log_tail VALUES ('rebuild', 0, 43, 0, 0, 0, '');
+INSERT INTO released.log_tail VALUES ('rebuild', 1, 23, 0, 0, 0, '');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000000-1-00000000', 'campaign', 'several', 'created', '{"campaign":"several","title":"several","stock":10,"state":"active","opens_at":0,"partition":0,"offset":0}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000000-3-00000000', 'campaign', 'several', 'opened', '{"campaign":"several","title":"several","stock":10,"state":"active","opens_at":0,"partition":0,"offset":0}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000001-9-00000001', 'coupon', 'kim', 'issued', '{"campaign":"several","rank":1,"user":"kim","code":"VHC8-5S3R-D450","status":"issued","partition":0,"offset":1,"claimed_at":1799156029596}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000002-9-00000002', 'coupon', 'kim', 'issued', '{"campaign":"several","rank":2,"user":"kim","code":"4JP8-VSDK-HRQC","status":"issued","partition":0,"offset":2,"claimed_at":1799156029598}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000003-9-00000003', 'coupon', 'kim', 'issued', '{"campaign":"several","rank":3,"user":"kim","code":"S9WJ-1AA1-EEGN","status":"issued","partition":0,"offset":3,"claimed_at":1799156029599}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000004-4-00000002', 'coupon', 'kim', 'cancelled', '{"campaign":"several","rank":2,"user":"kim","code":"4JP8-VSDK-HRQC","status":"cancelled","partition":0,"offset":2,"claimed_at":1799156029598,"cancelled_by":"backend"}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000005-1-00000000', 'campaign', 'paid', 'created', '{"campaign":"paid","title":"paid","stock":2,"state":"active","opens_at":0,"partition":0,"offset":5}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000005-3-00000000', 'campaign', 'paid', 'opened', '{"campaign":"paid","title":"paid","stock":2,"state":"active","opens_at":0,"partition":0,"offset":5}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000006-7-00000001', 'coupon', 'buyer', 'reserved', '{"campaign":"paid","rank":1,"user":"buyer","status":"reserved","partition":0,"offset":6,"claimed_at":1799156029611,"confirm_by":1801156029611}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000007-7-00000002', 'coupon', 'quitter', 'reserved', '{"campaign":"paid","rank":2,"user":"quitter","status":"reserved","partition":0,"offset":7,"claimed_at":1799156029612,"confirm_by":1801156029612}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000007-d-00000000', 'campaign', 'paid', 'sold_out', '{"campaign":"paid","title":"paid","stock":2,"state":"active","opens_at":0,"partition":0,"offset":7}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000009-8-00000001', 'coupon', 'buyer', 'confirmed', '{"campaign":"paid","rank":1,"user":"buyer","code":"K4NQ-ZTD6-6QRY","status":"issued","partition":0,"offset":6,"claimed_at":1799156029611}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000009-9-00000001', 'coupon', 'buyer', 'issued', '{"campaign":"paid","rank":1,"user":"buyer","code":"K4NQ-ZTD6-6QRY","status":"issued","partition":0,"offset":6,"claimed_at":1799156029611}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000000a-4-00000002', 'coupon', 'quitter', 'cancelled', '{"campaign":"paid","rank":2,"user":"quitter","status":"cancelled","partition":0,"offset":7,"claimed_at":1799156029612,"cancelled_by":"backend"}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000000a-6-00000003', 'coupon', 'next', 'promoted', '{"campaign":"paid","rank":3,"user":"next","status":"reserved","partition":0,"offset":8,"claimed_at":1799156029614,"confirm_by":1801156029615}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000000a-7-00000003', 'coupon', 'next', 'reserved', '{"campaign":"paid","rank":3,"user":"next","status":"reserved","partition":0,"offset":8,"claimed_at":1799156029614,"confirm_by":1801156029615}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000000b-8-00000003', 'coupon', 'next', 'confirmed', '{"campaign":"paid","rank":3,"user":"next","code":"W2MV-HDBS-C1A9","status":"issued","partition":0,"offset":8,"claimed_at":1799156029614}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000000b-9-00000003', 'coupon', 'next', 'issued', '{"campaign":"paid","rank":3,"user":"next","code":"W2MV-HDBS-C1A9","status":"issued","partition":0,"offset":8,"claimed_at":1799156029614}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000000c-1-00000000', 'campaign', 'expired', 'created', '{"campaign":"expired","title":"expired","stock":1,"state":"active","opens_at":0,"partition":0,"offset":12}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000000c-3-00000000', 'campaign', 'expired', 'opened', '{"campaign":"expired","title":"expired","stock":1,"state":"active","opens_at":0,"partition":0,"offset":12}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000000d-7-00000001', 'coupon', 'slow', 'reserved', '{"campaign":"expired","rank":1,"user":"slow","status":"reserved","partition":0,"offset":13,"claimed_at":1799156029629,"confirm_by":1799156031629}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000000d-d-00000000', 'campaign', 'expired', 'sold_out', '{"campaign":"expired","title":"expired","stock":1,"state":"active","opens_at":0,"partition":0,"offset":13}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000000f-5-00000001', 'coupon', 'slow', 'expired', '{"campaign":"expired","rank":1,"user":"slow","status":"expired","partition":0,"offset":13,"claimed_at":1799156029629}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000000f-6-00000002', 'coupon', 'quick', 'promoted', '{"campaign":"expired","rank":2,"user":"quick","status":"reserved","partition":0,"offset":14,"claimed_at":1799156029630,"confirm_by":1799156033631}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000000f-7-00000002', 'coupon', 'quick', 'reserved', '{"campaign":"expired","rank":2,"user":"quick","status":"reserved","partition":0,"offset":14,"claimed_at":1799156029630,"confirm_by":1799156033631}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000010-8-00000002', 'coupon', 'quick', 'confirmed', '{"campaign":"expired","rank":2,"user":"quick","code":"J4NZ-FHNV-CW60","status":"issued","partition":0,"offset":14,"claimed_at":1799156029630}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000010-9-00000002', 'coupon', 'quick', 'issued', '{"campaign":"expired","rank":2,"user":"quick","code":"J4NZ-FHNV-CW60","status":"issued","partition":0,"offset":14,"claimed_at":1799156029630}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000011-1-00000000', 'campaign', 'partner', 'created', '{"campaign":"partner","title":"partner","stock":2,"state":"active","opens_at":0,"partition":0,"offset":17}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000011-3-00000000', 'campaign', 'partner', 'opened', '{"campaign":"partner","title":"partner","stock":2,"state":"active","opens_at":0,"partition":0,"offset":17}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000013-9-00000001', 'coupon', 'kim', 'issued', '{"campaign":"partner","rank":1,"user":"kim","code":"GIFT-1","status":"issued","partition":0,"offset":19,"claimed_at":1799156031678}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000014-9-00000002', 'coupon', 'lee', 'issued', '{"campaign":"partner","rank":2,"user":"lee","code":"GIFT-2","status":"issued","partition":0,"offset":20,"claimed_at":1799156031679}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000014-d-00000000', 'campaign', 'partner', 'sold_out', '{"campaign":"partner","title":"partner","stock":2,"state":"active","opens_at":0,"partition":0,"offset":20}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000015-1-00000000', 'campaign', 'future', 'created', '{"campaign":"future","title":"future","stock":5,"state":"active","opens_at":4102444800000,"closes_at":4102531200000,"partition":0,"offset":21}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000016-1-00000000', 'campaign', 'closed', 'created', '{"campaign":"closed","title":"closed","stock":5,"state":"active","opens_at":0,"partition":0,"offset":22}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000016-3-00000000', 'campaign', 'closed', 'opened', '{"campaign":"closed","title":"closed","stock":5,"state":"active","opens_at":0,"partition":0,"offset":22}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000017-9-00000001', 'coupon', 'kim', 'issued', '{"campaign":"closed","rank":1,"user":"kim","code":"B5CQ-YM94-Q7AT","status":"issued","partition":0,"offset":23,"claimed_at":1799156031692}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000018-e-00000000', 'campaign', 'closed', 'closed', '{"campaign":"closed","title":"closed","stock":5,"state":"closed","opens_at":0,"partition":0,"offset":24}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000019-1-00000000', 'campaign', 'stores', 'created', '{"campaign":"stores","title":"stores","stock":4,"state":"active","opens_at":0,"partition":0,"offset":25,"data":{"policy":7}}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000019-3-00000000', 'campaign', 'stores', 'opened', '{"campaign":"stores","title":"stores","stock":4,"state":"active","opens_at":0,"partition":0,"offset":25,"data":{"policy":7}}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000001a-9-00000001', 'coupon', 'lee', 'issued', '{"campaign":"stores","rank":1,"user":"lee","code":"8KC6-8ZHQ-CPMH","status":"issued","partition":0,"offset":26,"claimed_at":1799156031697,"choice":{"store":"강남"},"quantity":2,"data":{"policy":7}}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000001b-9-00000002', 'coupon', '박', 'issued', '{"campaign":"stores","rank":2,"user":"박","code":"3DZS-H2S3-5THK","status":"issued","partition":0,"offset":27,"claimed_at":1799156031698,"choice":{"store":"pangyo"},"quantity":1,"data":{"policy":7}}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000001c-2-00000000', 'campaign', 'stores', 'changed', '{"campaign":"stores","title":"stores","stock":4,"state":"active","opens_at":0,"partition":0,"offset":28,"data":{"policy":7}}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000001d-1-00000000', 'campaign', 'recalled', 'created', '{"campaign":"recalled","title":"recalled","stock":2,"state":"active","opens_at":0,"partition":0,"offset":29}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000001d-3-00000000', 'campaign', 'recalled', 'opened', '{"campaign":"recalled","title":"recalled","stock":2,"state":"active","opens_at":0,"partition":0,"offset":29}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000001e-9-00000001', 'coupon', 'lee', 'issued', '{"campaign":"recalled","rank":1,"user":"lee","code":"1Z7P-F04S-Y7G5","status":"issued","partition":0,"offset":30,"claimed_at":1799156031706}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000001f-e-00000000', 'campaign', 'recalled', 'closed', '{"campaign":"recalled","title":"recalled","stock":2,"state":"closed","opens_at":0,"partition":0,"offset":31}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000020-1-00000000', 'campaign', 'granted', 'created', '{"campaign":"granted","title":"granted","stock":3,"state":"active","opens_at":0,"partition":0,"offset":32}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000020-3-00000000', 'campaign', 'granted', 'opened', '{"campaign":"granted","title":"granted","stock":3,"state":"active","opens_at":0,"partition":0,"offset":32}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000021-9-00000001', 'coupon', 'lee', 'issued', '{"campaign":"granted","rank":1,"user":"lee","code":"X2B5-R93V-XNYE","status":"issued","partition":0,"offset":33,"claimed_at":1799156031712,"grant_reason":"complaint"}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000022-1-00000000', 'campaign', 'old', 'created', '{"campaign":"old","title":"Old rules","stock":2,"state":"active","opens_at":0,"partition":0,"offset":34}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000022-3-00000000', 'campaign', 'old', 'opened', '{"campaign":"old","title":"Old rules","stock":2,"state":"active","opens_at":0,"partition":0,"offset":34}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000023-9-00000001', 'coupon', 'kim', 'issued', '{"campaign":"old","rank":1,"user":"kim","code":"8JTY-CKSX-PWMD","status":"issued","partition":0,"offset":35,"claimed_at":1799156031736}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000024-9-00000002', 'coupon', 'lee', 'issued', '{"campaign":"old","rank":2,"user":"lee","code":"2YVH-ARPR-1GN0","status":"issued","partition":0,"offset":36,"claimed_at":1799156031736}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000024-d-00000000', 'campaign', 'old', 'sold_out', '{"campaign":"old","title":"Old rules","stock":2,"state":"active","opens_at":0,"partition":0,"offset":36}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000027-1-00000000', 'campaign', 'topic', 'created', '{"campaign":"topic","title":"topic","stock":5,"state":"active","opens_at":0,"partition":0,"offset":39}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000027-3-00000000', 'campaign', 'topic', 'opened', '{"campaign":"topic","title":"topic","stock":5,"state":"active","opens_at":0,"partition":0,"offset":39}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000028-4-00000001', 'coupon', 'lee', 'cancelled', '{"campaign":"recalled","rank":1,"user":"lee","code":"1Z7P-F04S-Y7G5","status":"cancelled","partition":0,"offset":30,"claimed_at":1799156031706,"cancelled_by":"recall"}');
+INSERT INTO released.outbox VALUES ('00000000-0000000000000029-9-00000001', 'coupon', 'kim', 'issued', '{"campaign":"topic","rank":1,"user":"kim","code":"ZDQQ-BFHH-RNXV","status":"issued","partition":0,"offset":41,"claimed_at":1799156032044}');
+INSERT INTO released.outbox VALUES ('00000000-000000000000002a-9-00000002', 'coupon', 'lee', 'issued', '{"campaign":"topic","rank":2,"user":"lee","code":"F5HK-B37Q-JZQF","status":"issued","partition":0,"offset":42,"claimed_at":1799156032044}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000000-1-00000000', 'campaign', 'plain', 'created', '{"campaign":"plain","title":"여름 쿠폰","stock":3,"state":"active","opens_at":0,"partition":1,"offset":0}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000000-3-00000000', 'campaign', 'plain', 'opened', '{"campaign":"plain","title":"여름 쿠폰","stock":3,"state":"active","opens_at":0,"partition":1,"offset":0}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000001-9-00000001', 'coupon', 'kim', 'issued', '{"campaign":"plain","rank":1,"user":"kim","code":"PLAIN-TZSS-72ZB","status":"issued","partition":1,"offset":1,"claimed_at":1799156029574}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000002-9-00000002', 'coupon', 'lee', 'issued', '{"campaign":"plain","rank":2,"user":"lee","code":"PLAIN-5D73-WD4Y","status":"issued","partition":1,"offset":2,"claimed_at":1799156029576}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000003-9-00000003', 'coupon', '박', 'issued', '{"campaign":"plain","rank":3,"user":"박","code":"PLAIN-G18X-PVXE","status":"issued","partition":1,"offset":3,"claimed_at":1799156029577}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000003-d-00000000', 'campaign', 'plain', 'sold_out', '{"campaign":"plain","title":"여름 쿠폰","stock":3,"state":"active","opens_at":0,"partition":1,"offset":3}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000004-b-00000001', 'coupon', 'kim', 'redeemed', '{"campaign":"plain","rank":1,"user":"kim","code":"PLAIN-TZSS-72ZB","status":"redeemed","partition":1,"offset":1,"claimed_at":1799156029574,"redeemed_by":"till 7","redeemed_at":1799156029580}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000005-b-00000002', 'coupon', 'lee', 'redeemed', '{"campaign":"plain","rank":2,"user":"lee","code":"PLAIN-5D73-WD4Y","status":"redeemed","partition":1,"offset":2,"claimed_at":1799156029576,"redeemed_by":"till 7","redeemed_at":1799156029581}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000006-c-00000002', 'coupon', 'lee', 'unredeemed', '{"campaign":"plain","rank":2,"user":"lee","code":"PLAIN-5D73-WD4Y","status":"issued","partition":1,"offset":2,"claimed_at":1799156029576}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000007-4-00000002', 'coupon', 'lee', 'cancelled', '{"campaign":"plain","rank":2,"user":"lee","code":"PLAIN-5D73-WD4Y","status":"cancelled","partition":1,"offset":2,"claimed_at":1799156029576,"cancelled_by":"backend"}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000008-2-00000000', 'campaign', 'plain', 'changed', '{"campaign":"plain","title":"여름 쿠폰","stock":5,"state":"active","opens_at":0,"partition":1,"offset":8}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000009-9-00000004', 'coupon', 'later', 'issued', '{"campaign":"plain","rank":4,"user":"later","code":"PLAIN-Z5CB-FKNX","status":"issued","partition":1,"offset":9,"claimed_at":1799156029590}');
+INSERT INTO released.outbox VALUES ('00000001-000000000000000a-1-00000000', 'campaign', 'line', 'created', '{"campaign":"line","title":"line","stock":1,"state":"active","opens_at":0,"partition":1,"offset":10}');
+INSERT INTO released.outbox VALUES ('00000001-000000000000000a-3-00000000', 'campaign', 'line', 'opened', '{"campaign":"line","title":"line","stock":1,"state":"active","opens_at":0,"partition":1,"offset":10}');
+INSERT INTO released.outbox VALUES ('00000001-000000000000000b-9-00000001', 'coupon', 'first', 'issued', '{"campaign":"line","rank":1,"user":"first","code":"R0HH-5S66-0QFE","status":"issued","partition":1,"offset":11,"claimed_at":1799156029604}');
+INSERT INTO released.outbox VALUES ('00000001-000000000000000b-d-00000000', 'campaign', 'line', 'sold_out', '{"campaign":"line","title":"line","stock":1,"state":"active","opens_at":0,"partition":1,"offset":11}');
+INSERT INTO released.outbox VALUES ('00000001-000000000000000e-4-00000001', 'coupon', 'first', 'cancelled', '{"campaign":"line","rank":1,"user":"first","code":"R0HH-5S66-0QFE","status":"cancelled","partition":1,"offset":11,"claimed_at":1799156029604,"cancelled_by":"backend"}');
+INSERT INTO released.outbox VALUES ('00000001-000000000000000e-6-00000002', 'coupon', 'second', 'promoted', '{"campaign":"line","rank":2,"user":"second","code":"A21D-RWJP-KB6W","status":"issued","partition":1,"offset":12,"claimed_at":1799156029605}');
+INSERT INTO released.outbox VALUES ('00000001-000000000000000e-9-00000002', 'coupon', 'second', 'issued', '{"campaign":"line","rank":2,"user":"second","code":"A21D-RWJP-KB6W","status":"issued","partition":1,"offset":12,"claimed_at":1799156029605}');
+INSERT INTO released.outbox VALUES ('00000001-000000000000000f-1-00000000', 'campaign', 'unpaid', 'created', '{"campaign":"unpaid","title":"unpaid","stock":5,"state":"active","opens_at":0,"partition":1,"offset":15}');
+INSERT INTO released.outbox VALUES ('00000001-000000000000000f-3-00000000', 'campaign', 'unpaid', 'opened', '{"campaign":"unpaid","title":"unpaid","stock":5,"state":"active","opens_at":0,"partition":1,"offset":15}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000010-7-00000001', 'coupon', 'kim', 'reserved', '{"campaign":"unpaid","rank":1,"user":"kim","status":"reserved","partition":1,"offset":16,"claimed_at":1799156029624,"confirm_by":1801156029624}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000011-7-00000002', 'coupon', 'lee', 'reserved', '{"campaign":"unpaid","rank":2,"user":"lee","status":"reserved","partition":1,"offset":17,"claimed_at":1799156029625,"confirm_by":1801156029625}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000012-1-00000000', 'campaign', 'paused', 'created', '{"campaign":"paused","title":"paused","stock":5,"state":"active","opens_at":0,"partition":1,"offset":18}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000012-3-00000000', 'campaign', 'paused', 'opened', '{"campaign":"paused","title":"paused","stock":5,"state":"active","opens_at":0,"partition":1,"offset":18}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000013-9-00000001', 'coupon', 'kim', 'issued', '{"campaign":"paused","rank":1,"user":"kim","code":"EKZZ-Y5CA-1NR0","status":"issued","partition":1,"offset":19,"claimed_at":1799156031686}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000014-2-00000000', 'campaign', 'paused', 'changed', '{"campaign":"paused","title":"paused","stock":5,"state":"paused","opens_at":0,"partition":1,"offset":20}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000015-1-00000000', 'campaign', 'paced', 'created', '{"campaign":"paced","title":"paced","stock":3,"state":"active","opens_at":0,"partition":1,"offset":21}');
+INSERT INTO released.outbox VALUES ('00000001-0000000000000015-3-00000000', 'campaign', 'paced', 'opened', '{"campaign":"paced","title":"paced","stock":3,"state":"active","opens_at":0,"partition":1,"offset":21}');
+INSERT INTO released.progress VALUES (0, 1, 43, 0);
+INSERT INTO released.progress VALUES (1, 1, 23, 0);
+INSERT INTO released.schema_version VALUES (7);
+INSERT INTO released.windows VALUES (0, 0, 65536, 17, -6388829319263025735);
+INSERT INTO released.windows VALUES (1, 0, 65536, 7, -4926436076380245489);
+ALTER TABLE ONLY released.campaign_counts
+    ADD CONSTRAINT campaign_counts_pkey PRIMARY KEY (campaign_id);
+ALTER TABLE ONLY released.campaigns
+    ADD CONSTRAINT campaigns_pkey PRIMARY KEY (campaign_id);
+ALTER TABLE ONLY released.coupons
+    ADD CONSTRAINT coupons_log_partition_log_offset_key UNIQUE (log_partition, log_offset);
+ALTER TABLE ONLY released.coupons
+    ADD CONSTRAINT coupons_pkey PRIMARY KEY (campaign_id, rank_no);
+ALTER TABLE ONLY released.issue_schedule
+    ADD CONSTRAINT issue_schedule_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY released.log_identity
+    ADD CONSTRAINT log_identity_pkey PRIMARY KEY (log_partition);
+ALTER TABLE ONLY released.log_tail
+    ADD CONSTRAINT log_tail_pkey PRIMARY KEY (topic, log_partition, to_offset);
+ALTER TABLE ONLY released.outbox
+    ADD CONSTRAINT outbox_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY released.placed_coupons
+    ADD CONSTRAINT placed_coupons_pkey PRIMARY KEY (campaign_id, rank_no, claimed_ms);
+ALTER TABLE ONLY released.progress
+    ADD CONSTRAINT progress_pkey PRIMARY KEY (log_partition);
+ALTER TABLE ONLY released.schema_version
+    ADD CONSTRAINT schema_version_pkey PRIMARY KEY (version);
+ALTER TABLE ONLY released.waiting_coupons
+    ADD CONSTRAINT waiting_coupons_pkey PRIMARY KEY (campaign_id, rank_no);
+ALTER TABLE ONLY released.windows
+    ADD CONSTRAINT windows_pkey PRIMARY KEY (log_partition, from_offset);
+ALTER TABLE ONLY released.withdrawn_coupons
+    ADD CONSTRAINT withdrawn_coupons_pkey PRIMARY KEY (campaign_id, rank_no, claimed_ms);
