@@ -13,6 +13,7 @@ use super::{
     api_client::{ApiClient, encode_segment},
     confirm::Confirm,
     fields::{by_name, format_fields, parse_pair},
+    outcome::Refused,
     output::print_body,
 };
 
@@ -48,7 +49,16 @@ pub(crate) fn run_claim(command: &ClaimCommand) -> anyhow::Result<()> {
         facts: by_name(&command.fact)?,
     };
     let response = command.api.post(&path, command.key.as_deref(), &request)?;
-    print_body(&command.api, &response.into_body()?, format_claim)
+    let body = response.into_body()?;
+    print_body(&command.api, &body, format_claim)?;
+
+    // A repeated claim gets the earlier win, whatever has become of it.
+    if body["state"] == "cancelled" {
+        return Err(
+            Refused("this win was cancelled, and still counts against the user's limit".into()).into()
+        );
+    }
+    Ok(())
 }
 
 /// Starts with what the user would be told.

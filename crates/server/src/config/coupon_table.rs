@@ -15,7 +15,7 @@ const EXAMPLE: &str = r#"A mapping looks like this. Every line below [columns] i
   [columns]
   member_id = "user"
   policy_id = "data.policy_id"
-  status = { issued = "UNUSED", used = "USED" }
+  status = { issued = "UNUSED", used = "USED", cancelled = "CANCELLED" }
   version = "version""#;
 
 /// Reads and validates the file of `--coupon-table`. The ledger checks it against the database.

@@ -356,6 +356,13 @@ pub(crate) async fn cancel(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
     let (user, status) = win.expect("a found win exists");
 
     let by = if reason == Some(CancelReason::Abuse) { Canceller::StaffForAbuse } else { Canceller::Staff };
+    let earlier = write.campaign(id.as_str(), |campaign| campaign.cancellation(rank))?;
+    if by == Canceller::StaffForAbuse && earlier.is_some_and(|earlier| earlier.by != Some(by)) {
+        return Err(Problem::new(ProblemType::NoEffect).detail(
+            "the coupon was cancelled for another reason, which has freed the limits of its user. That cannot be changed",
+        ));
+    }
+
     let command = Command::Cancel { user: user.into(), rank: Some(rank), key: "".into(), by: Some(by) };
     let predicted_refusal = write.predict(id.as_str(), &command)?;
     let dry_run = try_cancellation(write.clone(), id.clone(), rank, status, predicted_refusal);

@@ -25,8 +25,9 @@ use crate::{
     wire::problem::ProblemType::{
         AdminKeyRequired, AlreadyConfirmed, AlreadyRedeemed, CancellationPending, Cancelled, CheckoutInShop,
         Closed, CouponExpired, DrawPending, Expired, HoldLimit, InUse, KafkaFailed, LedgerUnavailable,
-        LimitReached, NoClaim, NoSuchWin, NotCancellable, NotEligible, NotOpen, NotRedeemed, NotYetValid,
-        Paused, Queued, Recalled, RedemptionsStopped, Replaced, SoldOut, TooManyStreams, WrongStore,
+        LimitReached, NoClaim, NoEffect, NoSuchWin, NotCancellable, NotEligible, NotOpen, NotRedeemed,
+        NotYetValid, Paused, Queued, Recalled, RedemptionsStopped, Replaced, SoldOut, TooManyStreams,
+        WrongStore,
     },
 };
 
@@ -177,6 +178,14 @@ fn checkout() -> Vec<Route> {
             .answers::<Win>()
             .appends_command()
             .problems(BY_CODE)
-            .problems(&[InUse, Replaced, DrawPending, Expired, CancellationPending, LedgerUnavailable]),
+            .problems(&[
+                InUse,
+                Replaced,
+                DrawPending,
+                Expired,
+                NoEffect,
+                CancellationPending,
+                LedgerUnavailable,
+            ]),
     ]
 }
