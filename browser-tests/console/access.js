@@ -153,7 +153,7 @@ await test('signing out clears other tabs, their dialogs, and earlier pages', as
 await test('a response that arrives during the sign-out stores nothing', async () => {
   const page = await open(`${server.url}/console/access`, { ignore });
   let health;
-  await page.route('**/v1/health', (route) => (health = route));
+  await page.route('**/v1/health?*', (route) => (health = route));
   await signIn(page, KEY);
   await until(() => health);
   // A 204 keeps the old document running, as a slow reload does.

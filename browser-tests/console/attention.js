@@ -59,6 +59,7 @@ await test('a retry during a delivery that fails is not lost', async () => {
 await test('a retry shows its progress and result after a change of the language', async () => {
   const page = await open('about:blank');
   await amend(page, '**/refused-events', { causes: [{ reason: '401', count: 2, since: inMs(0), event: '999' }] });
+  await amend(page, '**/health?*', { findings: [{ kind: 'refused_events', severity: 'warning', value: {} }] });
   let held;
   await page.route('**/refused-events/999', (route) => (held = route));
   await page.goto(`${server.url}/console/attention`);
@@ -75,8 +76,8 @@ await test('a draw that is due leads to its event, and is among the latest actio
   status = 200;
   await create(server, { id: 'due', title: '추첨 쿠폰', stock: 2, draw_seconds: 1, opens_at: '2023-08-23T15:59:12Z' });
   const page = await open(`${server.url}/console/attention`, { size: 'phone' });
-  await see(page, '‘추첨 쿠폰’ 추첨을 기다리고 있습니다');
-  equal(await page.getByRole('link', { name: '추첨' }).getAttribute('href'), 'campaigns#campaign=due');
+  await see(page, '‘추첨 쿠폰’: 응모가 마감되어 추첨을 기다리고 있습니다');
+  equal(await page.getByRole('link', { name: '이벤트 보기' }).getAttribute('href'), 'campaigns#campaign=due');
   await page.locator('.badge').waitFor();
   const boxes = await Promise.all((await page.locator('.bar nav a').all()).map((link) => link.boundingBox()));
   const isCrowded = (box, left) => box.y === left?.y && box.x - left.x - left.width < 12;
@@ -109,16 +110,27 @@ await test('after a restore, paused events wait for a decision, and the list of 
       { id: 'settled', waits: false, may_be_missing: 2, withheld: 2 },
     ],
   });
+  const paused = { kind: 'restore', subject: 'lost', severity: 'critical', value: { count: 5 } };
+  await amend(page, '**/health?*', { findings: [{ ...paused, message: 'Paused.', fix: 'Resume.' }] });
   await amend(page, '**/actions', { actions: [{ at: inMs(0), action: 'set_aside', api_key: 'take-over' }] });
   await page.goto(`${server.url}/console/attention`);
   equal(await page.locator('h1').innerText(), '결정할 일이 1건 있습니다');
-  await see(page, '‘여름 쿠폰’ 이벤트가 복원 후 멈춰 있습니다');
+  await see(page, '‘여름 쿠폰’: 복원 후 멈춰 있습니다');
   equal(await page.getByRole('link', { name: '이벤트 보기' }).getAttribute('href'), 'campaigns#campaign=lost');
-  for (const text of ['take-over', '영향을 받지 않습니다']) await lacks(page, text);
+  await lacks(page, 'take-over');
   await inspectBoth(page, 'attention-restored');
   await page.getByRole('link', { name: '접근 권한' }).click();
   await see(page, '다시 폐기해 주세요');
   await inspect(page, 'access-restored');
+  await page.finish();
+});
+
+await test('a key that may not look gets no all-clear', async () => {
+  const page = await open('about:blank', { ignore: /status of 403/ });
+  await page.route('**/v1/health?*', (route) => route.fulfill({ status: 403, json: { detail: 'no role' } }));
+  await page.goto(`${server.url}/console/attention`);
+  await page.locator('h1').waitFor();
+  await lacks(page, '결정할 일이 없습니다');
   await page.finish();
 });
 

@@ -396,9 +396,10 @@ await test('a viewer sees only failed checks, in plain words, and changes nothin
   await event.click();
   await seen(page, '점검을 통과했습니다');
   equal(await changes(), 0);
-  await amend(page, '**/checks', { checks: [{ name: 'disk', ok: false, value: { error: 'EIO' } }] });
+  const disk = { kind: 'disk', severity: 'critical', message: 'EIO', fix: '', value: {} };
+  await amend(page, '**/checks', { findings: [disk] });
   await page.reload();
-  await see(page, '멈출 수 있습니다. 개발팀에 ‘디스크’ 점검을 요청해 주세요');
+  await see(page, '쿠폰 발급이 멈춥니다. 개발팀에 전달해 주세요');
   equal(await page.getByText('EIO').count(), 0);
   await page.finish();
   await guarded.stop();

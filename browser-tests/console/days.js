@@ -274,7 +274,7 @@ await test('Overview, Share and Live show the same problems', async () => {
   for (const address of ['campaigns#', 'live#', 'campaigns#tab=share&']) {
     await goTo(page, `${address}campaign=unpaid`);
     await see(page, '결제 버튼이 나오지 않습니다');
-    await lacks(page, '개 정상');
+    await lacks(page, '모두 정상');
     lists.push(await page.locator('.problems p').allInnerTexts());
     await inspect(page, `days-problems-${lists.length}`);
   }

@@ -14,7 +14,7 @@ async function tickAndConfirm(page) {
   await dialog.locator('#yes').click();
 }
 
-await test('each hazard of a campaign has words in both languages, and the checks show who can skip a payment', async () => {
+await test('each finding has Korean words, and the checks show who can skip a payment', async () => {
   const paid = { hold_seconds: 600, service_confirms: false, closes_at: '2099-08-04T01:00:00Z' };
   await server.api('campaigns', { id: 'paid', ...EVENT, ...paid });
   const page = await open(`${server.url}/console/campaigns#campaign=paid`);
@@ -23,14 +23,13 @@ await test('each hazard of a campaign has words in both languages, and the check
   await shown(page.locator('.checks'), /결제 없이 확정할 수 있습니다.*service_confirms/);
   await page.locator('.checks').scrollIntoViewIfNeeded();
   await inspect(page, 'hazards-checks');
-  const hazards = (await server.api('openapi.json')).components.schemas.Hazard['x-hazards'];
+  const kinds = (await server.api('openapi.json')).components.schemas.FindingKind.enum;
   const missing = await page.evaluate(async (all) => {
-    const { hazardText } = await import('./hazard-words.js');
-    return ['ko', 'en'].flatMap((lang) => {
-      document.documentElement.lang = lang;
-      return all.filter(({ name, scope }) => scope === 'campaign' && String(hazardText(name)).includes('undefined'));
-    });
-  }, hazards);
+    const { koreanWords } = await import('./finding-words.js');
+    const numbers = { count: 1, units: 1, stock: 1, limits_total: 1, usable_again: 1, stay_expired: 1 };
+    const value = { ...numbers, at: '2099-08-03T01:00:00Z', task: 'relay', field: 'stock' };
+    return all.filter((kind) => !/[가-힣]/.test(koreanWords(kind, value).what));
+  }, kinds);
   equal(missing, []);
   await page.finish();
 });

@@ -52,8 +52,7 @@ await test('requests that fail after good ones show on every screen', async () =
   const server = await feed([{ userId: 1 }, { memberId: 2 }, { memberId: 3 }, { memberId: 4 }]);
   for (const screen of ['attention', 'live', 'campaigns']) {
     const page = await open(`${server.url}/console/${screen}#campaign=summer`);
-    await see(page, '최근 요청이 계속 형식 오류로 접수되지 않음');
-    await lacks(page, '영향을 받지 않습니다');
+    await see(page, '쇼핑몰이 보낸 신청이 제대로 접수되지 않습니다');
     await lacks(page, '--links-only');
     await lacks(page, '재전송 미리 보기');
     await inspectBoth(page, `${screen}-intake-failing`);

@@ -70,7 +70,9 @@ await test('short tokens are a problem, and a missed pace fails the rehearsal', 
   await create(server, { id: 'soon', stock: 1, draft: true });
   const page = await open(url('campaigns'));
   await amend(page, '**/soon/checks', {
-    checks: [{ name: 'token_lifetime', ok: true, warning: true, value: { needed_seconds: 1800 } }],
+    findings: [
+      { kind: 'token_lifetime', subject: 'soon', severity: 'info', message: '', fix: '', value: { seconds: 1800 } },
+    ],
   });
   const result = {
     exact: true,

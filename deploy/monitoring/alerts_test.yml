@@ -2,7 +2,7 @@
 rule_files: [alerts.yml]
 evaluation_interval: 15s
 tests:
-  - name: A healthy cluster under load raises no alert, although the idle node does not write to the ledger.
+  - name: A healthy cluster under load raises no alert.
     interval: 15s
     input_series:
       - series: up{job="dibs", instance="a"}
@@ -17,42 +17,14 @@ tests:
         values: 0+100x60
       - series: dibs_decided_offset{job="dibs", instance="b", partition="0"}
         values: 0+100x60
-      - series: dibs_issued_offset{job="dibs", instance="a", partition="0"}
-        values: 0+50x60
-      - series: dibs_issued_offset{job="dibs", instance="b", partition="0"}
-        values: 0x60
-      - series: dibs_issuing_stalled{job="dibs", instance="a", partition="0"}
-        values: 0x60
-      - series: dibs_issuer_fenced{job="dibs", instance="a", partition="0"}
-        values: 0x60
-      - series: dibs_issuer_fenced{job="dibs", instance="b", partition="0"}
-        values: 1x60
-      - series: dibs_log_failed_commits_total{job="dibs", instance="a", partition="0"}
-        values: 3x60
-      - series: dibs_findings{job="dibs", instance="a", kind="dead_letters", severity="warning"}
-        values: 0x60
       - series: dibs_ready{job="dibs", instance="a"}
         values: 0x4 1x56
-      - series: dibs_log_damaged{job="dibs", instance="a"}
-        values: 0x60
-      - series: dibs_log_broken{job="dibs", instance="a"}
-        values: 0x60
-      - series: dibs_findings{job="dibs", instance="a", kind="disk", severity="critical"}
-        values: 0x60
-      - series: dibs_findings{job="dibs", instance="a", kind="certificate", severity="warning"}
-        values: 0x60
-      - series: dibs_findings{job="dibs", instance="a", kind="login", severity="critical"}
-        values: 0x60
       - series: dibs_jwt_accepted_total{job="dibs", instance="a"}
         values: 0+100x60
       - series: dibs_jwt_refusals_total{job="dibs", instance="a", reason="expired"}
         values: 0+20x60
       - series: dibs_jwt_refusals_total{job="dibs", instance="a", reason="missing"}
         values: 0+5000x60
-      - series: dibs_jwt_key_fetches_total{job="dibs", instance="a", result="done"}
-        values: 0+1x60
-      - series: dibs_jwt_key_fetches_total{job="dibs", instance="a", result="failed"}
-        values: 0x50 1x10
     promql_expr_test:
       - expr: ALERTS
         eval_time: 14m
@@ -71,38 +43,12 @@ tests:
         values: 0+100x60
       - series: dibs_decided_offset{job="dibs", instance="b", partition="0"}
         values: 7x60
-      - series: dibs_issuing_stalled{job="dibs", instance="a", partition="0"}
-        values: 1x60
-      - series: dibs_issuer_fenced{job="dibs", instance="a", partition="0"}
-        values: 1x60
-      - series: dibs_log_failed_commits_total{job="dibs", instance="a", partition="0"}
-        values: 0+1x60
-      - series: dibs_findings{job="dibs", instance="a", kind="dead_letters", severity="warning"}
-        values: 1x60
       - series: dibs_unknown_codes_total{job="dibs", instance="a", api_key="checkout"}
         values: 0+1000x60
-      - series: dibs_draw_overdue_seconds{job="dibs", instance="a", partition="0"}
-        values: 0+60x60
-      - series: dibs_findings{job="dibs", instance="a", kind="refused_coupons", severity="critical"}
-        values: 1x60
-      - series: dibs_findings{job="dibs", instance="a", kind="old_backup", severity="warning"}
-        values: 1x60
-      - series: dibs_findings{job="dibs", instance="a", kind="standby", severity="warning"}
-        values: 1x60
-      - series: dibs_findings{job="dibs", instance="a", kind="restore", severity="critical"}
-        values: 1x60
-      - series: dibs_findings{job="dibs", instance="a", kind="clock", severity="critical"}
-        values: 1x60
-      - series: dibs_findings{job="dibs", instance="b", kind="clock", severity="critical"}
-        values: 1x60
       - series: dibs_relay_blocked{job="dibs", instance="a"}
         values: 1x60
       - series: dibs_relay_failing_seconds{job="dibs", instance="a"}
         values: 0+60x60
-      - series: dibs_sagas{job="dibs", instance="a", saga="fulfil", step="charge", state="needs_attention"}
-        values: 1x60
-      - series: dibs_sagas_overdue{job="dibs", instance="a", saga="fulfil"}
-        values: 1x60
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 14m
@@ -113,37 +59,11 @@ tests:
             value: 1
           - labels: '{alertname="DibsNodeBehind", instance="b"}'
             value: 1
-          - labels: '{alertname="DibsCannotWrite", instance="a"}'
-            value: 1
-          - labels: '{alertname="DibsLedgerBehind"}'
-            value: 1
-          - labels: '{alertname="DibsRowLeftOut"}'
-            value: 1
           - labels: '{alertname="DibsEventRefused"}'
             value: 1
           - labels: '{alertname="DibsEventsNotTaken"}'
             value: 1
           - labels: '{alertname="DibsCodesGuessed"}'
-            value: 1
-          - labels: '{alertname="DibsDrawOverdue"}'
-            value: 1
-          - labels: '{alertname="DibsCouponsRefused"}'
-            value: 1
-          - labels: '{alertname="DibsBackupOld"}'
-            value: 1
-          - labels: '{alertname="DibsStandbyBehind", instance="a"}'
-            value: 1
-          - labels: '{alertname="DibsWaitsAfterRestore"}'
-            value: 1
-          - labels: '{alertname="DibsClockWrong", instance="a"}'
-            value: 1
-          - labels: '{alertname="DibsClockWrong", instance="b"}'
-            value: 1
-          - labels: '{alertname="DibsFenced"}'
-            value: 1
-          - labels: '{alertname="DibsSagaNeedsAttention"}'
-            value: 1
-          - labels: '{alertname="DibsSagasOverdue"}'
             value: 1
 
   - name: An outage of the database raises an alert within a minute, and one node that starts raises none.
@@ -165,53 +85,11 @@ tests:
           - labels: '{alertname="DibsNoNodeReady"}'
             value: 1
 
-  - name: A node whose disk, log, certificate or settings would ruin an opening raises its alerts.
+  - name: An intake topic that is not read raises an alert, and a busy one does not.
     interval: 15s
     input_series:
       - series: up{job="dibs", instance="a"}
         values: 1x80
-      - series: dibs_ready{job="dibs", instance="a"}
-        values: 0x60
-      - series: dibs_log_damaged{job="dibs", instance="a"}
-        values: 1x60
-      - series: dibs_log_broken{job="dibs", instance="a"}
-        values: 1x60
-      - series: dibs_findings{job="dibs", instance="a", kind="not_ready", severity="critical"}
-        values: 1x60
-      - series: dibs_findings{job="dibs", instance="a", kind="disk", severity="critical"}
-        values: 1x60
-      - series: dibs_findings{job="dibs", instance="a", kind="certificate", severity="warning"}
-        values: 1x60
-      - series: dibs_findings{job="dibs", instance="a", kind="login", severity="critical"}
-        values: 1x60
-    promql_expr_test:
-      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
-        eval_time: 14m
-        exp_samples:
-          - labels: '{alertname="DibsNotReady", instance="a"}'
-            value: 1
-          - labels: '{alertname="DibsNoNodeReady"}'
-            value: 1
-          - labels: '{alertname="DibsLogDamaged", instance="a"}'
-            value: 1
-          - labels: '{alertname="DibsLogBroken", instance="a"}'
-            value: 1
-          - labels: '{alertname="DibsDiskLow", instance="a"}'
-            value: 1
-          - labels: '{alertname="DibsCertificateExpires", instance="a"}'
-            value: 1
-          - labels: '{alertname="DibsLoginsRefused", instance="a"}'
-            value: 1
-
-  - name: An intake topic that fails or is not read raises an alert, and a busy one does not.
-    interval: 15s
-    input_series:
-      - series: up{job="dibs", instance="a"}
-        values: 1x80
-      - series: dibs_intake_failing{job="dibs", instance="a", campaign="invalid"}
-        values: 1x60
-      - series: dibs_intake_failing{job="dibs", instance="a", campaign="busy"}
-        values: 0x60
       - series: dibs_intake_lag_records{job="dibs", instance="a", campaign="busy"}
         values: 900x60
       - series: dibs_intake_read_total{job="dibs", instance="a", campaign="busy"}
@@ -224,25 +102,7 @@ tests:
       - expr: count by (alertname, campaign) (ALERTS{alertstate="firing"})
         eval_time: 14m
         exp_samples:
-          - labels: '{alertname="DibsIntakeFailing", campaign="invalid"}'
-            value: 1
           - labels: '{alertname="DibsIntakeStalled", campaign="stuck"}'
-            value: 1
-
-  - name: A task that keeps failing raises an alert, and one that recovers at once does not.
-    interval: 15s
-    input_series:
-      - series: up{job="dibs", instance="a"}
-        values: 1x80
-      - series: dibs_task_failing{job="dibs", instance="a", task="sagas"}
-        values: 0x4 1x8
-      - series: dibs_task_failing{job="dibs", instance="a", task="issuer"}
-        values: 0x10 1 1
-    promql_expr_test:
-      - expr: count by (alertname, task) (ALERTS{alertstate="firing"})
-        eval_time: 3m
-        exp_samples:
-          - labels: '{alertname="DibsTaskFailing", task="sagas"}'
             value: 1
 
   - name: One node rejects 500 of 500 tokens between two scrapes, while the other accepts as many.
@@ -263,30 +123,28 @@ tests:
           - labels: '{alertname="DibsTokensRefused", instance="a"}'
             value: 1
 
-  - name: A finding raises one alert with its severity for as long as it lasts, and a single reading raises none.
+  - name: A finding raises one alert with its severity for as long as it lasts. A single reading and info raise none.
     interval: 15s
     input_series:
       - series: up{job="dibs", instance="a"}
         values: 1x80
       - series: dibs_findings{job="dibs", instance="a", kind="lost_commits", severity="critical"}
         values: 1x40 0x4
-      - series: dibs_findings{job="dibs", instance="a", kind="dead_letters", severity="warning"}
+      - series: dibs_findings{job="dibs", instance="a", kind="refused_events", severity="warning"}
         values: 1x40 0x4
-      - series: dibs_findings{job="dibs", instance="a", kind="intake", severity="critical"}
-        values: 1x40 0x4
-      - series: dibs_findings{job="dibs", instance="a", kind="check_warning", severity="info"}
-        values: 1x40 0x4
-      - series: dibs_findings{job="dibs", instance="a", kind="failed_check", severity="warning"}
-        values: 0x35 1x4 0x4
+      - series: dibs_relay_blocked{job="dibs", instance="a"}
+        values: 1x44
+      - series: dibs_findings{job="dibs", instance="a", kind="rows_exist", severity="info"}
+        values: 1x44
+      - series: dibs_findings{job="dibs", instance="a", kind="database", severity="critical"}
+        values: 0x38 1 1 0x4
     promql_expr_test:
-      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname, kind, severity) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples:
-          - labels: '{alertname="DibsNeedsAttention", severity="critical"}'
+          - labels: '{alertname="DibsNeedsAttention", kind="lost_commits", severity="critical"}'
             value: 1
-          - labels: '{alertname="DibsRowLeftOut", severity="warning"}'
-            value: 1
-          - labels: '{alertname="DibsIntakeFailing", severity="critical"}'
+          - labels: '{alertname="DibsNeedsAttention", kind="refused_events", severity="warning"}'
             value: 1
       - expr: ALERTS
         eval_time: 10m15s
@@ -307,12 +165,10 @@ tests:
           - labels: '{alertname="DibsNoNodes"}'
             value: 1
 
-  - name: Results that do not arrive raise alerts, and a busy service, a standby relay and other rows raise none.
+  - name: Results that do not arrive raise alerts, and a busy service and a standby relay raise none.
     interval: 15s
     input_series:
       - series: up{job="dibs", instance="a"}
-        values: 1x80
-      - series: dibs_findings{job="dibs", instance="a", kind="table_rows", severity="info"}
         values: 1x80
       - series: dibs_relay_active{job="orders", instance="a"}
         values: 1x39 0x40
@@ -322,8 +178,6 @@ tests:
         values: 900x80
       - series: dibs_consumer_committed_offset{job="dibs", instance="a", group="payments", topic="payments.commands"}
         values: 0+60x40 2400x39
-      - series: dibs_saga_queue_timed_out{job="dibs", instance="a", topic="payments.commands"}
-        values: 0x9 1 0x29 900x39
       - series: dibs_reconcile_differences{job="reconcile", instance="a"}
         values: 0x9 2x4 0x25 2x40
       - series: dibs_reconcile_last_success_seconds{job="reconcile", instance="a"}
@@ -338,8 +192,6 @@ tests:
           - labels: '{alertname="DibsRelayInactive"}'
             value: 1
           - labels: '{alertname="DibsConsumerStalled"}'
-            value: 1
-          - labels: '{alertname="DibsSagaStepsTimeOut"}'
             value: 1
           - labels: '{alertname="DibsTablesDiffer"}'
             value: 1

@@ -11,8 +11,6 @@ tests:
         values: 1x3000
       - series: dibs_erasure_due_campaigns{job="dibs", instance="a"}
         values: 1x3000
-      - series: dibs_jwt_key_fetches_total{job="dibs", instance="a", result="failed"}
-        values: 1+2x3000
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 49h
@@ -20,6 +18,4 @@ tests:
           - labels: '{alertname="DibsNoBackup", instance="a"}'
             value: 1
           - labels: '{alertname="DibsErasureOverdue"}'
-            value: 1
-          - labels: '{alertname="DibsKeysNotFetched", instance="a"}'
             value: 1

@@ -10,7 +10,7 @@ from pathlib import Path
 from api_pages import ApiPages
 from command_pages import render_commands
 from exchanges import reduce_to_shape
-from hazard_page import render_hazards
+from finding_page import render_findings
 from recorder import GenerationError
 from story import record_examples
 from variables import check_variables
@@ -21,7 +21,7 @@ FOLDER = ROOT / "docs/reference"
 
 def generated_files() -> list[Path]:
     """The other pages of the folder are written by hand."""
-    return [*FOLDER.glob("api*.md"), *FOLDER.glob("commands*.md"), *FOLDER.glob("hazards.md")]
+    return [*FOLDER.glob("api*.md"), *FOLDER.glob("commands*.md"), *FOLDER.glob("findings.md")]
 
 
 def check(pages: dict[str, str]) -> None:
@@ -58,7 +58,7 @@ def main() -> None:
     pages = render_commands(binary)
     api = ApiPages(record_examples(binary))
     pages |= api.render()
-    pages["hazards.md"] = render_hazards(api.components["schemas"]["Hazard"]["x-hazards"])
+    pages["findings.md"] = render_findings(api.components["schemas"]["FindingKind"]["x-findings"])
     if arguments.check:
         check(pages)
     else:

@@ -140,7 +140,7 @@ nav:
           - reference/size-limits.md
           - reference/campaign-rules.md
           - reference/campaign-validation.md
-          - reference/hazards.md
+          - reference/findings.md
           - reference/customer-lists.md
           - reference/browser-client.md
           - reference/ledger.md

@@ -26,7 +26,7 @@ use std::{
 };
 
 use anyhow::{Context, anyhow, bail, ensure};
-use dibs_api::hazards::Hazard;
+use dibs_api::findings::Hazard;
 use dibs_broker::BrokerConfig;
 use dibs_client::Properties;
 use dibs_cluster::SharedGate;

@@ -2,12 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use dibs_api::{hazards::Hazard, live::CheckName};
+use dibs_api::findings::{Finding, FindingKind};
 use dibs_cluster::Database;
 use dibs_flow::Flow;
 use dibs_health::{Activity, Report, TaskKind};
 use dibs_ledger::{AnyLedger, Ledger, outbox::record_of};
-use dibs_routes::DatabaseRisk;
+use dibs_sql::{SqlError, TransientCause};
 use tokio::time::timeout;
 
 use crate::config::ServerConfig;
@@ -15,9 +15,6 @@ use crate::config::ServerConfig;
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// Age from which an event counts as unread, in seconds. `dibs relay` would have deleted it by then.
 const UNREAD_SECONDS: u32 = 60;
-const UNREAD: &str = "Nobody removes events from the table outbox, so it grows for ever. Publish them with --events or `dibs relay`, \
-                      or set --discard-events and empty the table";
-const LOCKED: &str = "Events wait in the outbox, because another process has its lock and does not publish them. Stop that process";
 
 #[derive(Clone)]
 pub(crate) struct DatabaseRisks {
@@ -25,49 +22,44 @@ pub(crate) struct DatabaseRisks {
     ledger: Arc<AnyLedger>,
     /// Whether this server leaves its events in the outbox.
     leaves_events: bool,
-    accepts_unsynced_commits: bool,
 }
 
 impl DatabaseRisks {
     pub(crate) fn new(config: &ServerConfig, ledger: &Arc<AnyLedger>) -> DatabaseRisks {
         let leaves_events = config.events.is_none() && config.flow.stores_events;
-        let accepts_unsynced_commits = config.accepted.contains(&Hazard::UnsyncedCommits);
-        DatabaseRisks {
-            log: config.log_database().cloned(),
-            ledger: ledger.clone(),
-            leaves_events,
-            accepts_unsynced_commits,
-        }
+        DatabaseRisks { log: config.log_database().cloned(), ledger: ledger.clone(), leaves_events }
     }
 
     /// Returns the risks of the log's commit settings and of the outbox.
-    pub(crate) async fn find(self, flow: Arc<Flow>) -> Vec<DatabaseRisk> {
+    pub(crate) async fn find(self, flow: Arc<Flow>) -> Vec<Finding> {
         let (settings, unread) =
             tokio::join!(self.check_durability(), timeout(TIMEOUT, self.check_outbox(&flow)));
-        let outbox = unread.ok().flatten().map(|message| DatabaseRisk {
-            check: CheckName::Outbox,
-            message: message.to_owned(),
-            is_critical: false,
-        });
-        settings.into_iter().chain(outbox).collect()
+        settings.into_iter().chain(unread.ok().flatten()).collect()
     }
 
-    async fn check_durability(&self) -> Option<DatabaseRisk> {
-        let risk = |message, is_critical| DatabaseRisk { check: CheckName::Durability, message, is_critical };
-        let cause = match timeout(TIMEOUT, self.log.as_ref()?.find_unsafe_settings()).await {
-            Ok(Ok(found)) => return found.map(|message| risk(message, !self.accepts_unsynced_commits)),
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no response within {} s", TIMEOUT.as_secs()),
-        };
-        Some(risk(format!("The commit settings of the database are unknown: {cause}"), false))
+    async fn check_durability(&self) -> Option<Finding> {
+        let kind = FindingKind::UnsyncedCommits;
+        match timeout(TIMEOUT, self.log.as_ref()?.find_unsafe_settings()).await {
+            Ok(Ok(found)) => found.map(|settings| kind.with(settings)),
+            // This probe opens a connection of its own.
+            Ok(Err(SqlError::Transient { cause: TransientCause::ConnectionLimit, detail })) => {
+                Some(FindingKind::FewConnections.with(detail))
+            }
+            Ok(Err(error)) => Some(kind.unchecked(error)),
+            Err(_) => Some(kind.unchecked(format!("no response within {} s", TIMEOUT.as_secs()))),
+        }
     }
 
     /// Looks at the outbox unless a relay of this Dibs has it, which reports its own failures.
-    async fn check_outbox(&self, flow: &Flow) -> Option<&'static str> {
+    async fn check_outbox(&self, flow: &Flow) -> Option<Finding> {
         let is_waiting = |task: &Report| task.kind == TaskKind::Relay && task.activity == Activity::Standby;
         let is_locked_out = !flow.is_in_cluster() && flow.health().reports().iter().any(is_waiting);
-        let risk = self.leaves_events.then_some(UNREAD).or(is_locked_out.then_some(LOCKED))?;
-        self.has_unread_events(flow).await.then_some(risk)
+        let kind = match (self.leaves_events, is_locked_out) {
+            (true, _) => FindingKind::UnreadEvents,
+            (false, true) => FindingKind::OutboxLocked,
+            (false, false) => return None,
+        };
+        self.has_unread_events(flow).await.then(|| kind.found())
     }
 
     /// Another check reports a ledger that does not respond.

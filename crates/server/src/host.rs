@@ -1,21 +1,27 @@
 //! What the HTTP API asks about the database and the machine.
 
-use std::{collections::BTreeMap, io, path::PathBuf, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
-use dibs_api::live::RehearsalResult;
+use dibs_api::{findings::Finding, live::RehearsalResult};
 use dibs_audit::{Audit, AuditError};
 use dibs_broker::{Broker, LagMetrics};
 use dibs_cluster::DatabaseLog;
 use dibs_flow::{BoxFuture, Flow};
 use dibs_ledger::{
-    AnyLedger, CampaignKeys, Coupon, EventKind, Insertion, KEY_ADVICE, Ledger, OpenError, OwnRows,
+    AnyLedger, CampaignKeys, Coupon, EventKind, Insertion, Ledger, OpenError, OwnRows, Poison,
     TableComparison, event_id,
 };
-use dibs_log::folder::OTHER_NODES_FILE;
+use dibs_log::folder::{LOCK_FILE, OTHER_NODES_FILE, TOPICS_FILE};
 use dibs_model::{Offset, Rank, Timestamp};
 use dibs_relay::RefusedEvents;
 use dibs_routes::{
-    BeaconProbe, CheckFailed, DatabaseRisk, ErasureQueue, Host, LedgerProbe, Machine, RowError, ShopTable,
+    BeaconProbe, CheckFailed, ErasureQueue, Host, LedgerProbe, Machine, RowError, ShopTable,
     SimulatedOpening, Unavailable,
 };
 
@@ -42,6 +48,7 @@ pub(crate) fn build_host(
     let shop_table = Arc::new(TableInLedger { ledger: ledger.ledger.clone(), flow: ledger.flow.clone() });
     let machine = LocalMachine {
         data: config.data.clone(),
+        lock: identify_lock(&config.data).ok(),
         rehearser: Rehearser::new(settings, config),
         count_nodes: log_in_database.map(DatabaseLog::node_counter),
         lag_metrics: broker.map(Broker::lag_metrics).unwrap_or_default(),
@@ -83,7 +90,7 @@ impl LedgerProbe for ServerLedger {
         Box::pin(async move { self.ledger.next_offset(0).await.map(drop).map_err(Unavailable::new) })
     }
 
-    fn find_risks(&self) -> BoxFuture<'_, Vec<DatabaseRisk>> {
+    fn find_risks(&self) -> BoxFuture<'_, Vec<Finding>> {
         Box::pin(self.risks.clone().find(self.flow.clone()))
     }
 
@@ -125,7 +132,8 @@ impl ShopTable for TableInLedger {
     fn try_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Result<(), RowError>> {
         Box::pin(async move {
             match self.ledger.try_rows(coupons).await.map_err(Unavailable::new)? {
-                Some(reason) => Err(row_error(reason.to_string())),
+                Some(Poison::KeyTaken(cause)) => Err(RowError::KeyTaken(cause.into())),
+                Some(reason) => Err(RowError::Rejected(reason.to_string())),
                 None => Ok(()),
             }
         })
@@ -180,23 +188,29 @@ impl ShopTable for TableInLedger {
     }
 }
 
-/// The ledger reports a rejected row only as text. The advice at its end tells that the key is taken.
-fn row_error(reason: String) -> RowError {
-    match reason.strip_suffix(KEY_ADVICE) {
-        Some(cause) => RowError::KeyTaken { cause: cause.to_owned() },
-        None => RowError::Rejected(reason),
-    }
-}
-
 struct LocalMachine {
     /// The data directory.
     data: PathBuf,
+    /// The result of [`identify_lock`] at the start.
+    lock: Option<(u64, u64)>,
     rehearser: Rehearser,
     count_nodes: Option<Box<dyn Fn() -> u64 + Send + Sync>>,
     lag_metrics: LagMetrics,
 }
 
+/// Device and inode of a data directory's lock. The server keeps that file open, so no other one gets them.
+fn identify_lock(data: &Path) -> io::Result<(u64, u64)> {
+    // `rm -r data/*` leaves the lock.
+    fs::metadata(data.join(TOPICS_FILE))?;
+    fs::metadata(data.join(LOCK_FILE)).map(|lock| (lock.dev(), lock.ino()))
+}
+
 impl Machine for LocalMachine {
+    fn check_data_directory(&self) -> io::Result<()> {
+        let is_same = Some(identify_lock(&self.data)?) == self.lock;
+        is_same.then_some(()).ok_or_else(|| io::Error::other("it has other files than at the start"))
+    }
+
     fn free_bytes(&self) -> io::Result<u64> {
         let disk = rustix::fs::statvfs(&self.data)?;
         Ok(disk.f_bavail * disk.f_frsize)

@@ -12,7 +12,7 @@ use std::{
 };
 
 use anyhow::{Context, bail};
-use dibs_api::hazards::Hazard;
+use dibs_api::findings::FindingKind;
 use dibs_rush::{DemoArgs, Row, ServerHandle, progress_for};
 use serde_json::json;
 
@@ -87,7 +87,7 @@ impl ServerProcess {
             // Nobody needs the notice that this server has no admin key.
             .env("RUST_LOG", "warn,dibs_server::config=error")
             // A rehearsal copies a campaign whose shop has accepted this.
-            .env("DIBS_ACCEPT", Hazard::StockInFirstRound.info().name)
+            .env("DIBS_ACCEPT", FindingKind::StockInFirstRound.name())
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .spawn()

@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::{Context, bail};
-use dibs_api::hazards::Hazard;
+use dibs_api::findings::FindingKind;
 use dibs_backup::{Known, Source, Target};
 use dibs_cluster::{ClusterError, Database, Transfer};
 use dibs_keys::Secret;
@@ -151,7 +151,7 @@ pub(crate) fn run(command: &MigrateCommand) -> anyhow::Result<()> {
         }
         (LogPlace::Folder(data), LogPlace::Database(url)) => {
             let accepted = config::accepted_hazards(&command.accept).context(InvalidConfig)?;
-            let accepts_unsynced = accepted.contains(&Hazard::UnsyncedCommits);
+            let accepts_unsynced = FindingKind::UnsyncedCommits.is_named_in(&accepted);
             command.copy_folder(Path::new(data), |store, is_stopped| {
                 let secret = data::load_secret(store, command.secret()?)?;
                 if dibs_flow::read_fingerprint(store)?.is_some_and(|own| own != secret.fingerprint()) {

@@ -1,32 +1,38 @@
-//! The plan in the response to a dry run. It stays untyped, because a newer server can have more kinds, and
-//! an older one has no plan.
+//! The plan in the response to a dry run.
 
-use dibs_api::campaigns::Campaign;
+use dibs_api::{Time, campaigns::Campaign, plan::CampaignPlan};
+use serde::Deserialize;
 use serde_json::Value;
 
-use crate::cli::api_client::{ApiClient, encode_segment};
+use crate::cli::{
+    api_client::{ApiClient, encode_segment},
+    local_time::local_time,
+};
 
-use crate::cli::local_time::local_time;
-
-/// The sentences of `terms` or `mistakes`, with local times.
-fn sentences<'a>(plan: &'a Value, list: &str) -> impl Iterator<Item = String> + use<'a> {
-    plan[list].as_array().into_iter().flatten().filter_map(|statement| {
-        let text = statement["text"].as_str()?;
-        let at = statement["value"]["at"].as_str();
-        Some(at.map_or(text.to_owned(), |at| text.replace(at, &local_time(at))))
-    })
+/// The sentences of its terms and of its findings, with local times. A response without a plan has none.
+fn sentences(plan: &Value) -> (Vec<String>, Vec<String>) {
+    let CampaignPlan { terms, mistakes } = CampaignPlan::deserialize(plan).unwrap_or_default();
+    let localise = |text: String, at: Option<Time>| match at.map(|at| at.to_string()) {
+        Some(at) => text.replace(&at, &local_time(&at)),
+        None => text,
+    };
+    (
+        terms.into_iter().map(|term| localise(term.text, term.value.at)).collect(),
+        mistakes.iter().map(|finding| localise(finding.to_string(), finding.value.at)).collect(),
+    )
 }
 
 /// The whole plan as indented lines.
 pub(crate) fn format(plan: &Value) -> String {
-    let terms = sentences(plan, "terms").map(|term| format!("  - {term}\n"));
-    terms.chain(sentences(plan, "mistakes").map(|mistake| format!("  warning: {mistake}\n"))).collect()
+    let (terms, findings) = sentences(plan);
+    let terms = terms.iter().map(|term| format!("  - {term}\n"));
+    terms.chain(findings.iter().map(|finding| format!("  warning: {finding}\n"))).collect()
 }
 
-/// Prints the mistakes to standard error.
+/// Prints the findings to standard error.
 pub(super) fn warn(id: &str, plan: &Value) {
-    for mistake in sentences(plan, "mistakes") {
-        eprintln!("warning: {id}: {mistake}");
+    for finding in sentences(plan).1 {
+        eprintln!("warning: {id}: {finding}");
     }
 }
 

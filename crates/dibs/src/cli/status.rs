@@ -2,10 +2,10 @@
 
 use std::{io::IsTerminal, time::Duration};
 
-use anyhow::Context;
 use dibs_api::{
     campaigns::{Campaign, CampaignState},
-    health::{Finding, NodeHealth, SagaQueue, Severity},
+    findings::{Finding, FindingKind},
+    health::{NodeHealth, SagaQueue},
 };
 use serde::Serialize;
 use serde_json::json;
@@ -20,8 +20,8 @@ use super::{
 
 /// A server that does not answer its readiness probe within this time counts as unreachable.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
-const OLDER_SERVER: &str =
-    "the server is older than this program. Run `dibs status` with the version of the server";
+/// Maximum number of lines for one kind of finding. `--json` has all.
+const LINES_OF_KIND: usize = 10;
 
 /// The output of `--json`.
 #[derive(Serialize)]
@@ -35,14 +35,13 @@ struct Status {
     nodes: Option<u64>,
     /// Log records that the ledger has not processed yet. `None` if unknown.
     backlog: Option<u64>,
-    /// Open, paused and scheduled campaigns, and sold-out ones with reservations, queued wins, unwritten
-    /// coupons or a later opening. `None` if unknown.
+    /// Scheduled, open, paused and recently sold-out campaigns. `None` if unknown.
     campaigns: Option<Vec<Campaign>>,
     /// The topics in which commands of sagas wait for their replies.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     saga_queues: Vec<SagaQueue>,
     attention: Vec<Finding>,
-    /// Warnings of the server and of the pre-launch checks. They do not affect `ok`.
+    /// The findings of the severity `info`. They do not affect `ok`.
     warnings: Vec<Finding>,
 }
 
@@ -56,8 +55,9 @@ pub(crate) fn run(api: &ApiClient) -> anyhow::Result<Outcome> {
 }
 
 fn fetch(api: &ApiClient) -> anyhow::Result<Status> {
-    let Health { ready, nodes, findings, saga_queues } = fetch_health(api)?;
-    let (warnings, attention) = findings.into_iter().partition(|finding| finding.severity == Severity::Info);
+    let NodeHealth { not_ready, nodes, findings, saga_queues, .. } = fetch_health(api)?;
+    let ready = not_ready.is_none();
+    let (attention, warnings) = findings.into_iter().partition(Finding::needs_attention);
     let mut status =
         Status { ok: false, ready, nodes, backlog: None, campaigns: None, saga_queues, attention, warnings };
     if !ready {
@@ -70,9 +70,7 @@ fn fetch(api: &ApiClient) -> anyhow::Result<Status> {
             status.backlog = ledger["records_behind"].as_u64();
             status.campaigns = Some(campaigns.into_iter().filter(is_current).collect());
         }
-        Err(error) if error.is::<Refused>() => {
-            status.attention.push(not_ready(format!("Cannot check the campaigns: {error}")))
-        }
+        Err(error) if error.is::<Refused>() => status.attention.push(FindingKind::NotReady.with(error)),
         Err(error) => return Err(error),
     }
     Ok(status)
@@ -89,51 +87,22 @@ fn add_uses(api: &ApiClient, campaign: &mut Campaign) {
     counts.may_be_used_elsewhere = total["may_be_used_elsewhere"].as_bool();
 }
 
-/// What the server says about itself.
-struct Health {
-    ready: bool,
-    nodes: Option<u64>,
-    findings: Vec<Finding>,
-    saga_queues: Vec<SagaQueue>,
-}
-
-fn fetch_health(api: &ApiClient) -> anyhow::Result<Health> {
+fn fetch_health(api: &ApiClient) -> anyhow::Result<NodeHealth> {
     let probe = api.get_within(Some(PROBE_TIMEOUT), "/readyz")?.into_body();
-    let response = api.get("/v1/health?findings=true")?;
-    anyhow::ensure!(response.status != 422, OLDER_SERVER);
-    match (response.read::<NodeHealth>(), probe) {
-        (Ok(health), _) => Ok(Health {
-            ready: health.not_ready.is_none(),
-            nodes: health.nodes,
-            findings: health.typed.findings.context(OLDER_SERVER)?,
-            saga_queues: health.typed.saga_queues,
-        }),
+    match (api.get("/v1/health?findings=true")?.read::<NodeHealth>(), probe) {
+        (Ok(health), _) => Ok(health.typed),
         // A server that pauses for an erasure or a failover gives the same response to every request.
-        (Err(_), Err(error)) => Ok(Health {
-            ready: false,
-            nodes: None,
-            findings: vec![not_ready(error.to_string())],
-            saga_queues: Vec::new(),
+        (Err(_), Err(error)) => Ok(NodeHealth {
+            not_ready: Some(error.to_string()),
+            findings: vec![FindingKind::NotReady.with(error)],
+            ..NodeHealth::default()
         }),
         (Err(error), Ok(_)) => Err(error),
     }
 }
 
-fn not_ready(message: String) -> Finding {
-    Finding { kind: "not_ready".into(), source: "server".into(), severity: Severity::Critical, message }
-}
-
 fn is_current(campaign: &Campaign) -> bool {
-    match campaign.state {
-        CampaignState::Open | CampaignState::Paused | CampaignState::Scheduled => true,
-        CampaignState::SoldOut => {
-            campaign.issued < campaign.won
-                || campaign.held > 0
-                || campaign.queued > Some(0)
-                || campaign.next_opening.is_some()
-        }
-        CampaignState::Draft | CampaignState::Closed => false,
-    }
+    !matches!(campaign.state, CampaignState::Draft | CampaignState::Closed)
 }
 
 fn format_status(status: &Status) -> String {
@@ -145,8 +114,7 @@ fn format_status(status: &Status) -> String {
     };
     let campaigns = match status.campaigns.as_deref() {
         Some([]) => {
-            "No campaign is running or scheduled. `dibs campaign list` also shows sold-out and closed ones.\n"
-                .to_owned()
+            "No campaign is running or scheduled. `dibs campaign list` also shows closed ones.\n".to_owned()
         }
         Some(campaigns) => campaign::format_list(campaigns),
         None => "The campaigns are unknown.\n".to_owned(),
@@ -172,9 +140,24 @@ fn format_queues(queues: &[SagaQueue]) -> String {
     format!("\n{}", format_table(&["COMMAND_TOPIC", "WAITING", "OLDEST_SENT_AT", "OLDEST_SAGA"], &rows))
 }
 
-fn format_items(heading: &str, items: &[Finding]) -> String {
+fn format_items(heading: &str, findings: &[Finding]) -> String {
+    let mut lines = Vec::new();
+    for alike in findings.chunk_by(|finding, next| finding.kind == next.kind) {
+        for finding in alike.iter().take(LINES_OF_KIND) {
+            let subject = finding.subject.as_ref().map(|id| format!("{id}: ")).unwrap_or_default();
+            lines.push(format!("{subject}{finding}"));
+        }
+        if alike.len() > LINES_OF_KIND {
+            lines.push(format!(
+                "And {} more. --json lists them. [{}]",
+                alike.len() - LINES_OF_KIND,
+                alike[0].kind.name()
+            ));
+        }
+    }
+
     // Messages can quote a webhook's response, which must not control the terminal.
-    let lines: String =
-        items.iter().map(|item| format!("  - {}\n", item.message.replace(char::is_control, " "))).collect();
+    let lines =
+        String::from_iter(lines.iter().map(|line| format!("  - {}\n", line.replace(char::is_control, " "))));
     if lines.is_empty() { lines } else { format!("\n{heading}:\n{lines}") }
 }

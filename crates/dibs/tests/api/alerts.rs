@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::json;
 
 use crate::support::{
-    checks::{expect_finding, find_all},
+    checks::{Kind, find_all, see},
     commands::back_up,
     contract::Api,
     endpoint::{Endpoint, Tls},
@@ -26,7 +26,7 @@ const RULE_TESTS: &str = concat!(
 );
 const DASHBOARD: &str = include_str!("../../../../deploy/monitoring/dashboard.json");
 const FAILURE_MODEL: &str = include_str!("../../../../docs/failure-model.md");
-const FAILURE_REFERENCE: &str = include_str!("../../../../docs/reference/failures.md");
+const HEALTH_REFERENCE: &str = include_str!("../../../../docs/reference/health.md");
 const SAGAS: &str = r#"
 [saga.fulfil]
 start = { topic = "dibs.coupons", type = "issued", campaigns.field = "campaign", grants = true, replacements = true }
@@ -90,11 +90,7 @@ fn ruin_an_opening(served: &mut Served) {
     served.expect(&server, "dibs_certificate_valid_seconds", |seconds| seconds < 0.0);
     served.expect(&server, "dibs_draw_overdue_seconds", |seconds| seconds > 120.0);
     served.expect(&server, "dibs_backup_missing", is_positive);
-    // A scrape starts the survey, without `dibs status`.
-    served.expect(&server, "dibs_findings{kind=\"draw\"", is_positive);
-    for kind in ["login", "certificate", "draw"] {
-        expect_finding(&server, kind, true);
-    }
+    served.expect(&server, "dibs_findings{kind=\"login\"", is_positive);
     api.get_as_admin("/v1/coupons/UNKNOWN").expect_status(404);
     served.expect(&server, "dibs_unknown_codes_total", is_positive);
 }
@@ -107,13 +103,13 @@ fn read_a_topic_twice(served: &mut Served) {
     }
     served.expect(&shop.server, "dibs_intake_failing", is_positive);
     served.expect(&shop.server, "dibs_intake_delay_milliseconds_total", is_zero);
-    expect_finding(&shop.server, "intake", true);
+    let seen = see(&shop.server, Kind::Intake).saying("takes the same records");
     shop.api.post("/v1/campaigns/b/close", &json!({})).expect_status(200);
-    expect_finding(&shop.server, "intake", false);
+    seen.ends(&shop.server);
     shop.producer.send("requests", [message("{")]);
-    expect_finding(&shop.server, "dead_letters", true);
+    let seen = see(&shop.server, Kind::DeadLetters);
     shop.api.post("/v1/dead-letters/requests/drop", &json!({"execute": true})).expect_status(200);
-    expect_finding(&shop.server, "dead_letters", false);
+    seen.ends(&shop.server);
 }
 
 fn lose_the_identity_provider(served: &mut Served) {
@@ -121,7 +117,6 @@ fn lose_the_identity_provider(served: &mut Served) {
     let server = Server::start(&["--jwt-key", &provider.url]);
     served.expect(&server, "dibs_jwt_key_fetches_total{result=\"failed\"}", is_positive);
     served.expect(&server, "dibs_ready", is_zero);
-    expect_finding(&server, "not_ready", true);
 }
 
 /// A server with sagas is copied, and then its disk fills up. A standby starts on the copy.
@@ -167,7 +162,7 @@ fn every_alert_has_a_test_a_line_in_the_docs_and_metrics_that_a_server_serves() 
     let alerts = find_all(r"- alert: (\w+)", RULES);
     assert_eq!(alerts, find_all(r#"labels: '\{alertname="(\w+)""#, RULE_TESTS), "alerts that a test fires");
     let named_in = |page| find_all(r"`(Dibs[A-Z]\w+)`", page);
-    assert_eq!(alerts, named_in(FAILURE_REFERENCE), "alerts in the failure reference");
+    assert_eq!(alerts, named_in(HEALTH_REFERENCE), "alerts in the reference");
     assert!(named_in(FAILURE_MODEL).is_subset(&alerts), "the failure model names an unknown alert");
 
     let mut served = Served::default();
@@ -198,27 +193,17 @@ fn every_alert_has_a_test_a_line_in_the_docs_and_metrics_that_a_server_serves() 
 }
 
 #[test]
-fn every_kind_of_finding_has_one_alert_with_its_severity() {
+fn a_scrape_starts_the_survey() {
     let server = Server::start(&[]);
-    let metrics = Api::new(&server.address).get("/metrics");
-    let rules = Vec::from_iter(RULES.split("- alert: ").skip(1));
-    let kinds = find_all(r#"dibs_findings\{kind="(\w+)""#, metrics.text());
-    let excluded =
-        BTreeSet::from_iter(find_all(r#"kind!~"([\w|]+)""#, RULES).iter().flat_map(|list| list.split('|')));
-    assert!(excluded.is_subset(&kinds) && find_all(r#"kind="(\w+)""#, RULES).is_subset(&excluded));
-    // A shop may accept the warnings of a campaign and other rows, so their alert would never end.
-    for kind in
-        kinds.into_iter().filter(|kind| !["check_warning", "table_rows", "unpaid_coupons"].contains(kind))
-    {
-        let own = Vec::from_iter(rules.iter().filter(|rule| rule.contains(&format!("kind=\"{kind}\""))));
-        assert_eq!(own.len(), usize::from(excluded.contains(kind)), "the rules of {kind}");
-        let severity = find_all(&format!(r#"kind="{kind}",severity="(\w+)""#), metrics.text());
-        assert!(
-            own.iter().all(|rule| find_all(r"severity: (\w+)", rule) == severity),
-            "the severity of {kind}"
-        );
-    }
-    for rule in rules {
+    let campaign = json!({"id": "c", "stock": 1, "opens_at": "2099-01-01T00:00:00Z"});
+    Api::new(&server.address).post("/v1/campaigns", &campaign).expect_status(201);
+    Served::default().expect(&server, "dibs_findings{kind=\"no_backup\"", is_positive);
+}
+
+#[test]
+fn no_rule_names_a_kind_of_finding_and_each_has_a_severity() {
+    assert!(!RULES.contains("kind="));
+    for rule in RULES.split("- alert: ").skip(1) {
         assert!(rule.contains("severity"), "{rule}");
     }
 }

@@ -159,7 +159,10 @@ fn every_trial_the_checks_and_the_commands_show_the_same_plan() {
     assert_eq!(api.get("/v1/campaigns/a/checks").expect_status(200)["plan"], expected);
     assert_eq!(plan("/a/change", &json!({"per_user_limit": 5}))["mistakes"], json!([]));
 
-    let (mistake, file) = (expected["mistakes"][0]["text"].as_str().unwrap(), body.to_string());
+    let mistake = serde_json::from_value::<dibs_api::findings::Finding>(expected["mistakes"][0].clone())
+        .unwrap()
+        .to_string();
+    let file = body.to_string();
     let (files, warning) = ([("a.json", file.as_bytes())], format!("warning: a: {mistake}\n"));
     assert_eq!(apply(&server, &[], &files), (0, format!("a: unchanged\n{warning}")));
     assert!(apply(&server, &["--dry-run"], &files).1.ends_with(&format!("  warning: {mistake}\n")));

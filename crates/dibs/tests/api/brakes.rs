@@ -283,11 +283,11 @@ fn a_new_maximum_never_swallows_a_later_restock() {
 }
 
 #[test]
-fn a_plan_names_every_restocked_store_with_what_it_can_win_after_a_change() {
+fn a_plan_names_restocked_stores_with_what_they_can_win_after_a_change() {
     let server = Server::start(&["--test-clock"]);
     let api = Api::new(&server.address);
     let (stores, limits) =
-        (Vec::from_iter((0..30).map(|n| format!("s{n}"))), |max| json!([{"per": ["store"], "max": max}]));
+        (Vec::from_iter((0..20).map(|n| format!("s{n}"))), |max| json!([{"per": ["store"], "max": max}]));
     let event = json!({"id": "c", "stock": 999, "opens_at": api.time_in(DAY), "choices": {"store": stores}, "limits": limits(5)});
     api.post("/v1/campaigns", &event).expect_status(201);
     for store in &stores {

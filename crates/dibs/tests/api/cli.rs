@@ -401,7 +401,7 @@ fn codes_are_imported_from_a_file_or_standard_input() {
     expect_exit(&output, 0);
     assert_eq!(stdout(&output), "0 codes imported, 2 in all\n");
     let create = ["campaign", "create", "p", "--stock", "3", "--imported-codes", "--url", &url];
-    assert!(expect_exit(&run_dibs(&create), 1).contains("2 imported codes, and needs 3"));
+    assert!(expect_exit(&run_dibs(&create), 1).contains("2 imported codes, and it needs 3"));
     let create = ["campaign", "create", "p", "--stock", "2", "--imported-codes", "--url", &url, "--json"];
     assert_eq!(run_json(&create)["imported_codes"], true);
     assert_eq!(run_json(&["claim", "p", "u", "--url", &url, "--json"])["code"], "P-1");

@@ -98,12 +98,10 @@ fn watch_an_event(api: &Api<'_>) {
     on_the_wall("/v1/campaigns/summer/coupons").expect_problem(401, "admin_key_required");
 
     let checks = api.get_as_admin("/v1/campaigns/winter/checks").expect_status(200);
-    let names: Vec<&str> =
-        checks["checks"].as_array().unwrap().iter().map(|c| c["name"].as_str().unwrap()).collect();
-    assert_eq!(names, ["opening", "clock", "disk", "database", "claimers", "log", "events", "backup"]);
+    assert_eq!(checks["ready"], true, "{checks}");
     api.post("/v1/campaigns/winter/pause", &Value::Null).expect_status(200);
     let paused = api.get_as_admin("/v1/campaigns/winter/checks").expect_status(200);
-    assert_eq!((&paused["ready"], &paused["checks"][0]["ok"]), (&json!(false), &json!(false)));
+    assert_eq!((&paused["ready"], &paused["state"]), (&json!(false), &json!("paused")));
     api.post("/v1/campaigns/winter/resume", &Value::Null).expect_status(200);
     assert_eq!(api.get_as_admin("/v1/ledger").expect_status(200)["stalled"], false);
     assert_eq!(api.get_as_admin("/v1/health").expect_status(200)["tasks"][0]["task"], "decider");

@@ -114,10 +114,7 @@ pub(crate) fn check_ended_coupons(coverage: &Coverage) {
         let post = |path: &str, body: Value| api.post(&format!("/v1/campaigns/{path}"), &body);
 
         api.claim("free", "late").expect_problem(410, "closed");
-        assert_eq!(
-            (&get("free")["state"], &get("free/checks")["checks"][0]["ok"]),
-            (&json!("closed"), &json!(false))
-        );
+        assert_eq!((&get("free")["state"], &get("free/checks")["ready"]), (&json!("closed"), &json!(false)));
         post("held/claims/ann/confirm", Value::Null).expect_problem(410, "coupon_expired");
         wait_until("the reservations have expired", || (get("waiting")["held"] == 0).then_some(()));
         assert_eq!(

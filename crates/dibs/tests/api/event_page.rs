@@ -186,12 +186,3 @@ fn the_shop_presents_its_page() {
     Connection::open(&server.address).request("POST", style, &[], b"").expect_problem(404, "no_such_route");
     assert_eq!(get("/dibs-logo").text(), "<svg/>");
 }
-
-#[test]
-fn a_page_without_a_button_fails_its_check() {
-    let server = Server::start(&[]);
-    crate::support::checks::create_campaign(&server);
-    crate::support::staff::put_page(&Api::new(&server.address), "summer", &json!({"benefit": "10% off"}))
-        .expect_status(200);
-    assert_eq!(crate::support::checks::check(&server, "page")["ok"], false);
-}

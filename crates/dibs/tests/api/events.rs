@@ -330,7 +330,7 @@ fn unread_events_are_reported_and_discarded_ones_are_not_stored() {
         let ledger = server.ledger();
         let has_rows = |table| ledger.prepare(&format!("SELECT 1 FROM {table}")).unwrap().exists([]).unwrap();
         assert_eq!(["coupons", "outbox"].map(has_rows), [true, is_stored]);
-        for path in ["/v1/health", "/v1/campaigns/w/checks"] {
+        for path in ["/v1/health?findings=true", "/v1/campaigns/w/checks"] {
             assert_eq!(api.get(path).text().contains("grows for ever"), is_stored, "{flag} {path}");
         }
     }

@@ -9,7 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
 use crate::support::{
-    checks::{check, create_campaign, verdict},
+    checks::{Kind, check, create_campaign},
     intake::{KAFKA, Shop},
     producer::{Producer, message},
     server::{Server, dibs_command, wait_until},
@@ -52,7 +52,8 @@ fn a_task_that_no_event_needs_only_warns_in_the_checks() {
     shop.producer.block_topic("dibs.presses", true);
     shop.api.claim("summer", "kim").expect_status(201);
     wait_for_failing(&shop, &["attempts"]);
-    assert_eq!(verdict(&check(&shop.server, "tasks")), (true, true));
+    assert_eq!(check(&shop.server, "summer", Kind::Task)["severity"], "warning");
+    assert_eq!(shop.api.get("/v1/campaigns/summer/checks").json()["ready"], true);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use rustls::{ClientConfig, ClientConnection, HandshakeKind, StreamOwned};
 use serde_json::{Value, json};
 
 use crate::support::{
-    checks::check,
+    checks::{Kind, check},
     commands::refused_start,
     contract::Api,
     endpoint::certificate,
@@ -99,25 +99,6 @@ fn a_renewed_certificate_is_used_as_soon_as_both_files_fit() {
 }
 
 #[test]
-fn the_checks_before_an_opening_know_when_the_certificate_expires() {
-    let check = |chain: &str, opens_at: &str| {
-        let tls = ["--tls-cert", &fixture(chain), "--tls-key", &fixture("p256.pem")];
-        let server = Server::start(
-            &[&tls[..], &["--public-listen", "127.0.0.1:0", "--user-header", "x-user"]].concat(),
-        );
-        let api = Api::new(&server.address);
-        api.post("/v1/campaigns", &json!({"id": "c", "stock": 1, "opens_at": opens_at})).expect_status(201);
-        let checks = api.get("/v1/campaigns/c/checks").expect_status(200);
-        let found =
-            checks["checks"].as_array().unwrap().iter().find(|check| check["name"] == "certificate").unwrap();
-        (found["ok"] == true, api.get("/metrics").text().contains("\ndibs_certificate_valid_seconds -"))
-    };
-    assert_eq!(check("p256.crt.pem", "2099-01-01T00:00:00Z"), (true, false));
-    assert_eq!(check("p256.crt.pem", "2127-01-01T00:00:00Z"), (false, false));
-    assert_eq!(check("p256.expired.pem", "2099-01-01T00:00:00Z"), (false, true));
-}
-
-#[test]
 fn the_checks_warn_of_a_link_whose_certificate_has_another_name_or_authority() {
     let (chain, key) = (certificate("localhost.pem"), certificate("localhost.key.pem"));
     let flags = [
@@ -141,8 +122,8 @@ fn the_checks_warn_of_a_link_whose_certificate_has_another_name_or_authority() {
         let api = Api::new(&server.address);
         api.post("/v1/campaigns", &json!({"id": "summer", "stock": 1})).expect_status(201);
         put_page(&api, "summer", &json!({ "url": url })).expect_status(200);
-        let link = check(&server, "link");
-        assert_eq!(link["warning"] == true, warns, "{link}");
+        let link = check(&server, "summer", Kind::Link);
+        assert_eq!(link.is_object(), warns, "{link}");
         assert_eq!(link.to_string().contains("certificate"), warns, "{link}");
     }
 }

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::support::{
+    checks::{Kind, check, see},
     commands::{run_tool, stderr, stdout},
     contract::Api,
     intake::{KAFKA, Shop},
@@ -28,11 +29,11 @@ fn a_wrong_format_shows_everywhere_and_its_correction_keeps_the_order_of_all_par
     let shop = Shop::start();
     shop.producer.create_topic("requests", 3);
     shop.create("c", &json!({}));
-    assert_eq!(shop.check("c")["value"]["intake"]["state"], "ok");
+    assert_eq!(shop.status("c")["state"], "ok");
     shop.producer.send("requests", (0..15_000_i64).map(|user| message(user.to_be_bytes())));
 
     assert_eq!(counts(&shop.drain("c")), [15_000, 0, 0, 15_000]);
-    assert_eq!(shop.check("c")["ok"], false);
+    assert!(shop.is_failing("c"));
     shop.server.wait_for_log("intake_format long");
     let shown = stdout(&run_dibs(&["campaign", "show", "c", "--url", &shop.server.url()]));
     assert!(shown.contains("requests-2@4999") && shown.contains("intake_format long"), "{shown}");
@@ -46,7 +47,7 @@ fn a_wrong_format_shows_everywhere_and_its_correction_keeps_the_order_of_all_par
     shop.change("c", &json!({"intake_format": "long"}), 200);
     assert_eq!(counts(&shop.drain("c")), [15_000, 15_000, 0, 0]);
     assert_eq!(shop.winners("c"), ids(0..100));
-    assert_eq!(shop.check("c")["value"]["intake"]["state"], "ok");
+    assert_eq!(shop.status("c")["state"], "ok");
     assert_eq!(shop.change("c", &json!({"intake_format": "json"}), 409)["field"], "intake_format");
 }
 
@@ -145,7 +146,7 @@ fn each_intake_setting_can_be_corrected_by_change_and_by_apply() {
             .post(&format!("/v1/campaigns/{id}/apply"), &json!({"id": id, "stock": 100}))
             .expect_status(409);
         shop.api.post(&format!("/v1/campaigns/{id}/close"), &Value::Null).expect_status(200);
-        assert_eq!(shop.check(&id)["value"]["intake"]["state"], "ended");
+        assert_eq!(shop.status(&id)["state"], "ended");
     }
 }
 
@@ -170,7 +171,7 @@ fn records_wait_as_lag_during_a_pause_and_are_then_read_with_the_latest_settings
     shop.api.post("/v1/campaigns/c/pause", &Value::Null).expect_status(200);
     // Each partition has several chunks before its last winner.
     shop.producer.send("requests", (0..60_000).map(|user| request(user % 500, user)));
-    assert_eq!(shop.check("c")["value"]["intake"]["lag"], 60_000);
+    assert_eq!(shop.status("c")["lag"], 60_000);
     shop.change("c", &json!({"intake_filter": "field:couponId=0"}), 200);
     shop.api.post("/v1/campaigns/c/resume", &Value::Null).expect_status(200);
     assert_eq!(counts(&shop.drain("c")), [60_000, 120, 59_880, 0]);
@@ -197,7 +198,7 @@ fn two_campaigns_dead_letter_a_record_once_and_keep_exact_counts_through_a_kill(
     for (first, id) in [(0, "even"), (1, "odd")] {
         assert_eq!(counts(&shop.drain(id)), [243, 120, 120, 3]);
         assert_eq!(shop.winners(id), ids((first..200).step_by(2)));
-        assert_eq!(shop.check(id)["warning"], true);
+        assert!(check(&shop.server, id, Kind::IntakeDoubt).is_object());
     }
     let letters = shop.api.get("/v1/dead-letters/requests-dlt").expect_status(200);
     assert_eq!(letters["letters"].as_array().unwrap().len(), 3);
@@ -210,12 +211,12 @@ fn campaigns_that_take_the_same_record_at_the_same_time_fail_their_checks() {
     shop.create("first", &json!({"intake_filter": "key=1", "closes_at": "2090-01-01T00:00:00Z"}));
     shop.create("later", &json!({"intake_filter": "key=1", "opens_at": "2090-01-01T00:00:00Z"}));
     shop.create("other", &json!({"intake_filter": "key=2"}));
-    let passes = || ["first", "later", "other"].map(|id| shop.check(id)["ok"] == true);
+    let passes = || ["first", "later", "other"].map(|id| !shop.is_failing(id));
     assert_eq!(passes(), [true; 3]);
     shop.create("all", &json!({}));
     assert_eq!(passes(), [false; 3]);
-    assert_eq!(shop.check("first")["value"]["intake"]["overlaps_with"], "all");
-    assert_eq!(shop.check("all")["ok"], false);
+    assert_eq!(shop.status("first")["overlaps_with"], "all");
+    assert!(shop.is_failing("all"));
     shop.api.post("/v1/campaigns/all/close", &Value::Null).expect_status(200);
     assert_eq!(passes(), [true; 3]);
 }
@@ -237,10 +238,11 @@ fn a_missing_topic_warns_and_fails_the_check_once_a_similar_one_exists() {
         ]))
     };
     assert!(create().contains("there is no topic coupon-create yet"));
-    assert_eq!(shop.check("c")["warning"], true);
+    let seen = see(&shop.server, Kind::IntakeDoubt);
     shop.producer.create_topic("coupon_create", 1);
     assert!(create().contains("Did you mean coupon_create?"));
-    assert_eq!(shop.check("c")["ok"], false);
+    seen.ends(&shop.server);
+    assert!(shop.is_failing("c"));
 }
 
 #[test]
@@ -320,9 +322,8 @@ fn the_pages_of_a_replay_keep_the_order_across_partitions() {
 fn the_check_fails_while_the_latest_records_are_invalid() {
     let shop = Shop::start();
     rename_field_after_a_win(&shop, 3);
-    let failing = || shop.api.get("/v1/overview?intake_failing=true").expect_status(200)["campaigns"].take();
-    assert_eq!(shop.check("c")["ok"], false);
-    assert_eq!(failing()[0]["intake"]["state"], "latest_invalid");
+    assert!(shop.is_failing("c"));
+    assert_eq!(shop.status("c")["state"], "latest_invalid");
     assert!(shop.api.get("/metrics").text().contains("dibs_intake_failing{campaign=\"c\"} 1\n"));
 
     // The other partitions still end with an invalid record.
@@ -330,7 +331,7 @@ fn the_check_fails_while_the_latest_records_are_invalid() {
         shop.producer.send("requests", [request(1, 9)]);
         (shop.drain("c")["state"] == "some_invalid").then_some(())
     });
-    assert_eq!(failing(), json!([]));
+    assert!(!shop.is_failing("c"));
 }
 
 #[test]
@@ -361,12 +362,8 @@ fn a_campaign_that_only_a_backend_feeds_has_no_checks_of_its_page() {
         let id = campaign["id"].as_str().unwrap();
         api.post("/v1/campaigns", &campaign).expect_status(201);
         put_page(&api, id, &json!({"title": "Coffee"})).expect_status(200);
-        let checks = api.get_as_admin(&format!("/v1/campaigns/{id}/checks")).expect_status(200);
-        let of_page = checks["checks"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .filter(|check| check["name"] == "page" || check["name"] == "link");
-        assert_eq!(of_page.count(), 0, "{checks}");
+        for kind in [Kind::NoButton, Kind::NoAddress] {
+            assert_eq!(check(&server, id, kind), Value::Null);
+        }
     }
 }

@@ -62,7 +62,7 @@ fn walk(shapes: &[(Value, Message, Outcome)]) {
         assert_eq!(shop.winners(&id), winners, "{id}");
         if let Invalid(error) = outcome {
             assert!(status["last_error"].as_str().unwrap().contains(error), "{id}: {status}");
-            assert_eq!(shop.check(&id)["ok"], false, "{id}");
+            assert!(shop.is_failing(&id), "{id}");
         }
     }
 }

@@ -8,7 +8,6 @@ use dibs_routes::route_table;
 use serde_json::{Value, json};
 
 use crate::support::{
-    checks::{check, verdict},
     commands::{back_up, stderr},
     contract::{Api, Coverage},
     http::{Connection, Response},
@@ -314,29 +313,6 @@ fn support_sees_an_expired_login_and_when_the_chosen_store_sold_out() {
     claim("cho").expect_status(409);
     let lost = recorded(&api, "cho", "sold_out");
     assert_eq!((&lost["choice"], &lost["sold_out_at"]), (&json!({"store": "a"}), &won["claim"]["timestamp"]));
-}
-
-#[test]
-fn the_checks_follow_the_shared_link_and_warn_of_a_confirmation_without_payment() {
-    let server = start(&["--jwt-hmac-secret-file", &fixture("hs256.txt")]);
-    let api = Api::new(&server.address);
-    api.post(
-        "/v1/campaigns",
-        &json!({"id": "summer", "stock": 5, "hold_seconds": 60, "service_confirms": false}),
-    )
-    .expect_status(201);
-    api.post("/v1/campaigns", &json!({"id": "other", "stock": 5})).expect_status(201);
-    assert_eq!(verdict(&check(&server, "confirmation")), (true, true));
-    let set = |page: Value| put_page(&api, "summer", &page).expect_status(200);
-    set(json!({"benefit": "10% off"}));
-    for name in ["link", "sign_in"] {
-        assert_eq!(verdict(&check(&server, name)), (true, true), "{name}");
-    }
-    for (path, warns) in [("/e/summer", false), ("/e/other", true), ("/console/", true), ("/e/none", true)] {
-        set(json!({"url": server.url() + path, "sign_in_page": server.url() + "/login"}));
-        assert_eq!(verdict(&check(&server, "link")), (true, warns), "{path}");
-    }
-    assert_eq!(check(&server, "sign_in"), Value::Null);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::support::{
-    checks::{check, create_campaign},
+    checks::{Kind, check, create_campaign},
     commands::back_up,
     contract::Api,
     ledger::wait_for_exact_ledger,
@@ -113,12 +113,10 @@ fn the_flag_for_missing_wins_keeps_no_units_of_a_campaign_whose_first_win_is_sti
         json!([{ "id": "open", "waits": false, "may_be_missing": 5, "withheld": 2, "missing_codes": 0 }])
     );
 
-    assert_eq!(check(&second, "withheld"), Value::Null);
-    for (units, is_ok) in [(4, true), (5, false)] {
+    assert_eq!(check(&second, "summer", Kind::SomeWithheld), Value::Null);
+    for (units, kind) in [(4, Kind::SomeWithheld), (5, Kind::Withheld)] {
         api.post("/v1/campaigns/summer/resume", &json!({ "missing_wins": units })).expect_status(200);
-        let found = check(&second, "withheld");
-        assert_eq!((&found["ok"], &found["value"]["withheld"]), (&json!(is_ok), &json!(units)));
-        assert_eq!(found["warning"] == true, is_ok);
+        assert_eq!(check(&second, "summer", kind)["value"]["count"], units);
     }
 }
 

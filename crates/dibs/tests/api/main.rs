@@ -7,14 +7,12 @@
 
 mod alerts;
 mod apply;
-mod arrivals;
 mod audit;
 mod backup;
 mod batches;
 mod brakes;
 mod can_change;
 mod checkout;
-mod checks;
 mod choice_times;
 mod cli;
 mod clock;
@@ -30,6 +28,7 @@ mod erase;
 mod event_metrics;
 mod event_page;
 mod events;
+mod findings;
 mod gateway;
 mod generated_clients;
 mod grants;

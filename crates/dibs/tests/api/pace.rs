@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use serde_json::{Value, json};
 
 use crate::support::{
-    checks::check,
+    checks::{Kind, check, see},
     contract::{Api, Coverage},
     events::{header, read_events},
     ledger::wait_for_exact_ledger,
@@ -96,7 +96,7 @@ fn the_checks_warn_if_coupons_expire_before_their_turn() {
     api.post("/v1/campaigns", &json!({"id": "summer", "stock": 10_000, "valid_days": 1})).expect_status(201);
     for (pace, warns) in [(Some(6), true), (Some(8), false), (Some(0), true), (None, false)] {
         set_pace(&api, pace);
-        assert_eq!(!check(&server, "pace").is_null(), warns, "{pace:?}");
+        assert_eq!(!check(&server, "summer", Kind::Pace).is_null(), warns, "{pace:?}");
     }
 }
 
@@ -106,7 +106,7 @@ fn the_checks_ask_for_tokens_that_outlast_the_wait() {
     let api = Api::new(&server.address);
     api.post("/v1/campaigns", &json!({"id": "summer", "stock": 6_000, "pace_per_minute": 100}))
         .expect_status(201);
-    assert_eq!(check(&server, "token_lifetime")["value"], json!({"needed_seconds": 4_200}));
+    let seen = see(&server, Kind::TokenLifetime).saying("4200 s");
     for (seconds, warns) in [(3_600, true), (7_200, false)] {
         let mut claims = valid_claims("kim");
         claims["exp"] = (jiff::Timestamp::now().as_second() + seconds).into();
@@ -117,8 +117,9 @@ fn the_checks_ask_for_tokens_that_outlast_the_wait() {
             "/v1/campaigns/summer/claims/me",
         )
         .expect_status(404);
-        assert_eq!(!check(&server, "token_lifetime").is_null(), warns, "{seconds} s");
+        assert_eq!(!check(&server, "summer", Kind::TokenLifetime).is_null(), warns, "{seconds} s");
     }
+    seen.ends(&server);
 }
 
 #[test]

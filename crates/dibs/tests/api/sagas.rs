@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use serde_json::{Value, json};
 
 use crate::support::{
+    checks::{Kind, see_in},
     commands::expect_exit,
     contract::{Api, Coverage},
     producer::{Producer, message},
@@ -150,6 +151,15 @@ fn the_saga_of_the_docs_is_rejected_without_each_declaration_and_gets_its_line()
             expect_exit(&run_dibs(&accepting), code_if_accepted);
         }
     }
+
+    let check = || String::from_utf8(run_dibs(&["saga", "check", path]).stderr).unwrap();
+    let seen = see_in(&check(), Kind::SagaCompensationUndeclared);
+    std::fs::write(
+        &file,
+        definition.replace("step]]", "step]]\ncompensate = false").replace("\ncompensate = \"", "\n#"),
+    )
+    .unwrap();
+    seen.ends_in(&check());
 }
 
 #[test]

@@ -159,15 +159,15 @@ fn mistakes_in_a_plan_get_a_warning_or_a_refusal_with_the_next_step() {
         (
             "create old --stock 1 --opens-at now --valid-until 2020-01-01T00:00:00Z",
             0,
-            "valid_until is in the past",
+            "the end is in the past: valid_until",
         ),
-        ("create over --stock 1 --closes-at 2020-01-01T00:00:00Z", 0, "nobody can win"),
+        ("create over --stock 1 --closes-at 2020-01-01T00:00:00Z", 0, "Nobody can win"),
         (
             "create e --stock 1 --valid-until 2090-01-01T00:00:00Z --closes-at 2091-01-01T00:00:00Z",
             0,
             "before the campaign closes",
         ),
-        ("create unpaid --stock 1 --service-confirms", 1, "no effect without hold_seconds"),
+        ("create unpaid --stock 1 --service-confirms", 1, "no effect without a time to pay"),
     ] {
         let said = type_command(&server, line, code);
         assert!(said.contains(text), "{line}: {said}");

@@ -7,6 +7,7 @@ mod changes;
 mod counts;
 mod declarations;
 mod extensions;
+mod findings;
 mod grants;
 mod histories;
 mod keys;
@@ -25,6 +26,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::support::{
+    checks::{Kind, check},
     commands::{stderr, stdout},
     contract::{Api, Coverage},
     http::Response,
@@ -564,20 +566,32 @@ fn a_rewrite_keeps_an_order_that_the_log_does_not_know() {
     assert_eq!(shop.db().query_row("SELECT order_id FROM wallet", [], |row| row.get(0)), Ok(5));
 }
 
+/// The first cancellation has freed the user's limits, so a later `abuse` would have no effect.
+fn check_late_reason(coverage: &Coverage) {
+    let shop = Shop::open(SHAPES[0].settings);
+    let api = Api::with_coverage(&shop.server.address, coverage);
+    shop.create(&json!({"id": "c", "stock": 2}));
+    let abuse = json!({"cancel_reason": "abuse"});
+    let [kim, lee] = ["kim", "lee"].map(|user| format!("/v1/coupons/{}/cancel", shop.win("c", user)));
+
+    api.post(&kim, &Value::Null).expect_status(200);
+    api.post(&kim, &abuse).expect_problem(409, "no_effect");
+    for _ in ["first", "retry"] {
+        api.post(&lee, &abuse).expect_status(200);
+    }
+}
+
 /// Causes the answers of a table that is away, and those of a campaign that keeps customers from cancelling.
 pub(crate) fn check_answers(coverage: &Coverage) {
     check_pending_withdrawals(coverage);
+    check_late_reason(coverage);
     grants::check_rejections(coverage);
     missing_rows::check_rejections(coverage);
     let mut shop = Shop::open(SHAPES[2].settings);
     let api = Api::with_coverage(&shop.server.address, coverage);
-    let check = |api: &Api<'_>, name: &str| {
-        let checks = api.get_as_admin("/v1/campaigns/c/checks").expect_status(200)["checks"].take();
-        checks.as_array().unwrap().iter().find(|check| check["name"] == name).cloned().unwrap_or_default()
-    };
     api.post("/v1/campaigns", &json!({ "id": "c", "stock": 3 })).expect_status(201);
     let [kim, lee] = ["kim", "lee"].map(|user| format!("/v1/coupons/{}", shop.win("c", user)));
-    assert_eq!(check(&api, "coupon_table")["ok"], true);
+    assert_eq!(check(&shop.server, "c", Kind::RowsRejected), Value::Null);
     for limit in [
         json!({ "service_cancels": true }),
         json!({ "service_cancels": false, "cancel_until": api.time_in(-1) }),
@@ -590,7 +604,7 @@ pub(crate) fn check_answers(coverage: &Coverage) {
     api.post(&format!("{kim}/unredeem"), &Value::Null).expect_problem(409, "checkout_in_shop");
 
     shop.db().execute_batch("ALTER TABLE wallet RENAME used TO spent").unwrap();
-    assert!(check(&api, "coupon_table")["value"]["error"].as_str().unwrap().contains("no column used"));
+    assert!(check(&shop.server, "c", Kind::RowsRejected).to_string().contains("no column used"));
     api.post(&format!("{kim}/cancel?dry_run=true"), &Value::Null).expect_problem(503, "ledger_unavailable");
     std::thread::scope(|scope| {
         for path in [format!("{kim}/cancel"), "/v1/campaigns/c/claims/lee/cancel".into()] {

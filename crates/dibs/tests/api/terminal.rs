@@ -191,7 +191,7 @@ fn text_has_titles_and_local_times_and_json_stays_in_utc() {
 fn a_terminal_shows_json_only_on_request() {
     let server = Server::start(&[]);
     let api = Api::new(&server.address);
-    let campaign = json!({"id": "c", "stock": 5, "choices": {"store": ["a", "b"]}, "limits": [{"per": ["store"], "max": 3}]});
+    let campaign = json!({"id": "c", "stock": 6, "choices": {"store": ["a", "b"]}, "limits": [{"per": ["store"], "max": 3}]});
     api.post("/v1/campaigns", &campaign).expect_status(201);
     let win = api
         .post("/v1/campaigns/c/claims", &json!({"user": "kim", "choice": {"store": "a"}}))
@@ -209,7 +209,10 @@ fn a_terminal_shows_json_only_on_request() {
         ("campaign winners c", "kim"),
     ] {
         let (_, screen) = run_on_terminal(&server, args, "");
-        assert!(screen.contains(text) && !screen.contains(['{', '[']), "{args}: {screen}");
+        assert!(
+            screen.contains(text) && !screen.contains('{') && !screen.contains("[\""),
+            "{args}: {screen}"
+        );
         assert!(run_on_terminal(&server, &format!("{args} --json"), "").1.contains("{\""), "{args}");
     }
 }

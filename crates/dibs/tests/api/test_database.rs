@@ -96,7 +96,7 @@ fn a_test_server_rejects_the_rows_that_production_rejects_once_its_table_exists(
 
     shop.db.execute_batch("CREATE TABLE wallet (member TEXT, sale TEXT CHECK (sale <> 'wrong'))").unwrap();
     win(&server, "kim");
-    assert_eq!(create("wrong").expect_status(422)["mistake"]["kind"], "rows_rejected");
+    assert_eq!(create("wrong").expect_status(422)["findings"][0]["kind"], "rows_rejected");
 }
 
 #[test]

@@ -9,6 +9,7 @@ use crate::{
     nodes::{claim, erase, ready, wait_for_exact_ledger},
     support::{
         broker::expect_exit,
+        checks::{Kind, see},
         contract::Api,
         endpoint::{Endpoint, Tls},
         server::{Server, files_with, run_dibs, wait_until},
@@ -231,26 +232,14 @@ fn a_node_needs_the_protections_of_the_others() {
     cluster.start("second", &["--drop-protections"]);
 }
 
-/// Returns a pre-launch check of the campaign `c`, or null if it has none with that name.
-fn read_check(node: &Server, name: &str) -> Value {
-    let checks = ready(node).get("/v1/campaigns/c/checks").json();
-    checks["checks"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .find(|check| check["name"] == name)
-        .cloned()
-        .unwrap_or_default()
-}
-
 #[test]
 fn one_node_is_normal_until_it_has_lost_another_one() {
     let cluster = Installation::new("DIBS_TEST_MARIADB");
     let warns_with = |node: &Server, count: u64| {
-        let check = wait_until("the number of nodes", || {
-            Some(read_check(node, "nodes")).filter(|check| check["value"]["nodes"] == count)
+        let health = wait_until("the number of nodes", || {
+            Some(ready(node).get("/v1/health").json()).filter(|health| health["nodes"] == count)
         });
-        check["warning"] == true
+        health["findings"].to_string().contains("one_node_left")
     };
 
     let mut first = cluster.start("first", &[]);
@@ -279,7 +268,9 @@ fn one_node_is_normal_until_it_has_lost_another_one() {
         "{status:?}"
     );
 
+    let seen = see(&first, Kind::OneNodeLeft);
     fs::remove_file(cluster.path("first/other-nodes.seen")).unwrap();
+    seen.ends(&first);
     assert!(!warns_with(&first, 1));
 }
 

@@ -12,6 +12,7 @@ use crate::{
     nodes::{claim, ready, wait_for_exact_ledger},
     support::{
         broker::{Kafka, expect_exit},
+        checks::{Kind, see},
         contract::Api,
         endpoint::{Endpoint, Tls},
         http::{Connection, Response},
@@ -93,16 +94,9 @@ fn running_nodes_write_lost_commits_back_and_their_successor_reports_the_loss() 
         let acknowledge =
             |secret: &str| run_dibs(&["take-over", "acknowledge", "--log", &cluster.log, "--secret", secret]);
         expect_exit(&acknowledge(&"cd".repeat(32)), 3);
-        wait_for_status(&successor, "has lost commits");
-        let alerts = || {
-            get(&successor.address, "/metrics").text().contains(r#""lost_commits",severity="critical"} 1"#)
-        };
-        assert!(alerts());
+        let seen = see(&successor, Kind::LostCommits);
         expect_exit(&acknowledge(SECRET), 0);
-        wait_until("the report is gone", || {
-            (!ready(&successor).get("/v1/health").text().contains("lost commits")).then_some(())
-        });
-        assert!(!alerts());
+        seen.ends(&successor);
     }
 }
 
@@ -132,7 +126,7 @@ fn two_histories_seal_the_log_until_a_restore_is_declared() {
     assert!(!witness.wait().success());
 
     let node = cluster.start("new", &[]);
-    wait_for_status(&node, "has lost commits before");
+    wait_for_status(&node, "[lost_commits]");
     assert_eq!(claim(&node, "c", "next")["verdict"], "paused");
     let resume = ["campaign", "resume", "c", "--missing-wins", "2", "--url", &node.url()];
     wait_until("the campaign resumes", || run_dibs(&resume).status.success().then_some(()));
@@ -213,8 +207,14 @@ fn a_node_without_ddl_rights_follows_a_new_password_and_notices_a_read_only_serv
     drop(standby);
 
     admin("SET GLOBAL innodb_flush_log_at_trx_commit = 2");
-    wait_for_status(&node, "innodb_flush_log_at_trx_commit = 1");
-    assert!(ready(&node).get("/v1/campaigns/c/checks").text().contains("durability"));
+    let seen = see(&node, Kind::UnsyncedCommits).saying("innodb_flush_log_at_trx_commit = 1");
+    admin("SET GLOBAL innodb_flush_log_at_trx_commit = 1");
+    seen.ends(&node);
+
+    admin("ALTER USER dibs WITH MAX_USER_CONNECTIONS 1");
+    let seen = see(&node, Kind::FewConnections).saying("max_user_connections");
+    admin("ALTER USER dibs WITH MAX_USER_CONNECTIONS 0");
+    seen.ends(&node);
 
     admin("SET GLOBAL read_only = 1");
     let api = Api::new(&node.address);

@@ -69,7 +69,7 @@ impl Event {
 
     fn create(&self, campaign: &Value) {
         let mut campaign = campaign.clone();
-        campaign["accept"] = json!(["never_erased"]);
+        campaign["closes_at"] = "2099-01-01T00:00:00Z".into();
         let created = ready(&self.server).post("/v1/campaigns", &campaign);
         assert!(matches!(created.status, 200 | 201), "{}", created.text());
     }
@@ -103,7 +103,7 @@ impl Event {
     }
 
     fn wait_until_healthy(&self) {
-        self.wait_for_status(0, &["Nothing needs attention"]);
+        self.wait_for_status(0, &["Server   ready"]);
     }
 
     /// Blocks the dependency, and checks that the claims go on and that the failure is reported.

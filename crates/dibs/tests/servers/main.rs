@@ -8,6 +8,7 @@ mod cluster_intake;
 mod cluster_limits;
 mod database_log;
 mod database_operations;
+mod findings;
 mod gate;
 mod health;
 mod log_storage;

@@ -155,9 +155,8 @@ pub(crate) fn validate(schema: &'static Value, value: &Value, at: &str) -> Resul
     for (keyword, want) in schema.as_object().into_iter().flatten() {
         let all = || want.as_array().expect("a list").iter();
         let holds = match keyword.as_str() {
-            "title" | "description" | "default" | "example" | "readOnly" | "x-null-meaning" | "x-filters" => {
-                true
-            }
+            "title" | "description" | "default" | "example" | "readOnly" | "x-null-meaning" | "x-filters"
+            | "x-findings" => true,
             "$ref" => validate(resolve(schema), value, at).map(|()| true)?,
             "x-problem-types" => all().any(|uri| value["type"] == *uri),
             "type" | "x-accepted-types" if want.is_array() => all().any(|name| is_type(name, value)),

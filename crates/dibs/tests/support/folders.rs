@@ -13,7 +13,7 @@ use dibs_log::{DiskStorage, Store, StoreConfig};
 use serde_json::{Value, json};
 
 use super::{
-    checks::{check, create_campaign},
+    checks::create_campaign,
     contract::Api,
     server::{Server, wait_until},
 };
@@ -71,7 +71,7 @@ pub(crate) fn start_with_damaged_log(folder: &Path) -> Server {
     for user in 0..100 {
         Api::new(&server.address).claim("summer", &format!("u-{user}")).expect_status(201);
     }
-    assert_eq!(check(&server, "log")["ok"], true);
+    server.wait_until_ready();
     // The stop saves a snapshot at the ledger's position. Without one, the next start would replay the
     // damaged record.
     server.wait_for_ledger();

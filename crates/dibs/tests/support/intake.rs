@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{
+    checks::{Kind, check},
     contract::Api,
     producer::Producer,
     server::{Server, wait_until},
@@ -43,12 +44,13 @@ impl Shop {
         })
     }
 
-    pub(crate) fn check(&self, id: &str) -> Value {
-        let checks = self.api.get(&format!("/v1/campaigns/{id}/checks")).expect_status(200);
-        let check =
-            checks["checks"].as_array().unwrap().iter().find(|check| check["name"] == "intake").unwrap();
-        assert!(check["ok"] == true || checks["ready"] == false);
-        check.clone()
+    pub(crate) fn status(&self, id: &str) -> Value {
+        self.api.get(&format!("/v1/campaigns/{id}")).expect_status(200)["intake"].take()
+    }
+
+    /// Whether the checks have a critical finding about the topic.
+    pub(crate) fn is_failing(&self, id: &str) -> bool {
+        check(&self.server, id, Kind::Intake).is_object()
     }
 
     pub(crate) fn winners(&self, id: &str) -> Vec<String> {

@@ -74,15 +74,15 @@ pub enum ClusterError {
     )]
     Deletion(ClientError),
     /// The database with the log cannot be reached, or rejects a statement.
-    #[error("the database of the log cannot be used: {0}")]
+    #[error(transparent)]
     Database(#[from] SqlError),
     /// The tables of the log cannot be created.
     #[error("the tables of the log cannot be created (`dibs schema` prints them for an administrator): {0}")]
     Tables(SqlError),
     /// A new log would be in a database that can lose commits.
     #[error(
-        "{0}. After a crash, Dibs would give a code to a second person. To keep these settings on purpose, add \
-         --accept unsynced_commits"
+        "the database can lose acknowledged wins: {0}. After a crash, Dibs would give a code to a second person. To keep these \
+         settings on purpose, add --accept unsynced_commits"
     )]
     UnsyncedCommits(String),
     /// The database has no tables of a log.

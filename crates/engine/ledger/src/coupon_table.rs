@@ -30,7 +30,7 @@ mod written;
 
 pub use comparison::TableComparison;
 pub use count::{CouponRows, OwnRows};
-pub use key::{CampaignKeys, KEY_ADVICE, TableKey};
+pub use key::{CampaignKeys, TableKey};
 pub(crate) use layout::{TableLayout, catalog_query};
 pub use missing::Insertion;
 pub(crate) use missing::read_undecided;

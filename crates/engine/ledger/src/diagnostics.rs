@@ -20,6 +20,7 @@ pub(crate) fn transient_kind(cause: TransientCause, detail: &str) -> &'static st
         TransientCause::Busy if detail.contains("deadlock") => "deadlock",
         TransientCause::Busy if detail.contains("lock") => "lock timeout",
         TransientCause::Busy => "busy",
+        TransientCause::ConnectionLimit => "connection limit",
         TransientCause::DiskFull => "disk full",
         TransientCause::Io => "not available",
         TransientCause::Denied => "access denied",
@@ -33,7 +34,7 @@ fn poison_kind(poison: &Poison) -> &'static str {
         Poison::Status(_) => "the coupon has another status",
         Poison::HasCode => "the coupon has a code already",
         Poison::Malformed(problem) => problem,
-        Poison::Refused(_) => "a table rejects its row",
+        Poison::KeyTaken(_) | Poison::Refused(_) => "a table rejects its row",
     }
 }
 
@@ -110,6 +111,5 @@ mod tests {
         assert_eq!(kind("canceling statement due to lock timeout"), "lock timeout");
         assert_eq!(kind("Lock wait timeout exceeded"), "lock timeout");
         assert_eq!(kind("database is locked"), "lock timeout");
-        assert_eq!(kind("Too many connections"), "busy");
     }
 }

@@ -93,6 +93,11 @@ pub enum Poison {
     /// The change does not fit its batch.
     #[error("{0}")]
     Malformed(&'static str),
+    /// Another row of the shop's table has the coupon's key.
+    #[error(
+        "{0}. Cancel the waiting coupon, and refund it if it was paid. To give it a row instead, see \"Change the key\" in docs/coupon-table.md"
+    )]
+    KeyTaken(Box<str>),
     /// The database rejects a value.
     #[error("{0}")]
     Refused(Box<str>),

@@ -54,8 +54,8 @@ pub use any::AnyLedger;
 pub use audit::{WINDOW_OFFSETS, Window, coupon_hash, window_start};
 pub use change::{Change, Lease, LedgerBatch, MAX_OFFSET, Renumberings, Repeat, Traces};
 pub use coupon_table::{
-    CampaignKeys, Checkout, CouponRows, CouponTable, Insertion, KEY_ADVICE, OwnRows, Reading, RowState,
-    TableComparison, TableKey, UncancelledRows, Usage, Withdrawal,
+    CampaignKeys, Checkout, CouponRows, CouponTable, Insertion, OwnRows, Reading, RowState, TableComparison,
+    TableKey, UncancelledRows, Usage, Withdrawal,
 };
 pub use dibs_sql::TransientCause;
 pub use error::{LedgerError, OpenError, Poison, Position};

@@ -1,6 +1,11 @@
 //! The metrics of how far each consumer group is behind.
 
-use std::{cmp::Reverse, collections::BTreeMap, fmt::Write, sync::Weak};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    fmt::Write,
+    sync::Weak,
+};
 
 use dibs_log::{Marker, batch::Batch};
 
@@ -45,26 +50,29 @@ impl LagMetrics {
 fn read_progress(shared: &Shared) -> Vec<Progress> {
     // Copies, so that no group waits while the partitions are read.
     let mut commits = Vec::new();
+    let mut groups = BTreeSet::new();
     shared.groups.peek(|id, group| {
+        groups.insert(id.to_owned());
         for (topic, partitions) in group.offsets.iter() {
             let offsets =
                 BTreeMap::from_iter(partitions.iter().map(|(number, commit)| (*number, commit.offset)));
             commits.push((id.to_owned(), topic.to_owned(), offsets));
         }
     });
+    shared.group_starts().retain(&groups);
 
     let mut all = Vec::new();
-    for (group, topic, offsets) in commits {
-        let group = group.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
+    for (group, name, offsets) in commits {
+        let Some(topic) = shared.topics.get(&name) else { continue };
+        let label = group.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
         let mut progress =
-            Progress { labels: format!(r#"group="{group}",topic="{topic}""#), committed: 0, lag: 0 };
+            Progress { labels: format!(r#"group="{label}",topic="{name}""#), committed: 0, lag: 0 };
 
-        let partitions = shared.topics.get(&topic).map(|topic| topic.partitions()).unwrap_or_default();
-        for (number, partition) in (0..).zip(&partitions) {
-            // A consumer that is stuck at the first record has committed nothing.
-            let offset = offsets.get(&number).map_or(0, |offset| u64::try_from(*offset).unwrap_or(0));
-            progress.committed = progress.committed.saturating_add(offset);
-            progress.lag += lag_of(partition, offset);
+        for (number, partition) in (0..).zip(&topic.partitions()) {
+            let committed = offsets.get(&number).map(|offset| u64::try_from(*offset).unwrap_or(0));
+            let next = committed.unwrap_or_else(|| shared.group_starts().get(&group, (topic.id(), number)));
+            progress.committed = progress.committed.saturating_add(committed.unwrap_or(0));
+            progress.lag += lag_of(partition, next);
         }
         all.push(progress);
     }

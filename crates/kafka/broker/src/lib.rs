@@ -25,6 +25,7 @@ mod connection_limits;
 mod data_folder;
 mod group;
 mod group_coordinator;
+mod group_starts;
 #[cfg(test)]
 mod histories;
 mod ids;

@@ -17,6 +17,7 @@ use crate::{
     connection_limits::ConnectionLimits,
     data_folder::DataFolder,
     group_coordinator::GroupCoordinator,
+    group_starts::GroupStarts,
     ids::{base64url, random_uuid},
     producer_ids::ProducerIds,
     quota::Quotas,
@@ -45,6 +46,7 @@ pub(crate) struct Shared {
     pub(crate) transactions: Arc<TransactionCoordinator>,
     pub(crate) fetch_sessions: Mutex<Sessions>,
     failing_fetches: Mutex<BTreeSet<Uuid>>,
+    group_starts: Mutex<GroupStarts>,
     connection_limits: Mutex<ConnectionLimits>,
 }
 
@@ -57,6 +59,10 @@ impl Shared {
     /// Ids of the topics whose next fetch gets a retriable error, so that the consumer reloads its metadata.
     pub(crate) fn failing_fetches(&self) -> MutexGuard<'_, BTreeSet<Uuid>> {
         self.failing_fetches.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn group_starts(&self) -> MutexGuard<'_, GroupStarts> {
+        self.group_starts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn connection_limits(&self) -> MutexGuard<'_, ConnectionLimits> {
@@ -95,6 +101,7 @@ impl Shared {
             cluster_id: read_or_create_cluster_id(&data)?,
             fetch_sessions: Mutex::new(Sessions::new(config.fetch_sessions)),
             failing_fetches: Mutex::default(),
+            group_starts: Mutex::new(GroupStarts::new(&topics)),
             connection_limits: Mutex::new(ConnectionLimits::default()),
             settings,
             settings_lock: tokio::sync::Mutex::new(()),

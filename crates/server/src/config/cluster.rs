@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context, anyhow, bail, ensure};
-use dibs_api::hazards::Hazard;
+use dibs_api::findings::{FindingKind, Hazard};
 use dibs_client::ClientConfig;
 use dibs_cluster::{Database, DatabaseLogConfig, KafkaLogConfig, SharedGate};
 use dibs_keys::Secret;
@@ -59,7 +59,7 @@ pub(super) fn config(
                 if url.to_string() == ledger.to_string() { ledger_password.cloned() } else { None };
             let database = Database { url, password, secret };
             let presses = press_limits(settings)?;
-            let accepts_unsynced_commits = accepted.contains(&Hazard::UnsyncedCommits);
+            let accepts_unsynced_commits = FindingKind::UnsyncedCommits.is_named_in(accepted);
             let config = DatabaseLogConfig { database, partitions, presses, accepts_unsynced_commits };
             Ok(Some(ClusterConfig::Database(Box::new(config))))
         }

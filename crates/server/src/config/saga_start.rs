@@ -3,7 +3,7 @@
 //! This applies only to the file of `--sagas`. Definitions in the log must replay as they are.
 
 use anyhow::{bail, ensure};
-use dibs_api::hazards::Hazard;
+use dibs_api::findings::{FindingKind, Hazard};
 use dibs_client::{batch::DEAD_LETTER_SUFFIX, similar::closest};
 use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC};
 use dibs_ledger::outbox::EventKind;
@@ -15,7 +15,7 @@ use super::{events::Destination, settings::EVENTS_TOPIC};
 const OWN_PREFIX: &str = "dibs.";
 
 /// Why Dibs publishes no event that starts a saga.
-enum Finding {
+enum Obstacle {
     Mistake(String),
     /// Another producer could still start it.
     Doubt(String),
@@ -45,8 +45,8 @@ fn check_starts(definitions: &[Definition], events: &str) -> anyhow::Result<Vec<
     let mut warnings = Vec::new();
     for Definition { name, start, .. } in definitions {
         match start.as_ref().and_then(|start| check(start, Destination::of(events))) {
-            Some(Finding::Mistake(why)) => bail!("the saga {name} would never start: {why}"),
-            Some(Finding::Doubt(why)) => {
+            Some(Obstacle::Mistake(why)) => bail!("the saga {name} would never start: {why}"),
+            Some(Obstacle::Doubt(why)) => {
                 warnings
                     .push(format!("the saga {name} starts only if another producer sends its events: {why}"));
             }
@@ -56,7 +56,7 @@ fn check_starts(definitions: &[Definition], events: &str) -> anyhow::Result<Vec<
     Ok(warnings)
 }
 
-fn check(start: &StartEvent, events: Destination<'_>) -> Option<Finding> {
+fn check(start: &StartEvent, events: Destination<'_>) -> Option<Obstacle> {
     let topic = &*start.topic;
     let event_topics = events.topics();
     let has_events = event_topics.iter().any(|name| name == topic);
@@ -64,11 +64,15 @@ fn check(start: &StartEvent, events: Destination<'_>) -> Option<Finding> {
         return check_topic(topic, &event_topics);
     }
     if let Some(why) = start.event_type.as_deref().and_then(check_type) {
-        return Some(if topic.starts_with(OWN_PREFIX) { Finding::Mistake(why) } else { Finding::Doubt(why) });
+        return Some(if topic.starts_with(OWN_PREFIX) {
+            Obstacle::Mistake(why)
+        } else {
+            Obstacle::Doubt(why)
+        });
     }
     let is_published = has_events && matches!(events, Destination::OwnTopic(_));
     (!is_published)
-        .then(|| Finding::Doubt(format!("sagas read {topic} beside the log, which needs --events {topic}")))
+        .then(|| Obstacle::Doubt(format!("sagas read {topic} beside the log, which needs --events {topic}")))
 }
 
 fn check_type(name: &str) -> Option<String> {
@@ -81,7 +85,7 @@ fn check_type(name: &str) -> Option<String> {
 
 /// The prefix of Dibs is not reserved, so an unknown topic can be the shop's own. `dibs status` reports it
 /// while it is missing.
-fn check_topic(topic: &str, event_topics: &[String]) -> Option<Finding> {
+fn check_topic(topic: &str, event_topics: &[String]) -> Option<Obstacle> {
     let typed = topic.strip_prefix(OWN_PREFIX)?.trim_end_matches(DEAD_LETTER_SUFFIX);
     let known = event_topics.iter().map(String::as_str).chain([
         EVENTS_TOPIC,
@@ -92,8 +96,8 @@ fn check_topic(topic: &str, event_topics: &[String]) -> Option<Finding> {
     let known = Vec::from_iter(known.filter_map(|name| name.strip_prefix(OWN_PREFIX)));
     let why = format!("Dibs publishes no events to {topic}, unless --events names it");
     (!known.contains(&typed)).then(|| match closest(typed, known.into_iter()) {
-        Some(meant) => Finding::Doubt(format!("{why}. Did you mean {OWN_PREFIX}{meant}?")),
-        None => Finding::Doubt(why),
+        Some(meant) => Obstacle::Doubt(format!("{why}. Did you mean {OWN_PREFIX}{meant}?")),
+        None => Obstacle::Doubt(why),
     })
 }
 
@@ -132,10 +136,10 @@ fn find_undeclared(saga: &Definition, events: Destination<'_>) -> Vec<String> {
 
 fn check_compensations(saga: &Definition, accepted: &[Hazard]) -> Result<(), String> {
     let steps = saga.steps_without_compensation().join(", ");
-    if steps.is_empty() {
+    let kind = FindingKind::SagaCompensationUndeclared;
+    let Some(hazard) = kind.hazard().filter(|hazard| !steps.is_empty() && !accepted.contains(hazard)) else {
         return Ok(());
-    }
-    Hazard::SagaCompensationUndeclared
-        .at(format!("The saga {} cannot undo {steps}", saga.name))
-        .check(accepted)
+    };
+    let finding = kind.with(format!("the saga {} cannot undo {steps}", saga.name));
+    Err(format!("{finding}\n{}", hazard.how_to_accept()))
 }

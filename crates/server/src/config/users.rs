@@ -6,6 +6,7 @@ use std::{
 };
 
 use anyhow::{Context, bail, ensure};
+use dibs_api::findings::FindingKind;
 use dibs_http::{JwtConfig, KeySource, KeyUrl, Port, UserSource, Verifier};
 use dibs_log::folder::JWT_KEYS_FILE;
 use ipnet::IpNet;
@@ -101,9 +102,6 @@ pub(super) fn warnings(
     if settings.admin_key.is_none() {
         warnings.push("no admin key: fine for trying Dibs. Before a real event, see docs/production.md");
     }
-    if settings.backend_only && users.is_login() {
-        warnings.push(dibs_http::READ_ONLY_LOGIN);
-    }
 
     let is_local = listen.iter().all(|(_, address)| address.ip().is_loopback());
     if settings.user_header.is_some() && settings.trusted_proxies.is_empty() && !is_local {
@@ -111,7 +109,10 @@ pub(super) fn warnings(
             "only this machine can send --user-header. If your reverse proxy runs elsewhere, set --trusted-proxies",
         );
     }
-    warnings.into_iter().map(str::to_owned).collect()
+
+    let read_only =
+        (settings.backend_only && users.is_login()).then(|| FindingKind::ReadOnlyLogin.found().to_string());
+    warnings.into_iter().map(str::to_owned).chain(read_only).collect()
 }
 
 fn required_claim(text: &str) -> anyhow::Result<(String, String)> {

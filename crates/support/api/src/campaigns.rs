@@ -12,7 +12,7 @@ use crate::{
     Time,
     brakes::{Recalled, StoppedPart},
     daily::DailySchedule,
-    hazards::Hazard,
+    findings::Hazard,
     intake::IntakeStatus,
     journal::Difference,
     quantities::{AdjustedLimits, Counts},
@@ -257,8 +257,6 @@ pub struct CampaignSearch {
     pub label: Option<String>,
     /// Only campaigns whose draw is in this state. `due` waits for its seed.
     pub draw: Option<DrawState>,
-    /// `true` selects the published campaigns whose check `intake` fails, and adds their `intake`.
-    pub intake_failing: Option<bool>,
     /// Maximum number of campaigns. The default is 50.
     #[schemars(range(min = 1, max = 200))]
     pub limit: Option<usize>,
@@ -362,7 +360,7 @@ pub struct Restock {
     /// too.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub per: BTreeMap<String, Value>,
-    /// Hazards that this write may introduce. They are not stored.
+    /// Hazards that this write may introduce.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accept: Vec<Hazard>,
 }

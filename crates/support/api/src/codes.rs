@@ -47,7 +47,7 @@ pub struct WhichCodes {
     #[serde(default)]
     pub all: bool,
     /// With `codes_missing`, a published campaign may be left with too few codes.
-    pub accept: Option<crate::hazards::Hazard>,
+    pub accept: Option<crate::findings::Hazard>,
 }
 
 /// What an import would understand of a file.

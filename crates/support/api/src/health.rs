@@ -4,11 +4,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
-use crate::Time;
+use crate::{Time, findings::Finding};
 
 /// What works on this node, and what needs attention.
 #[skip_serializing_none]
-#[derive(Serialize, Deserialize, JsonSchema)]
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
 pub struct NodeHealth {
     /// Why `/readyz` returns 503. Absent if the node is ready.
     pub not_ready: Option<String>,
@@ -16,13 +16,8 @@ pub struct NodeHealth {
     pub nodes: Option<u64>,
     /// Its background tasks, the most urgent kinds first.
     pub tasks: Vec<TaskHealth>,
-    /// Problems that belong to no task, such as low disk space or an expiring certificate.
-    pub problems: Vec<String>,
-    /// Risks that do no harm yet, such as unsafe commit settings of the database.
-    #[serde(default)]
-    pub warnings: Vec<String>,
-    /// With `findings=true`: every line of `dibs status`.
-    pub findings: Option<Vec<Finding>>,
+    /// What is wrong, the most urgent first. With `findings=true`, these are all lines of `dibs status`.
+    pub findings: Vec<Finding>,
     /// With `findings=true`: the topics in which commands of sagas wait for their replies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub saga_queues: Vec<SagaQueue>,
@@ -46,25 +41,6 @@ pub struct SagaQueue {
 pub struct HealthQuery {
     /// Also checks the campaigns, the ledger, sagas and dead-letter topics. This can take several seconds.
     pub findings: Option<bool>,
-}
-
-names! {
-    /// `critical` needs a person at once, and `warning` the same day. `info` does not make `dibs status`
-    /// fail.
-    Severity { Critical = "critical", Warning = "warning", Info = "info" }
-}
-
-/// A problem or a risk.
-#[derive(Clone, Serialize, Deserialize, JsonSchema)]
-pub struct Finding {
-    /// Its label in the metric `dibs_findings`, such as `disk`.
-    pub kind: String,
-    /// The affected part, such as `server` or `ledger`.
-    pub source: String,
-    /// How urgent it is.
-    pub severity: Severity,
-    /// What is wrong, and what to do.
-    pub message: String,
 }
 
 names! {

@@ -37,14 +37,13 @@ macro_rules! names {
 pub mod batch;
 pub mod brakes;
 pub mod campaigns;
-mod check_name;
 pub mod claims;
 pub mod codes;
 pub mod coupons;
 pub mod daily;
 pub mod events;
+pub mod findings;
 pub mod grants;
-pub mod hazards;
 pub mod health;
 pub mod intake;
 pub mod journal;
@@ -63,6 +62,7 @@ pub mod rounds;
 pub mod sagas;
 pub mod schema;
 pub mod settings;
+mod statement_value;
 pub mod table_rows;
 mod time;
 

@@ -6,11 +6,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
-pub use crate::check_name::CheckName;
 use crate::{
     Time,
     campaigns::{Campaign, CampaignState},
-    intake::IntakeStatus,
+    findings::Finding,
     operations::LedgerReason,
     quantities::QuantityRow,
 };
@@ -20,93 +19,17 @@ use crate::{
 pub struct CampaignChecks {
     /// Time of the checks.
     pub at: Time,
-    /// Whether all are good.
+    /// True if the campaign is scheduled, open or sold out, and no finding is `critical`, `unchecked` or
+    /// `rows_unknown`.
     pub ready: bool,
-    /// One entry for each check.
-    pub checks: Vec<CampaignCheck>,
-    /// The definition in plain terms. Its mistakes do not affect `ready`.
+    /// State of the campaign.
+    pub state: CampaignState,
+    /// What is wrong with the campaign or the server, the most urgent first.
+    pub findings: Vec<Finding>,
+    /// Number of imported codes.
+    pub codes: u64,
+    /// The definition in plain terms.
     pub plan: crate::plan::CampaignPlan,
-}
-
-/// One check.
-#[derive(Serialize, JsonSchema)]
-pub struct CampaignCheck {
-    /// What is checked.
-    pub name: CheckName,
-    /// Whether the event can open like this.
-    pub ok: bool,
-    /// True if it can, but the setting is rarely what a shop wants.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub warning: bool,
-    /// What was found.
-    pub value: CheckValue,
-}
-
-/// What a check has found. Each field begins with the name of its check.
-#[skip_serializing_none]
-#[derive(Default, Serialize, JsonSchema)]
-pub struct CheckValue {
-    /// `opening`: state of the campaign.
-    pub state: Option<CampaignState>,
-    /// `opening`: time of the next opening.
-    pub opens_at: Option<Time>,
-    /// `codes`: number of imported codes.
-    pub imported: Option<u64>,
-    /// `codes`: number of coupons.
-    pub stock: Option<u64>,
-    /// `codes`: how many more the coupons need, also in place of those of cancelled coupons. Absent if none.
-    pub missing_codes: Option<u64>,
-    /// `withheld`: units that stay unsold for wins that a restore may have lost.
-    pub withheld: Option<u64>,
-    /// `pace`: how long the last winner would wait. Absent at a pace of 0.
-    pub wait_seconds: Option<u64>,
-    /// `token_lifetime`: how long tokens should last.
-    pub needed_seconds: Option<u64>,
-    /// `token_lifetime`: the longest remaining lifetime of a token that this node has accepted. Absent before
-    /// the first one.
-    pub token_seconds: Option<u64>,
-    /// `nodes`: number of running nodes. Only if the log is in a database.
-    pub nodes: Option<u64>,
-    /// `page`: whether the event page knows its users.
-    pub has_button: Option<bool>,
-    /// `link`: the address of the page for customers. Absent if it is unknown.
-    pub url: Option<String>,
-    /// `clock`: how far the time of the log is ahead of the clock.
-    pub log_ahead_ms: Option<i64>,
-    /// `clock`: how far the machine's clock has jumped ahead of the server's own time. Absent without a jump.
-    pub jump_seconds: Option<u64>,
-    /// `certificate`: its expiry. `pace`: the expiry of the coupons.
-    pub valid_until: Option<Time>,
-    /// `disk`: free space for the log.
-    pub free_bytes: Option<u64>,
-    /// `database`: how long it takes for a small question.
-    pub latency_us: Option<u64>,
-    /// `claimers`: who says which customer claims. `gateway`, `jwt`, `link`, `request`, or `backend` if
-    /// customers cannot claim by themselves (`--backend-only`).
-    pub proven_by: Option<&'static str>,
-    /// `log`: number of partitions that respond.
-    pub ready: Option<usize>,
-    /// `log`: number of all partitions.
-    pub partitions: Option<usize>,
-    /// `events`: number of events that their receiver rejects. `issuing`: number of coupons that the database
-    /// rejects.
-    pub refused: Option<u64>,
-    /// `events`: how long their receiver has been away.
-    pub failing_seconds: Option<u64>,
-    /// `cancellation`: whether customers can always cancel their coupons.
-    pub is_unlimited: Option<bool>,
-    /// `login`: whether a JWT of a customer has arrived since the start, or since its settings have changed.
-    pub is_tested: Option<bool>,
-    /// `beacon`: whether the server fetches the seed. Otherwise an operator must draw.
-    pub draws_by_itself: Option<bool>,
-    /// `backup`: time of the latest one. Absent if there was none.
-    pub backed_up_at: Option<Time>,
-    /// `intake`: what the campaign has read from its topic.
-    pub intake: Option<IntakeStatus>,
-    /// Any check: the kinds of the plan's mistakes that `error` explains.
-    pub mistakes: Option<Vec<crate::plan::StatementKind>>,
-    /// Any check: why nothing was found, or what is wrong. `coupon_table`: what the table would reject.
-    pub error: Option<String>,
 }
 
 /// A rehearsal of an opening.

@@ -1,25 +1,23 @@
 //! A definition in plain terms.
 
-use std::collections::BTreeMap;
-
 use schemars::JsonSchema;
-use serde::Serialize;
-use serde_with::skip_serializing_none;
+use serde::{Deserialize, Serialize};
 
-use crate::{Time, hazards::Hazard};
+use crate::findings::Finding;
+pub use crate::statement_value::StatementValue;
 
 /// What Dibs has understood of a definition.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct CampaignPlan {
     /// When it opens, how many coupons there are for whom, how often one person can win, and when coupons
     /// expire.
     pub terms: Vec<PlanStatement>,
-    /// A combination of settings that is valid, but probably a mistake.
-    pub mistakes: Vec<PlanStatement>,
+    /// The findings about the definition.
+    pub mistakes: Vec<Finding>,
 }
 
 /// One sentence of a plan.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct PlanStatement {
     /// What it is about. Later versions can add kinds.
     pub kind: StatementKind,
@@ -27,96 +25,13 @@ pub struct PlanStatement {
     pub text: String,
     /// The values in the sentence.
     pub value: StatementValue,
-    /// The name for `accept`, if a write can keep this mistake on purpose.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<String>")]
-    pub hazard: Option<Hazard>,
 }
 
 names! {
-    /// The kinds from `opening_passed` on are mistakes.
+    /// What a sentence is about.
     StatementKind {
         Opens = "opens", Rounds = "rounds", Closes = "closes", Draw = "draw", Units = "units", Restocked = "restocked",
         Limit = "limit", Adjusted = "adjusted", Audience = "audience", PerPerson = "per_person", Hold = "hold", AfterCancel = "after_cancel",
         CouponEnd = "coupon_end", Redemptions = "redemptions", Extension = "extension",
-        OpeningPassed = "opening_passed", EndPassed = "end_passed", CouponsEndEarly = "coupons_end_early",
-        StockUnreachable = "stock_unreachable", LimitUnreachable = "limit_unreachable",
-        NothingToConfirm = "nothing_to_confirm", UnitsShareCode = "units_share_code", NotEnforced = "not_enforced",
-        DataMissing = "data_missing", KeyRepeats = "key_repeats", RowsExist = "rows_exist", RowsUnknown = "rows_unknown",
-        CannotReturn = "cannot_return", StayExpired = "stay_expired", StockBelowLimits = "stock_below_limits", StockDiffers = "stock_differs",
-        CustomersConfirm = "customers_confirm", CustomersCancel = "customers_cancel", KeyRepeatsAfterCancel = "key_repeats_after_cancel",
-        KeyShared = "key_shared", RowsRejected = "rows_rejected", StockInFirstRound = "stock_in_first_round",
-        OpenOnDaysOff = "open_on_days_off", PeriodsShifted = "periods_shifted", NeverErased = "never_erased",
-        ReturnsReachNobody = "returns_reach_nobody",
     }
-}
-
-/// The values of a statement. Each field begins with the kinds that have it.
-#[skip_serializing_none]
-#[derive(Debug, Default, Serialize, JsonSchema)]
-pub struct StatementValue {
-    /// `opens`: absent for at once. `rounds`: start of the last one. `closes`, `coupon_end`: absent for no
-    /// fixed end. `hold`: `hold_until`. `opening_passed`, `end_passed`: the time that has passed.
-    /// `coupons_end_early`: `valid_until`.
-    pub at: Option<Time>,
-    /// `rounds`: number of those in which a claim can win. Absent if they have no end.
-    pub count: Option<u32>,
-    /// `rows_exist`: number of the existing rows. Absent if they were not counted in time.
-    pub rows: Option<u64>,
-    /// `units`, `stock_unreachable`: most units that winners can have at a time, with restocks and
-    /// reductions. `per_person`: the same for one person. Both are exact for single units and one limit with
-    /// choices, and otherwise upper bounds. `restocked`, `redemptions`: their number. `limit_unreachable`:
-    /// the maximum of the stricter setting.
-    pub units: Option<u64>,
-    /// `units`, `stock_unreachable`: the stock without restocks. `stock_below_limits`, `stock_differs`: the
-    /// total, with restocks and reductions.
-    pub stock: Option<u64>,
-    /// `units`, `stock_below_limits`: the sum of all rounds and values, with their restocks and reductions.
-    /// Absent if the limits give no sum.
-    pub limits_total: Option<u64>,
-    /// `limit`, `limit_unreachable`: the keys of the limit.
-    pub per: Option<Vec<String>>,
-    /// `adjusted`: the value of each key of a limit whose maximum a restock or a reduction has changed.
-    pub keys: Option<BTreeMap<String, String>>,
-    /// `limit`, `limit_unreachable`: its maximum. Absent if that differs by value. `adjusted`: the new
-    /// maximum.
-    pub max: Option<u32>,
-    /// `limit`, `limit_unreachable`: whether it counts wins instead of units.
-    pub counts_wins: Option<bool>,
-    /// `limit_unreachable`: the stricter setting, which is `stock`, `per_user_limit` or `limits`.
-    /// `end_passed`: the setting with the end. `not_enforced`: the setting that a checkout in the shop's
-    /// table ignores.
-    pub field: Option<&'static str>,
-    /// `audience`: the facts in `require`.
-    pub facts: Option<Vec<String>>,
-    /// `data_missing`: the fields of `data` that the shop's table needs.
-    pub data_fields: Option<Vec<String>>,
-    /// `key_shared`: the other campaign.
-    pub campaign: Option<String>,
-    /// `rows_rejected`: the column, and what it cannot store.
-    pub reason: Option<String>,
-    /// `per_person`, `units_share_code`: most units of one claim.
-    pub max_quantity: Option<u32>,
-    /// `draw`: time to enter. `hold`: time to confirm.
-    pub seconds: Option<u32>,
-    /// `after_cancel`: whether a cancelled win no longer counts for its owner.
-    pub can_win_again: Option<bool>,
-    /// `coupon_end`: days after the win, if that comes before `at`.
-    pub days: Option<u32>,
-    /// `coupon_end`: the zone whose days `days` counts, with the day of the win as the first.
-    pub valid_zone: Option<String>,
-    /// `coupon_end`: the time before which no coupon can be used.
-    pub valid_from: Option<Time>,
-    /// `coupon_end`: true if `choice_times` gives some values a validity of their own. `at` is then the
-    /// latest expiry.
-    pub differs_by_choice: Option<bool>,
-    /// `coupon_end`, `hold`: true if it expires with its round.
-    pub ends_with_round: Option<bool>,
-    /// `extension`, `stay_expired`: expired coupons that the change makes usable again.
-    pub usable_again: Option<u64>,
-    /// `extension`, `stay_expired`: coupons that stay expired, because they have returned to the stock or the
-    /// shop has expired their rows.
-    pub stay_expired: Option<u64>,
-    /// `extension`, `stay_expired`: expired coupons whose use is unknown. Absent if there are none.
-    pub unknown: Option<u64>,
 }

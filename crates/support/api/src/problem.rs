@@ -287,9 +287,8 @@ pub struct Problem {
     pub imported: Option<u64>,
     /// With `hazardous`: the names for `accept`.
     pub hazards: Option<Vec<String>>,
-    /// With `invalid_request`: the mistake of the campaign's plan that `field` causes.
-    #[schemars(with = "Option<crate::plan::PlanStatement>")]
-    pub mistake: Option<serde_json::Value>,
+    /// With a rejected write: the findings that it would introduce.
+    pub findings: Option<Vec<crate::findings::Finding>>,
     /// With a rejected change: why `field` cannot get its value.
     pub obstacle: Option<ChangeObstacle>,
     /// With the obstacle `taken`: what the existing wins take from the stock or the limit.

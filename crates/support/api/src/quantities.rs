@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_with::skip_serializing_none;
 
-use crate::{Time, hazards::Hazard};
+use crate::{Time, findings::Hazard};
 
 /// The units of a campaign, or of some of its rounds and values.
 #[skip_serializing_none]
@@ -109,7 +109,7 @@ pub struct NewQuantity {
     /// The row's round, value or both, such as `{"round":3,"store":"gangnam"}`. Leave it out for the total.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub per: BTreeMap<String, Value>,
-    /// Hazards that this write may introduce. They are not stored.
+    /// Hazards that this write may introduce.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accept: Vec<Hazard>,
 }

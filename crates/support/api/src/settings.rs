@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use serde_with::skip_serializing_none;
 
 use crate::rounds::RoundsSetting;
-use crate::{Time, hazards::Acceptance, schema};
+use crate::{Time, findings::Acceptance, schema};
 
 /// Values by their settings. `PLACE` tells which settings can occur.
 #[derive(Clone, Default, Serialize, Deserialize)]

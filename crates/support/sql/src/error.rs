@@ -34,8 +34,10 @@ impl SqlError {
 /// Type of a temporary problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransientCause {
-    /// Another process holds a lock, or the server has too many connections.
+    /// Another process holds a lock.
     Busy,
+    /// The server, the database or the user has reached its limit of connections.
+    ConnectionLimit,
     /// The disk is full, or the database has reached its size limit.
     DiskFull,
     /// An I/O error, a lost connection, or a server that cannot do its work now.
@@ -48,6 +50,7 @@ impl fmt::Display for TransientCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             TransientCause::Busy => "the database is busy",
+            TransientCause::ConnectionLimit => "the database allows no more connections",
             TransientCause::DiskFull => "the disk is full",
             TransientCause::Io => "the database is not available",
             TransientCause::Denied => "the database denies access",

@@ -343,8 +343,10 @@ fn classify(error: &Error, account: &str, opts: &Opts) -> SqlError {
         }
         // Wrong user, password or database.
         1045 | 1049 | 1698 => SqlError::transient(TransientCause::Denied, detail),
-        // Locks, deadlocks, too many connections.
-        1040 | 1203 | 1205 | 1213 | 1226 => SqlError::transient(TransientCause::Busy, detail),
+        // Locks and deadlocks.
+        1205 | 1213 => SqlError::transient(TransientCause::Busy, detail),
+        // 1226 is any limit of the account, and `detail` names it.
+        1040 | 1203 | 1226 => SqlError::transient(TransientCause::ConnectionLimit, detail),
         1021 | 1114 => SqlError::transient(TransientCause::DiskFull, detail),
         // MariaDB reports a full disk (errno 28) as an error of the storage engine.
         1030 | 1026 | 3 if detail.contains("28") => SqlError::transient(TransientCause::DiskFull, detail),

@@ -246,13 +246,14 @@ fn sort(code: &SqlState, detail: String, grants: &str) -> SqlError {
             TransientCause::Denied,
             format!("{detail}. A database administrator can run: {grants}"),
         ),
+        &SqlState::TOO_MANY_CONNECTIONS => SqlError::transient(TransientCause::ConnectionLimit, detail),
         &SqlState::DISK_FULL => SqlError::transient(TransientCause::DiskFull, detail),
         code => match &code.code()[..2] {
             // Data exceptions, constraints, errors of the shop's own triggers, program limits.
             "22" | "23" | "P0" | "54" => SqlError::Refused(detail.into()),
             // Wrong user, password or database.
             "28" | "3D" => SqlError::transient(TransientCause::Denied, detail),
-            // Too many connections, locks, deadlocks.
+            // Deadlocks, a lack of memory, locks.
             "40" | "53" | "55" => SqlError::transient(TransientCause::Busy, detail),
             // A missing table, column or schema, or a wrong statement.
             "42" | "3F" => SqlError::Broken(format!("{detail} (SQLSTATE {})", code.code()).into()),

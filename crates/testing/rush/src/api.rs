@@ -353,7 +353,8 @@ fn describe_problem(body: &[u8]) -> String {
         return excerpt(body);
     };
     let name = kind.trim_start_matches("urn:dibs:problem:");
-    let lacks_data = problem["mistake"]["kind"] == "data_missing";
+    let lacks_data =
+        problem["findings"].as_array().into_iter().flatten().any(|found| found["kind"] == "data_missing");
     let advice = if lacks_data { "\nFor `dibs rush`, that flag is --create-data" } else { "" };
     format!("{name}: {detail}{advice}")
 }

@@ -50,7 +50,7 @@ pub struct Offer {
     pub sign_in_page: Option<String>,
     /// Where customers pay for a reservation.
     #[schemars(length(max = LINK_BYTES), pattern("^https?://.+"))]
-    pub(crate) pay: Option<String>,
+    pub pay: Option<String>,
     /// The address of this page for customers. By default, it follows from `--public-url`.
     #[schemars(length(max = LINK_BYTES), pattern("^https?://.+"))]
     pub url: Option<String>,

@@ -1,8 +1,7 @@
 // What waits for a decision, as items of one form.
 import { api } from './api.js';
 import { linkTo } from './campaign-texts.js';
-import { intakeProblem } from './campaigns-intake.js';
-import { count } from './html.js';
+import { wordsOf } from './findings.js';
 
 // How long a retried event may take until its answer is shown.
 const ANSWER_MS = 15_000;
@@ -13,66 +12,31 @@ const pause = (ms) =>
   });
 
 // Whether dead letters are requests of customers, from an intake topic.
-export const areClaims = ({ cause }) => cause === 'dibs.MalformedUser';
+const areClaims = ({ cause }) => cause === 'dibs.MalformedUser';
+
+const PART_ITEMS = {
+  refused_events: (t, cause) => eventItem(t, cause),
+  stuck_sagas: (t, group) => (group[0].unknown_outcome ? unknownOutcomeItem : sagaItem)(t, group),
+  dead_letters: (t, group) => (areClaims(group) ? claimLetterItem : letterItem)(t, group),
+};
 
 // An item says what happened and why, how to try one, how to do the rest, and what else is possible.
-export const itemsOf = (t, { events, sagas, letters, draws, tasks, server, paused, intakes }) => [
-  ...(server
-    ? [
-        {
-          id: 'server',
-          urgent: true,
-          title: t.server.title,
-          cause: t.server.cause(server),
-          facts: [[t.server.name, location.host]],
-        },
-      ]
-    : []),
-  ...tasks.map((alike) => taskItem(t, alike)),
-  ...intakes.map((campaign) => ({
-    id: `intake-${campaign.id}`,
-    urgent: true,
-    title: t.intake.title(campaign.title),
-    cause: intakeProblem(campaign),
-    facts: campaign.intake.last_error ? [[t.intake.lastError, campaign.intake.last_error]] : [],
-    link: linkTo('campaigns', campaign.id),
-    words: t.intake,
-  })),
-  ...paused.map(({ id, title, since, may_be_missing: missing }) => ({
-    id: `paused-${id}`,
-    urgent: true,
-    since,
-    title: t.paused.title(title),
-    cause: t.paused.cause,
-    facts: [[t.paused.missing, count(missing)]],
-    link: linkTo('campaigns', id),
-    words: t.paused,
-  })),
-  ...draws.map(({ id, title, draw }) => ({
-    id: `draw-${id}`,
-    urgent: true,
-    since: draw.until,
-    title: t.draw.title(title),
-    cause: t.draw.cause,
-    facts: [],
-    link: linkTo('campaigns', id),
-    words: t.draw,
-  })),
-  ...sagas.map((group) => (group[0].unknown_outcome ? unknownOutcomeItem : sagaItem)(t, group)),
-  ...events.map((cause) => eventItem(t, cause)),
-  ...letters.map((group) => (areClaims(group) ? claimLetterItem : letterItem)(t, group)),
-];
+export const itemsOf = (t, { open, titles }) =>
+  open.map(({ finding, part }, index) => ({
+    ...(part ? PART_ITEMS[finding.kind](t, part) : findingItem(t, finding, titles, index)),
+    urgent: finding.severity === 'critical',
+  }));
 
-function taskItem(t, alike) {
-  const [{ task, failure }] = alike;
-  const names = [task, ...alike.map(({ subject }) => subject)].filter(Boolean).join(', ');
+function findingItem(t, finding, titles, index) {
+  const { kind, subject, value } = finding;
+  const { what, fix, cause } = wordsOf(finding);
   return {
-    id: `task-${names}`,
-    urgent: true,
-    since: failure.since,
-    title: t.task.title(task, failure.effect),
-    cause: t.server.cause(failure.cause),
-    facts: [[t.task.name, names]],
+    id: `${kind}-${index}`,
+    since: value.task && value.at,
+    title: subject ? t.about(titles.get(subject) || subject, what) : what,
+    cause: fix,
+    facts: [...(cause ? [[t.forDevelopers, cause]] : []), [t.finding, kind]],
+    ...(subject && { link: linkTo('campaigns', subject), words: t.event }),
   };
 }
 
@@ -80,7 +44,6 @@ function eventItem(t, { reason, count: total, since, event }) {
   const words = t.events;
   return {
     id: `event-${event}`,
-    urgent: true,
     since,
     total,
     title: words.title(total),
@@ -108,7 +71,6 @@ function sagaItem(t, sagas) {
   const one = (action) => post('sagas', { action, id });
   return {
     id: `saga-${id}`,
-    urgent: true,
     since,
     total: sagas.length,
     title: words.title(sagas.length, step ?? saga),
@@ -137,7 +99,6 @@ function unknownOutcomeItem(t, [{ id, saga, step, late_reply: late, changed_at: 
   const reply = late && [words.replies[late.event], late.reason ?? JSON.stringify(late.reply)];
   return {
     id: `saga-${id}`,
-    urgent: true,
     since,
     title: words.title(step),
     cause: words.cause,
@@ -157,7 +118,6 @@ function claimLetterItem(t, { topic, cause, count: total, first, message }) {
   const command = `dibs dead-letter replay --topic ${topic} --transform '…' --execute`;
   return {
     id: `letter-${topic}-${cause}`,
-    urgent: true,
     since: first,
     total,
     title: t.letters.title(total, topic),

@@ -1,5 +1,5 @@
 // What the server may lack since it was restored from a backup.
-import { api, campaignPath, optional, serverNow } from './api.js';
+import { optional, serverNow } from './api.js';
 import { common } from './common-words.js';
 import { timeWords } from './dates.js';
 import { html } from './html.js';
@@ -10,16 +10,6 @@ const WARN_MS = 7 * 24 * 3600_000;
 export const latestRestore = async () => (await optional('take-over')) ?? { campaigns: [] };
 
 const pausedBy = ({ campaigns }) => campaigns.filter(({ waits }) => waits);
-
-// The events that stay paused until a person says how many coupons to keep for lost wins.
-export const pausedEvents = (restore) =>
-  Promise.all(
-    pausedBy(restore).map(async (event) => ({
-      ...event,
-      since: restore.restored_at,
-      title: (await api(campaignPath(event.id))).title || event.id,
-    })),
-  );
 
 // `advice` says what to do about it on this page.
 export function RestoreWarning(restore, advice) {

@@ -1,22 +1,29 @@
 // Everything that waits for a person's decision, most urgent first.
 import { find, say } from './actions.js';
 import { optional, serverNow } from './api.js';
-import { areClaims, itemsOf } from './attention-items.js';
-import { RestoreWarning } from './attention-restore.js';
+import { itemsOf } from './attention-items.js';
+import { latestRestore, RestoreWarning } from './attention-restore.js';
 import { words } from './attention-words.js';
 import { problemText } from './common-words.js';
+import { FindingLine } from './findings.js';
 import { count, html, Icon } from './html.js';
 import { age, clockTime, day } from './times.js';
 import { mount, showWaiting } from './ui.js';
-import { decisions, numberOf, remember } from './waiting.js';
+import { decisions, remember, titlesOf } from './waiting.js';
 
 // The server records its own commands after a restore under this name, in the place of an API key.
 const RESTORE_ACTOR = 'take-over';
 
 async function load() {
-  const [open, log] = await Promise.all([decisions(), optional('actions')]);
-  remember(numberOf(open));
-  return { found: open, restore: open.restore, log: log?.actions ?? [], at: new Date(serverNow()), progress: {} };
+  // What a finding reports can stop these reads too. The page must still show it.
+  const [{ open, notes }, restore, log] = await Promise.all([
+    decisions(),
+    latestRestore().catch(() => ({ campaigns: [] })),
+    optional('actions').catch(() => undefined),
+  ]);
+  remember(open.length);
+  const found = { open, notes, titles: await titlesOf(open) };
+  return { found, restore, log: log?.actions ?? [], at: new Date(serverNow()), progress: {} };
 }
 
 function Actions(t, item, progress) {
@@ -64,7 +71,9 @@ const Entry = (t, { at, action, subject, count: number, api_key: key }) => html`
 const Log = (t, log) =>
   log.length > 0 && html`<section><h2>${t.done}</h2><ul class="log">${log.map((one) => Entry(t, one))}</ul></section>`;
 
-const Unread = (t, { lettersProblem: why }) => why && html`<p class="hint">${Icon('alert')}${t.unread(why)}</p>`;
+const Notes = (t, { notes }) =>
+  notes.length > 0 &&
+  html`<details><summary>${t.notes(notes.length)}</summary><ul class="checks">${notes.map(FindingLine)}</ul></details>`;
 
 const Calm = (t, { found, restore, log, at }) => html`
   <main id="main" class="page narrow">
@@ -73,9 +82,9 @@ const Calm = (t, { found, restore, log, at }) => html`
       <h1 tabindex="-1">${t.none}</h1>
       <p>${t.calm}</p>
       <p class="soft">${t.checked(clockTime(at, 0))}</p>
-      ${Unread(t, found)}
     </div>
     ${RestoreWarning(restore, t.restored)}
+    ${Notes(t, found)}
     ${Log(t, log)}
   </main>`;
 
@@ -83,18 +92,15 @@ function view(t, data) {
   const { found, restore, log, progress } = data;
   const items = itemsOf(t, found);
   if (items.length === 0) return Calm(t, data);
-  // People wait for a draw, a paused event or the result of a request, and a server that is behind answers nobody.
-  const noticed = [found.draws, found.paused, found.intakes, found.tasks, found.letters.filter(areClaims)];
-  const isUnnoticed = !found.server && noticed.flat().length === 0;
   return html`
     <main id="main" class="page">
       <div class="verdict">
         <h1 tabindex="-1">${t.some(items.length)}</h1>
-        <p>${t.order} ${isUnnoticed && t.calmCustomers}</p>
-        ${Unread(t, found)}
+        <p>${t.order}</p>
       </div>
       ${RestoreWarning(restore, t.restored)}
       <ol class="decisions">${items.map((item) => Decision(t, item, progress))}</ol>
+      ${Notes(t, found)}
       ${Log(t, log)}
     </main>`;
 }

@@ -3,7 +3,7 @@ import { find, say } from './actions.js';
 import { api, campaignPath } from './api.js';
 import { problemsOf } from './campaigns-problems.js';
 import { problemText } from './common-words.js';
-import { hazardText } from './hazard-words.js';
+import { FindingLine } from './findings.js';
 import { count, Figure, html, Icon } from './html.js';
 import { paceText } from './pace-words.js';
 import { Plan } from './plan.js';
@@ -13,29 +13,19 @@ import { canOperate } from './ui.js';
 const REHEARSAL_USERS = 100_000;
 const REHEARSAL_SCRIPTS = 1_000;
 
-// The server's text names the settings, and any other problem of the check.
-const Mistakes = ({ mistakes, error }) =>
-  html`${mistakes.map((kind) => hazardText(kind)).join(' ')}<br><small class="soft" lang="en">${error}</small>`;
-
 // The problems, including the plan's mistakes, stand at the top of the page.
 export function Checks(t, data) {
-  const { checks, plan } = data.checks;
-  const details = checks.filter(({ name, value }) => value.mistakes || t.check[name]);
-  const isBad = ({ ok, warning }) => Number(!ok || Boolean(warning));
-  const Check = (check) => html`
-    <li class="${!check.ok && 'bad'}">
-      ${Icon(isBad(check) ? 'alert' : 'check')}<span>${t.checkNames[check.name]}</span><span>${check.value.mistakes ? Mistakes(check.value) : t.check[check.name](check.value)}</span>
-    </li>`;
+  const { findings, plan } = data.checks;
   const Details = html`
     <details>
-      <summary>${t.details(details.filter(isBad).length)}</summary>
-      <ul class="checks">${details.toSorted((a, b) => isBad(b) - isBad(a)).map(Check)}</ul>
+      <summary>${t.details(findings.length)}</summary>
+      <ul class="checks">${findings.map((finding) => FindingLine({ ...finding, subject: undefined }))}</ul>
     </details>`;
   return html`
     <section class="outline" aria-label="${t.checks}">
       <h2>${problemsOf(data).length > 0 ? t.checks : html`<span class="good">${Icon('check')}</span>${t.ready}`}</h2>
       ${Plan({ ...plan, mistakes: [] }, data.page, data.campaign)}
-      ${canOperate() && Details}
+      ${canOperate() && findings.length > 0 && Details}
     </section>`;
 }
 

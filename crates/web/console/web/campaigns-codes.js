@@ -13,11 +13,10 @@ const own = () => words[document.documentElement.lang];
 
 export function Codes(_, { checks, campaign }) {
   const t = own();
-  const { imported } = checks.checks.find(({ name }) => name === 'codes').value;
   return html`
     <section>
       <h2>${t.title}</h2>
-      <p class="soft">${t.lead(count(imported), count(campaign.stock))}</p>
+      <p class="soft">${t.lead(count(checks.codes), count(campaign.stock))}</p>
       <form class="form codes" name="codes">
         <div class="field">
           <label for="file">${t.file}</label>

@@ -4,7 +4,7 @@ import { describePage, describeSettings, withValues } from './campaign-changes.j
 import { historyWords } from './campaigns-history-words.js';
 import { isErased, reasonWords, userWords } from './coupon-cancel.js';
 import { grantWords } from './coupon-grant-words.js';
-import { hazardText } from './hazard-words.js';
+import { acceptedRisk } from './finding-words.js';
 import { count, html } from './html.js';
 import { partName } from './round-names.js';
 import { clockTime, day } from './times.js';
@@ -86,15 +86,12 @@ function withDetails({ campaign, page, ...history }) {
     if (fields.some(({ field }) => field === 'limits') && changes.some((one) => one.at < at && movesLimit(one)))
       details.push(t.withoutRestocks);
     details.push(...describePage(ofPage.filter(({ field }) => field !== 'description')));
-    details.push(...hazards.map((name) => t.accepted(hazardEffect(name))));
+    details.push(...hazards.map((name) => t.accepted(acceptedRisk(name))));
 
     // The title is a setting, and a field of the page too.
     return { entry, details: [...new Set(details)], folded: describePage(typedPreview(save)) };
   });
 }
-
-/** The first sentence of a hazard says what can happen. The others ask for a correction. @param {string} name */
-const hazardEffect = (name) => hazardText(name)?.split(/(?<=\.) /)[0] ?? name;
 
 /** @param {Change} entry @param {Data} data */
 function whatWords(entry, { campaign, page }) {

@@ -1,6 +1,5 @@
 // What an event has read from its Kafka topic.
 /** @import { Campaign, Schemas } from './api-types.js' */
-import { optional } from './api.js';
 import { count, Figure, html } from './html.js';
 
 /** @typedef {Schemas['IntakeStatus']} Status */
@@ -45,19 +44,6 @@ const en = {
 
 const words = () => (document.documentElement.lang === 'ko' ? ko : en);
 
-/** The result of the check `intake`. @param {{ intake: Status }} value */
-export const intakeCheck = ({ intake }) => words().states(intake)[intake.state];
-
-/** The events whose requests are lost, delayed or taken twice. @param {string} find @returns {Promise<Campaign[]>} */
-export async function failingIntakes(find = '') {
-  const query = new URLSearchParams({ intake_failing: 'true', limit: '200', find });
-  return (await optional(`overview?${query}`))?.campaigns ?? [];
-}
-
-/** What is wrong with the topic of an event. @param {Campaign} campaign */
-export const intakeProblem = ({ intake, intake_topic: topic }) =>
-  intake && `${words().title} ${topic}: ${intakeCheck({ intake })}`;
-
 /** @param {Campaign} campaign */
 export function Intake({ intake, intake_topic: topic }) {
   if (!intake) return false;
@@ -69,7 +55,7 @@ export function Intake({ intake, intake_topic: topic }) {
   return html`
     <section class="intake" aria-labelledby="intake-title">
       <h2 id="intake-title">${t.title} <code>${topic}</code></h2>
-      <p>${intakeCheck({ intake })}</p>
+      <p>${t.states(intake)[intake.state]}</p>
       <dl class="figures">${figures}</dl>
       ${intake.last_error && html`<p class="soft">${t.lastError}: <span lang="en">${intake.last_error}</span></p>`}
     </section>`;

@@ -1,13 +1,5 @@
 // Texts of the list of events, and of one event.
-import { intakeCheck } from './campaigns-intake.js';
 import { timeWords } from './dates.js';
-import { count } from './html.js';
-import { paceWords } from './pace-words.js';
-import { millis, spanText } from './times.js';
-
-const gigabytes = (bytes) => `${count(Math.floor(bytes / 1e9))} GB`;
-
-const minutes = (seconds) => count(Math.ceil(seconds / 60));
 
 const ko = {
   title: '이벤트',
@@ -82,96 +74,9 @@ const ko = {
 
   checks: '점검',
   ready: '점검을 통과했습니다',
-  details: (n) => `개발팀용 점검 내역${n ? ` (주의 ${n}개)` : ''}`,
-  todo: {
-    codes: ({ missing_codes: n }) => `쿠폰 번호가 ${count(n)}개 부족합니다. 개요 탭에서 등록해 주세요.`,
-    link: () => '링크가 이 이벤트로 연결되지 않습니다. 내용 수정에서 이벤트 페이지 주소를 확인해 주세요.',
-    sign_in: () => '고객이 로그인할 수 없습니다. 로그인 페이지 주소가 없습니다.',
-    pace: ({ wait_seconds: wait, valid_until: until }) =>
-      `${wait === undefined ? '입장이 멈춰 있습니다' : `마지막 당첨자의 대기 시간은 ${paceWords().minutes(wait / 60)}입니다`}. ${timeWords(until)}까지 입장하지 못한 당첨은 만료됩니다. 입장 속도를 높이거나 기한을 늘려 주세요.`,
-    token_lifetime: ({ needed_seconds: needed, token_seconds: seen }) =>
-      `고객이 기다리는 동안 로그인이 풀릴 수 있습니다. 로그인 토큰이 ${minutes(needed)}분 이상 유지되는지 개발팀에 확인해 주세요.${seen ? ` 지금은 ${minutes(seen)}분입니다.` : ''}`,
-    withheld: ({ withheld }) => `${count(withheld)}장은 백업 복원 때 빠졌을 수 있는 당첨자 몫이라 발급하지 않습니다.`,
-  },
-  harm: {
-    certificate: '고객이 페이지를 열지 못할 수 있습니다.',
-    clock: '정해진 시각에 열리지 않을 수 있습니다.',
-    login: '고객이 로그인할 수 없습니다.',
-    beacon: '자동 추첨이 되지 않습니다.',
-    intake: '쇼핑몰이 보낸 신청이 제대로 접수되지 않습니다.',
-    events: '당첨 내역이 다른 시스템에 전달되지 않을 수 있습니다.',
-    other: '쿠폰 발급이 늦어지거나 멈출 수 있습니다.',
-  },
-  tell: (name) => `개발팀에 ‘${name}’ 점검을 요청해 주세요.`,
+  details: (n) => `개발팀용 점검 내역 (주의 ${n}개)`,
   addSignIn: '로그인 페이지 입력',
   fix: (n) => `확인할 항목이 ${n}개 있습니다`,
-  checkNames: {
-    page: '고객 페이지',
-    link: '링크 접속',
-    certificate: 'HTTPS 인증서',
-    clock: '서버 시계',
-    disk: '디스크',
-    database: '데이터베이스 응답',
-    claimers: '고객 확인',
-    log: '신청 기록',
-    events: '외부 연동',
-    coupon_table: '쇼핑몰 쿠폰 테이블',
-    confirmation: '결제 확정',
-    cancellation: '고객의 직접 취소',
-    login: '고객 로그인',
-    beacon: '추첨 난수 서버',
-    intake: '접수 토픽',
-    issuing: '쿠폰 저장',
-    tasks: '백그라운드 작업',
-    durability: '데이터베이스 커밋 설정',
-    outbox: '읽지 않은 이벤트 메시지',
-    backup: '백업',
-    nodes: '서버',
-  },
-  check: {
-    coupon_table: ({ error }) => error ?? '정상',
-    login({ is_tested: isTested, error }) {
-      if (error) return `고객이 로그인할 수 없음, 개발팀에 전달: ${error}`;
-      return isTested ? '정상' : '아직 확인 전, 고객 페이지에 한 번 로그인해 보세요';
-    },
-    beacon({ draws_by_itself: drawsByItself, error }) {
-      if (error) return `난수를 받을 수 없음, 개발팀에 전달: ${error}`;
-      return drawsByItself ? '정상' : '연결 안 됨, 담당자가 직접 추첨';
-    },
-    intake: intakeCheck,
-    tasks: ({ error }) => error,
-    durability: ({ error }) => error,
-    outbox: ({ error }) => error,
-    issuing: ({ refused, error }) => (error ? '데이터베이스에 저장되지 않음' : `${count(refused)}장 거부됨`),
-    backup: ({ backed_up_at: at }) => (at ? `${timeWords(at)}에 마지막 백업` : '백업한 적 없음'),
-    nodes: ({ nodes, error }) => (error ? '여러 대 중 한 대만 실행 중, 개발팀에 전달' : `${nodes}대 실행 중`),
-    link: ({ url, error }) => error ?? (url ? '정상' : '주소 없음 (--public-url)'),
-    page: ({ has_button: hasButton }) =>
-      hasButton ? '버튼 있음' : '버튼 없음, 로그인 연동 필요. 개인 링크만 쓴다면 --links-only',
-    certificate: ({ valid_until: until }) => `${until.slice(0, 10)} 만료`,
-    clock({ log_ahead_ms: ms, jump_seconds: jump }) {
-      if (jump) return `갑자기 ${spanText(jump * 1000)} 앞서감`;
-      return ms ? `${spanText(ms)} 늦음` : '정상';
-    },
-    disk: ({ free_bytes: bytes, error }) => (error ? '확인할 수 없음' : `${gigabytes(bytes)} 남음`),
-    database: ({ latency_us: us, error }) => (error ? '응답 없음' : `${millis(us)} ms`),
-    claimers: ({ proven_by: by }) =>
-      ({
-        backend: '쇼핑몰 백엔드만 신청 가능, 고객은 직접 신청할 수 없음',
-        gateway: '게이트웨이가 확인',
-        jwt: '로그인 토큰으로 확인',
-        link: '개인 링크로 확인',
-        request: '요청에 적힌 ID를 사용',
-      })[by],
-    log({ ready, partitions, error }) {
-      if (error) return `신청을 받을 수 없음, 개발팀에 전달: ${error}`;
-      return ready === partitions ? '정상' : `${partitions}개 중 ${ready}개 준비`;
-    },
-    events({ refused, failing_seconds: seconds, error }) {
-      if (error && !seconds) return '확인할 수 없음';
-      return refused ? `${count(refused)}건 거절됨` : seconds ? `${count(seconds)}초째 실패` : '정상';
-    },
-  },
 
   rehearsal: '오픈 리허설',
   rehearsalLead: (n, scripts) =>
@@ -321,87 +226,9 @@ const en = {
 
   checks: 'Checks',
   ready: 'All checks passed',
-  details: (n) => `Details for developers${n ? ` (warnings: ${n})` : ''}`,
-  todo: {
-    codes: ({ missing_codes: n }) => `Not enough coupon codes. Add ${count(n)} more on the Overview tab.`,
-    link: () => 'The link does not lead to this event. Check the page’s address under Edit.',
-    sign_in: () => 'Customers cannot sign in, because the event has no sign-in page.',
-    pace: ({ wait_seconds: wait, valid_until: until }) =>
-      `${wait === undefined ? 'The queue is on hold' : `The last winner waits ${paceWords().minutes(wait / 60)}`}. Wins that are still queued on ${timeWords(until)} expire. Raise the pace, or extend the validity.`,
-    token_lifetime: ({ needed_seconds: needed, token_seconds: seen }) =>
-      `Customers may be signed out while they wait. Ask your developers for login tokens that last at least ${minutes(needed)} min.${seen ? ` They now last ${minutes(seen)} min.` : ''}`,
-    withheld: ({ withheld }) => `Coupons set aside for wins that may have been lost in a restore: ${count(withheld)}.`,
-  },
-  harm: {
-    certificate: 'Customers may be unable to open the page.',
-    clock: 'The event may not open on time.',
-    login: 'Customers cannot sign in.',
-    beacon: 'The draw cannot run automatically.',
-    intake: 'Claims from your shop are not coming through correctly.',
-    events: 'Your other systems may not be notified of wins.',
-    other: 'Coupons may be issued late, or not at all.',
-  },
-  tell: (name) => `Ask your developers to check “${name}”.`,
+  details: (n) => `Details for developers (warnings: ${n})`,
   addSignIn: 'Add the sign-in page',
   fix: (n) => (n === 1 ? '1 issue needs attention' : `${n} issues need attention`),
-  checkNames: {
-    page: 'Customer’s page',
-    link: 'Shared link',
-    certificate: 'HTTPS certificate',
-    clock: 'Server clock',
-    disk: 'Disk',
-    database: 'Database latency',
-    claimers: 'Customer identification',
-    log: 'Log',
-    events: 'Integrations',
-    coupon_table: 'Your coupon table',
-    confirmation: 'Payment confirmation',
-    cancellation: 'Cancellation by customers',
-    login: 'Customer sign-in',
-    beacon: 'Draw beacon',
-    intake: 'Intake topic',
-    issuing: 'Coupon issuance',
-    tasks: 'Background tasks',
-    durability: 'Database durability',
-    outbox: 'Unread event messages',
-    backup: 'Backup',
-    nodes: 'Servers',
-  },
-  check: {
-    coupon_table: ({ error }) => error ?? 'OK',
-    login: ({ is_tested: isTested, error }) =>
-      error ?? (isTested ? 'OK' : 'not tested yet: sign in on the customer’s page once'),
-    beacon: ({ draws_by_itself: drawsByItself, error }) =>
-      error ?? (drawsByItself ? 'OK' : 'not set up, so you must run the draw manually'),
-    intake: intakeCheck,
-    tasks: ({ error }) => error,
-    durability: ({ error }) => error,
-    outbox: ({ error }) => error,
-    issuing: ({ refused, error }) => error ?? `${count(refused)} rejected by the database`,
-    backup: ({ backed_up_at: at }) => (at ? `latest: ${timeWords(at)}` : 'no backup yet'),
-    nodes: ({ nodes, error }) => (error ? 'only one of several still runs; tell your developers' : `${nodes} running`),
-    link: ({ url, error }) => error ?? (url ? 'OK' : 'no address (--public-url)'),
-    page: ({ has_button: hasButton }) =>
-      hasButton ? 'claim button is shown' : 'no claim button; connect a login, or use --links-only for personal links',
-    certificate: ({ valid_until: until }) => `valid until ${until.slice(0, 10)}`,
-    clock({ log_ahead_ms: ms, jump_seconds: jump }) {
-      if (jump) return `has jumped ahead by ${spanText(jump * 1000)}`;
-      return ms ? `${spanText(ms)} behind the log` : 'OK';
-    },
-    disk: ({ free_bytes: bytes, error }) => error ?? `${gigabytes(bytes)} free`,
-    database: ({ latency_us: us, error }) => error ?? `${millis(us)} ms`,
-    claimers: ({ proven_by: by }) =>
-      ({
-        backend: 'by your backend, and customers cannot claim directly',
-        gateway: 'by the reverse proxy',
-        jwt: 'by JWT',
-        link: 'by personal link',
-        request: 'by the user ID in the request',
-      })[by],
-    log: ({ ready, partitions, error }) => error ?? (ready === partitions ? 'OK' : `${ready} of ${partitions} ready`),
-    events: ({ refused, failing_seconds: seconds, error }) =>
-      error ?? (refused ? `${count(refused)} rejected` : seconds ? `failing for ${count(seconds)} s` : 'OK'),
-  },
 
   rehearsal: 'Rehearsal',
   rehearsalLead: (n, scripts) =>

@@ -1,5 +1,5 @@
 // Texts of all pages.
-import { hazardText } from './hazard-words.js';
+import { wordsOf } from './findings.js';
 
 const words = {
   ko: {
@@ -107,6 +107,6 @@ export function problemText({ status, name, message, more }) {
   const { problems, refused } = common();
   if (status === 0) return problems.lost;
   if (name === 'hazardous') return message;
-  if (more?.mistake) return hazardText(more.mistake.kind, more.mistake.value) ?? message;
+  if (name === 'invalid_request' && more?.findings) return Object.values(wordsOf(more.findings[0])).join(' ').trim();
   return problems[name] ?? (status >= 500 ? problems.busy : refused(message));
 }

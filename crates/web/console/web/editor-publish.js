@@ -36,7 +36,7 @@ export function explain(t, work, problem) {
   if (!(problem instanceof Problem)) throw problem;
   const { name, more } = problem;
   const field = ['codes_missing', 'codes_in_use'].includes(name) ? 'file' : (more.field ?? '');
-  const isInvalid = name.startsWith('invalid') && !more.obstacle && !more.mistake;
+  const isInvalid = name.startsWith('invalid') && !more.obstacle && !more.findings;
   const misfit =
     isInvalid && field === 'choice_times' ? findMisfit(timeTargets(work.answers), work.preliminary) : undefined;
   const text = (words) => {
@@ -147,9 +147,9 @@ function changeEffects(t, work, offer) {
   return effects.length || listed.length < changes.length ? effects : [t.effects.nothing];
 }
 
-// A hazard with a box to tick is not listed again.
-const planWithoutHazards = ({ outline, hazards }) =>
-  outline && { ...outline, mistakes: outline.mistakes.filter(({ hazard }) => !hazards?.names.includes(hazard)) };
+// A dry run accepts each hazard. It has a box to tick, or was accepted earlier.
+const planWithoutHazards = ({ outline }) =>
+  outline && { ...outline, mistakes: outline.mistakes.filter(({ accepted }) => !accepted) };
 
 function confirm(t, work) {
   const [campaign, offer] = [work.preliminary, offerOf(work.answers)];
@@ -192,7 +192,7 @@ export async function finish(t, work) {
   const isUnchanged = isPublished && !work.isUnsaved;
   if (!isUnchanged) {
     if (!(await confirm(t, work))) {
-      if (work.hazards) explain(t, work, declined(work.hazards, work.outline));
+      if (work.hazards) explain(t, work, declined(work.hazards));
       return;
     }
     if (!(await attempt(t, work, () => (isPublished ? work.save() : work.publish())))) return;

@@ -290,7 +290,7 @@ export class Work {
     // The server would miss the codes of a file that is not imported yet.
     const codes = this.newFile && { imported_codes: false };
     return dryRun(path, { ...body, ...codes, draft: false }).catch((problem) => {
-      if (problem.more?.mistake) throw problem;
+      if (problem.name === 'invalid_request' && problem.more.findings) throw problem;
     });
   }
 

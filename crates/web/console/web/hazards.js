@@ -2,11 +2,12 @@
 /** @import { Answer, Schemas } from './api-types.js' */
 import { ask } from './actions.js';
 import { api, Problem } from './api.js';
-import { hazardText } from './hazard-words.js';
+import { findingText } from './findings.js';
 import { html, Icon } from './html.js';
 
 /** @typedef {{ body: object, key?: string, unchangedSince?: object }} Options */
-/** The hazards that a write must accept, and the server's explanation. @typedef {{ names: string[], detail: string }} Hazards */
+/** The hazards that a write must accept, their findings, and the server's explanation.
+ * @typedef {{ names: string[], findings: Schemas['Finding'][], detail: string }} Hazards */
 
 /** @type {Record<string, Record<string, string>>} */
 const words = {
@@ -30,13 +31,11 @@ const words = {
 const REMEDIES = {
   key_shared: 'data',
   rows_exist: 'data',
+  rows_unknown: 'data',
   stock_in_first_round: 'share',
   periods_shifted: 'rounds',
   never_erased: 'closes_at',
 };
-
-/** @param {string} name */
-const textOf = (name) => hazardText(name) ?? name;
 
 /** A box for each hazard. The dialog's form cannot be sent until all are ticked. @param {Hazards | undefined} hazards */
 export function HazardChecks(hazards) {
@@ -45,19 +44,19 @@ export function HazardChecks(hazards) {
   const { lead, details } = words[document.documentElement.lang];
   return html`
     <p class="hint problem">${Icon('alert')}${lead}</p>
-    ${hazards.names.map((name) => html`<label class="check"><input type="checkbox" required>${textOf(name)}</label>`)}
+    ${hazards.findings.map((finding) => html`<label class="check"><input type="checkbox" required>${findingText(finding)}</label>`)}
     <details><summary>${details}</summary><p class="soft" lang="en">${hazards.detail}</p></details>`;
 }
 
 /**
  * The rejection for hazards that the user has not accepted. It names the first one that the editor can correct.
- * @param {Hazards} hazards @param {Schemas['CampaignPlan']} [plan]
+ * @param {Hazards} hazards
  */
-export function declined({ names }, plan) {
-  /** @param {string} name */
-  const fieldOf = (name) => REMEDIES[name] ?? plan?.mistakes.find(({ hazard }) => hazard === name)?.value.field;
-  const first = names.find(fieldOf) ?? names[0];
-  return new Problem(422, { type: 'hazardous', field: fieldOf(first), detail: textOf(first) });
+export function declined({ findings }) {
+  /** @param {Schemas['Finding']} finding */
+  const fieldOf = ({ kind, value }) => REMEDIES[kind] ?? value.field;
+  const first = findings.find(fieldOf) ?? findings[0];
+  return new Problem(422, { type: 'hazardous', field: fieldOf(first), detail: findingText(first) });
 }
 
 /** Asks about hazards that have appeared since the dry run. Throws unless the user accepts all. @param {Hazards} hazards */
@@ -75,7 +74,7 @@ function send(path, options, accept, approve) {
   const body = accept.length ? { ...options.body, accept } : options.body;
   return api(path, { ...options, method: 'POST', body }).catch(async (problem) => {
     if (problem.name !== 'hazardous') throw problem;
-    await approve?.({ names: problem.more.hazards, detail: problem.message });
+    await approve?.({ names: problem.more.hazards, findings: problem.more.findings, detail: problem.message });
     accept.push(...problem.more.hazards);
     return send(path, options, accept, approve);
   });

@@ -183,7 +183,7 @@ function Saved(t, { campaign, ledger, last_win_at: lastWin }) {
 // The figures behind "Verify".
 export function Technical(t, { checked, live }) {
   const { answers } = live;
-  const database = checked?.checks.checks.find(({ name }) => name === 'database')?.value.latency_us;
+  const database = checked?.ledger.reason.latency_us;
   const offset = clockOffset();
   return [
     Saved(t, live),
@@ -200,7 +200,6 @@ export function Technical(t, { checked, live }) {
 
 export const figures = {
   countdown(t, { checked, live: { campaign, watching } }) {
-    const checks = checked?.checks.checks;
     const bad = checked && problemsOf(checked).length;
     const inNextRound = campaign.state === 'scheduled' ? campaign.round?.remaining : undefined;
     return [
@@ -215,7 +214,7 @@ export const figures = {
       Figure({ label: t.watching, value: unlessZero(watching), unit: t.people }),
       Figure({
         label: t.checks,
-        value: checks && (bad ? t.someBad(bad) : t.allGood(checks.length)),
+        value: checked && (bad ? t.someBad(bad) : t.allGood),
         icon: checkIf(!bad),
       }),
     ];

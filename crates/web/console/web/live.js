@@ -3,7 +3,6 @@ import { copy, find, say } from './actions.js';
 import { api, campaignPath, params, Problem, repeat, serverNow, setClock } from './api.js';
 import { askTo } from './campaign-actions.js';
 import { linkTo } from './campaign-texts.js';
-import { failingIntakes, intakeProblem } from './campaigns-intake.js';
 import { Problems, problemsOf } from './campaigns-problems.js';
 import { flag, html, Icon, Select } from './html.js';
 import { figures, moments, Technical } from './live-figures.js';
@@ -20,8 +19,9 @@ import { canOperate, isWall, mount, setOffline } from './ui.js';
 // A link for a wall opens only what this page needs.
 const hasPass = params().has('pass');
 
-const INTAKE_MS = 5000;
 const CHECKS_MS = 60_000;
+// Only the checks tell that requests from a topic fail.
+const INTAKE_CHECKS_MS = 5000;
 
 const path = (data, name) => `${campaignPath(data.id)}/${name}`;
 
@@ -34,22 +34,15 @@ async function load(asked) {
   return data;
 }
 
-// Only staff see why requests from a topic fail. Kafka may be slow, so the screen does not wait for it.
-async function refreshIntake(data) {
-  if (hasPass || isWall || Date.now() < data.intakeDue) return;
-  data.intakeDue = Date.now() + INTAKE_MS;
-  const failing = await failingIntakes(data.id).catch(() => undefined);
-  if (failing) data.failing = failing.find(({ id }) => id === data.id);
-}
-
 // A pass may not read the checks. They call other systems, so the screen does not wait for them.
 async function refreshChecks(data) {
   if (hasPass || Date.now() < data.checksDue) return;
   data.checksDue = Date.now() + CHECKS_MS;
 
-  const reads = ['', '/page', '/checks'].map((part) => api(`${campaignPath(data.id)}${part}`));
-  const [campaign, page, checks] = await Promise.all(reads).catch(() => []);
-  if (checks) data.checked = { campaign, page, checks };
+  const paths = [campaignPath(data.id), `${campaignPath(data.id)}/checks`, 'ledger'];
+  const [campaign, checks, ledger] = await Promise.all(paths.map((one) => api(one))).catch(() => []);
+  if (checks) data.checked = { campaign, checks, ledger };
+  if (campaign?.intake_topic) data.checksDue = Date.now() + INTAKE_CHECKS_MS;
 }
 
 // The polls leave the definition out. The names of the rounds need their schedule, so it is read once for each round.
@@ -67,7 +60,6 @@ async function readLive(data) {
 
 // Reads what has changed. The record of the opening is large, so it is not read before the last coupon has gone.
 async function refresh(data) {
-  refreshIntake(data);
   refreshChecks(data);
   const known = data.live?.first_sold_out_at;
   data.live = await readLive(data);
@@ -168,7 +160,6 @@ function view(t, data) {
         <p>${(draw ? t.drawnStock : t.stock)(counts.quantity)} ${isFilm && film.from && t.missing(clockTime(film.from))}</p>
         ${!isWall && !hasPass && Actions(t, data)}
         ${data.checked && Problems(data.checked)}
-        ${data.failing && html`<p class="hint problem" role="alert">${Icon('alert')}${intakeProblem(data.failing)}</p>`}
         ${hasQueue(data.live.campaign) && Queue(data.live.campaign, canOperate())}
       </header>
       <div class="moment">
@@ -205,7 +196,7 @@ function pauseOf(data) {
 }
 
 // If this changes, the page is drawn again. Otherwise only its numbers change, so that a film goes on.
-function frameOf({ scene, live: { campaign, latest_round: latest, now }, film, crowd, stores, failing, checked }) {
+function frameOf({ scene, live: { campaign, latest_round: latest, now }, film, crowd, stores, checked }) {
   const { state, counts, round, draw } = campaign;
   return [
     scene,
@@ -226,7 +217,6 @@ function frameOf({ scene, live: { campaign, latest_round: latest, now }, film, c
     film?.presses.length,
     !crowd,
     stores?.left.order,
-    failing?.intake.state,
   ].join();
 }
 

@@ -1,11 +1,10 @@
-// The sentences of a plan, by their kind. Those of hazards are in hazard-words.js.
+// The sentences of a plan, by their kind.
 /** @import { Schemas } from './api-types.js' */
-/** @import { RiskyKind } from './hazard-words.js' */
 import { timeWords } from './dates.js';
 import { count } from './html.js';
 
 /** @typedef {Schemas['StatementValue']} Value */
-/** @typedef {Exclude<Schemas['PlanStatement']['kind'], RiskyKind>} Kind */
+/** @typedef {Schemas['PlanStatement']['kind']} Kind */
 /** What people call a round of the event. @typedef {'day' | 'round'} Unit */
 /** @typedef {{ title: string, kinds: Record<Kind, (value: Value, unit: Unit) => string> }} Words */
 
@@ -18,10 +17,6 @@ const KOREAN_KEYS = {
   store: '매장마다',
   item: '상품마다',
 };
-/** @type {Record<string, string>} */
-const KOREAN_FIELDS = { stock: '전체 수량', per_user_limit: '1인 한도', limits: '다른 한도' };
-/** @type {Record<string, string>} */
-const ENGLISH_FIELDS = { stock: 'the total', per_user_limit: 'the limit per person', limits: 'another limit' };
 
 /** @param {string} locale */
 function duration(locale, seconds = 0) {
@@ -36,7 +31,7 @@ function duration(locale, seconds = 0) {
 const counted = (n, noun) => `${count(n)} ${noun}${n === 1 ? '' : 's'}`;
 
 /** @param {Value} value */
-function koLimit({ per = [], max, counts_wins: countsWins }) {
+export function koLimit({ per = [], max, counts_wins: countsWins }) {
   const keys = per.map((key) => KOREAN_KEYS[key] ?? `${key}마다`).join(' ');
   return `${keys} ${max ? `${count(max)}${countsWins ? '번' : '장'}` : '따로 정한 수량'}`;
 }
@@ -48,7 +43,7 @@ function enLimit({ per = [], max, counts_wins: countsWins }) {
 }
 
 /** @param {Value} value */
-function koExtension({ usable_again: usable, stay_expired: expired, unknown }) {
+export function koExtension({ usable_again: usable, stay_expired: expired, unknown }) {
   const unread = unknown ? ` ${count(unknown)}장은 사용 여부를 확인하지 못했습니다.` : '';
   return `만료된 쿠폰 중 ${count(usable)}장은 다시 쓸 수 있고, ${count(expired)}장은 만료 상태로 남습니다.${unread}`;
 }
@@ -84,8 +79,10 @@ const ko = {
     units: ({ units }) => `최대 ${count(units)}장이 나갑니다.`,
     restocked: ({ units }) => `전체 수량에는 추가한 ${count(units)}장이 들어 있습니다.`,
     limit: (value) => `${koLimit(value)}까지입니다.`,
-    adjusted: ({ keys = {}, max }, unit) =>
-      `수량 조정으로 ${named(keys, (n) => `${n}${unit === 'day' ? '일째' : '회차'}`)} 수량은 ${count(max)}장입니다.`,
+    adjusted: ({ keys = {}, max, count: more }, unit) =>
+      more
+        ? `그 밖에 ${count(more)}곳의 수량을 조정했습니다.`
+        : `수량 조정으로 ${named(keys, (n) => `${n}${unit === 'day' ? '일째' : '회차'}`)} 수량은 ${count(max)}장입니다.`,
     audience: ({ facts = [] }) =>
       facts.length ? `${facts.join(', ')} 조건에 맞는 고객만 참여합니다.` : '누구나 참여할 수 있습니다.',
     per_person: ({ units, max_quantity: quantity = 1 }) =>
@@ -112,26 +109,7 @@ const ko = {
       return (ends.length ? `쿠폰은 ${ends.join(', 늦어도 ')}에 만료됩니다.` : '쿠폰은 만료되지 않습니다.') + start;
     },
     redemptions: ({ units }) => `${count(units)}장까지만 사용할 수 있습니다.`,
-    opening_passed: ({ at = '' }) => `오픈 시각(${timeWords(at)})이 이미 지났습니다. 날짜를 확인해 주세요.`,
-    end_passed: ({ at = '' }) => `끝나는 시각(${timeWords(at)})이 이미 지나서 아무도 받을 수 없습니다.`,
-    coupons_end_early: ({ at = '' }) =>
-      `이벤트가 끝나기 전인 ${timeWords(at)}에 쿠폰이 만료되어, 그 뒤에는 아무도 받을 수 없습니다. 사용 기한을 늦춰 주세요.`,
-    stock_unreachable: ({ units, stock }) =>
-      `한도 때문에 ${count(stock)}장 중 ${count(units)}장만 나갈 수 있습니다. 전체 수량을 줄이거나 한도를 늘려 주세요.`,
-    stock_below_limits: ({ stock, limits_total: sum }, unit) =>
-      `전체 수량 ${count(stock)}장이 ${unit === 'day' ? '날짜별' : '회차·항목별'} 수량의 합계 ${count(sum)}장보다 적습니다. 일부는 정한 수량보다 적게 나갑니다.`,
-    stock_differs: ({ stock }) => `앞서 조정한 수량이 유지되어 전체 수량은 ${count(stock)}장입니다.`,
-    limit_unreachable: (value) =>
-      `‘${koLimit(value)}’ 한도는 효과가 없습니다. ${KOREAN_FIELDS[value.field ?? '']}(${count(value.units)})에 먼저 걸립니다.`,
-    rows_unknown: () =>
-      '쇼핑몰 쿠폰 테이블에 이미 발급된 쿠폰이 있는지 확인하지 못했습니다. 잠시 후 다시 확인해 주세요.',
-    cannot_return: () =>
-      '쇼핑몰 쿠폰 테이블에서 쿠폰을 취소할 수 없어 미사용 쿠폰이 재고로 돌아오지 않습니다. 개발팀에 문의해 주세요.',
-    returns_reach_nobody: () =>
-      '쓰지 않은 쿠폰이 신청이 끝난 뒤에야 돌아와서 아무도 다시 받을 수 없습니다. 사용 기한을 줄이거나 다시 발급을 꺼 주세요.',
     extension: koExtension,
-    stay_expired: (value) => `${koExtension(value)} 재고로 돌아갔거나 쇼핑몰이 만료 처리한 쿠폰은 연장되지 않습니다.`,
-    units_share_code: () => '여러 장을 한 번에 받아도 제휴사 번호는 하나만 나갑니다.',
   },
 };
 
@@ -149,8 +127,10 @@ const en = {
     units: ({ units }) => `Winners get at most ${counted(units, 'coupon')}.`,
     restocked: ({ units }) => `The total includes ${counted(units, 'coupon')} from restocks.`,
     limit: (value) => `At most ${enLimit(value)}.`,
-    adjusted: ({ keys = {}, max }, unit) =>
-      `After restocks and reductions, ${named(keys, (n) => `${unit} ${n}`)} can have ${counted(max, 'coupon')}.`,
+    adjusted: ({ keys = {}, max, count: more }, unit) =>
+      more
+        ? `Restocks and reductions have changed ${count(more)} more quantities.`
+        : `After restocks and reductions, ${named(keys, (n) => `${unit} ${n}`)} can have ${counted(max, 'coupon')}.`,
     audience: ({ facts = [] }) =>
       facts.length
         ? `Only customers who meet the conditions on ${facts.join(', ')} can take part.`
@@ -179,27 +159,7 @@ const en = {
       return (ends.length ? `A coupon expires ${ends.join(', and at the latest ')}.` : 'Coupons never expire.') + start;
     },
     redemptions: ({ units }) => `Only ${counted(units, 'coupon')} can be used.`,
-    opening_passed: ({ at = '' }) => `The opening (${timeWords(at)}) has passed. Check its date.`,
-    end_passed: ({ at = '' }) => `The end (${timeWords(at)}) has passed, so nobody can win.`,
-    coupons_end_early: ({ at = '' }) =>
-      `Coupons expire on ${timeWords(at)}, before the event does. Nobody can win after that. Let them last longer.`,
-    stock_unreachable: ({ units, stock }) =>
-      `The limits let winners get only ${count(units)} of ${counted(stock, 'coupon')}. Lower the total, or raise the limits.`,
-    stock_below_limits: ({ stock, limits_total: sum }, unit) =>
-      `The total is ${count(stock)}, but the ${unit === 'day' ? 'days' : 'rounds and options'} add up to ${count(sum)}. Some will give out less than their quantity.`,
-    stock_differs: ({ stock }) =>
-      `The total stays ${count(stock)}, because earlier restocks and reductions still count.`,
-    limit_unreachable: (value) =>
-      `The limit of ${enLimit(value)} has no effect, because ${ENGLISH_FIELDS[value.field ?? '']} is ${count(value.units)}.`,
-    rows_unknown: () => 'Dibs could not check your coupon table for earlier coupons. Check again in a moment.',
-    cannot_return: () =>
-      'Unused coupons will not return, because Dibs cannot cancel them in your coupon table. Ask your developers.',
-    returns_reach_nobody: () =>
-      'Unused coupons return only when nobody can claim them any more. Shorten their validity, or do not let them return.',
     extension: enExtension,
-    stay_expired: (value) =>
-      `${enExtension(value)} A coupon is not extended if it has returned to the stock, or if your shop has expired it.`,
-    units_share_code: () => 'A win of several coupons gets only one partner code.',
   },
 };
 

@@ -1,9 +1,8 @@
 // What the server has understood of an event, and its mistakes.
 /** @import { Campaign, Schemas } from './api-types.js' */
-/** @import { Kind } from './plan-words.js' */
 import { campaignPath } from './api.js';
 import { nameOf } from './campaign-texts.js';
-import { hazardText } from './hazard-words.js';
+import { findingText } from './findings.js';
 import { dryRun } from './hazards.js';
 import { html, Icon } from './html.js';
 import { words } from './plan-words.js';
@@ -11,26 +10,31 @@ import { countsInDays } from './rules.js';
 
 const own = () => words[document.documentElement.lang];
 
-/** A kind of a newer server keeps its English sentence.
- * @param {Schemas['PlanStatement']} statement @param {unknown} page has the names of choices and values */
-function sentence({ kind, value, text }, page, campaign = {}) {
-  const unit = countsInDays(campaign) ? 'day' : 'round';
-  const per = value.per?.map((key) => (key === 'round' ? unit : key));
+/** @param {object} campaign */
+const unitOf = (campaign) => (countsInDays(campaign) ? 'day' : 'round');
+
+/** The values, with rounds as people call them. @param {Schemas['StatementValue']} value @param {object} campaign */
+const inUnits = (value, campaign) => ({
+  ...value,
+  per: value.per?.map((key) => (key === 'round' ? unitOf(campaign) : key)),
+});
+
+/** @param {Schemas['PlanStatement']} statement @param {unknown} page has the names of choices and values */
+function sentence({ kind, value }, page, campaign = {}) {
   const keys = Object.entries(value.keys ?? {}).map(([key, one]) => [key, key === 'round' ? one : nameOf(page, one)]);
-  const named = { ...value, per, keys: Object.fromEntries(keys) };
-  return own().kinds[/** @type {Kind} */ (kind)]?.(named, unit) ?? hazardText(kind, named) ?? text;
+  return own().kinds[kind]({ ...inUnits(value, campaign), keys: Object.fromEntries(keys) }, unitOf(campaign));
 }
 
-/** @param {Schemas['CampaignPlan']} plan @param {unknown} page */
-export const mistakeTexts = (plan, page, campaign = {}) =>
-  plan.mistakes.map((mistake) => sentence(mistake, page, campaign));
+/** @param {Schemas['Finding']} finding @param {object} campaign */
+export const textInEvent = (finding, campaign) =>
+  findingText({ ...finding, value: inUnits(finding.value, campaign) }, unitOf(campaign));
 
 /** @param {Schemas['CampaignPlan'] | undefined} plan @param {unknown} page */
 export const Plan = (plan, page, campaign = {}) =>
   plan &&
   html`
     <div class="outline">
-    ${mistakeTexts(plan, page, campaign).map((text) => html`<p class="hint problem">${Icon('alert')}${text}</p>`)}
+    ${plan.mistakes.map((finding) => html`<p class="hint problem">${Icon('alert')}${textInEvent(finding, campaign)}</p>`)}
     <details ${plan.terms.some(({ value }) => value.usable_again) && 'open'}>
       <summary>${own().title}</summary>
       <ul class="effects">${plan.terms.map((term) => html`<li>${sentence(term, page, campaign)}</li>`)}</ul>

@@ -230,7 +230,7 @@ class Page {
       find('h1')?.focus({ preventScroll: true });
       scrollTo(0, 0);
     }
-    // After the paint, because the number needs five requests.
+    // After the paint, because the number needs a survey.
     requestAnimationFrame(() => setTimeout(() => canOperate() && find('.badge') && waiting().then(showWaiting)));
   }
 

@@ -1,61 +1,57 @@
-// What waits for a person's decision, from all sources. The attention page shows it, and every menu its number.
-import { api, optional } from './api.js';
-import { latestRestore, pausedEvents } from './attention-restore.js';
-import { failingIntakes } from './campaigns-intake.js';
+// The server's findings, with what a person needs to act on them. The attention page shows them, and every menu their number.
+import { api, campaignPath, optional } from './api.js';
 
 const KEPT_MS = 30_000;
+// More events than this are named by their ids.
+const TITLES = 20;
 let isSignedOut = false;
 
-// Draws without their number, refused events, sagas that gave up, records that could not be processed, failing background
-// tasks, a server that answers no claims, failing intake topics, and events that a restore has paused.
-export async function decisions() {
-  const health = await optional('health');
-  const failing = health?.tasks.filter(({ failure }) => failure) ?? [];
-  // What stops a task often stops other sources too. The page must still show the cause.
-  const skipIfExplained = (problem) => {
-    if (failing.length === 0) throw problem;
-    return undefined;
-  };
-  const [events, sagas, letters, draws, restore, intakes = []] = await Promise.all([
-    optional('refused-events').catch(skipIfExplained),
-    optional('sagas?state=needs_attention&limit=1000').catch(skipIfExplained),
-    // Kafka may not answer. The other sources still count.
-    api('dead-letters').catch((problem) => ({ groups: [], problem })),
-    optional('overview?draw=due').catch(skipIfExplained),
-    latestRestore().catch(skipIfExplained),
-    failingIntakes().catch(skipIfExplained),
-  ]);
-  return {
-    events: events?.causes ?? [],
-    // Sagas that stopped at the same step with the same error are one decision. Each unknown outcome is its own.
-    sagas: Object.values(
-      Object.groupBy(sagas?.sagas ?? [], ({ id, saga, step, error, unknown_outcome: isUnknown }) =>
-        JSON.stringify(isUnknown ? [id] : [saga, step, error]),
-      ),
+// Sagas that stopped at the same step with the same error are one decision. Each unknown outcome is its own.
+const groupSagas = ({ sagas }) =>
+  Object.values(
+    Object.groupBy(sagas, ({ id, saga, step, error, unknown_outcome: isUnknown }) =>
+      JSON.stringify(isUnknown ? [id] : [saga, step, error]),
     ),
-    letters: letters.groups,
-    lettersProblem: 'problem' in letters ? letters.problem.message : undefined,
-    // Tasks of one kind that fail for the same cause are one problem.
-    tasks: Object.values(Object.groupBy(failing, ({ task, failure }) => JSON.stringify([task, failure?.cause]))),
-    // A server knows only itself. If its copy of the log is behind, each page says so.
-    server: health?.not_ready,
-    // People who pressed in time wait for the random number.
-    draws: draws?.campaigns ?? [],
-    intakes,
-    restore,
-    paused: await pausedEvents(restore),
-  };
+  );
+
+// The findings that the page can resolve itself, and how to read their parts.
+const PARTS = {
+  refused_events: async () => (await api('refused-events')).causes,
+  stuck_sagas: async () => groupSagas(await api('sagas?state=needs_attention&limit=1000')),
+  dead_letters: async () => (await api('dead-letters')).groups,
+};
+
+// Returns the findings that need attention, and the others as `notes`. One whose parts cannot be read stays as it is.
+export async function decisions() {
+  const { findings } = await api('health?findings=true');
+  const urgent = findings.filter(({ severity }) => severity !== 'info');
+
+  const parts = {};
+  const kinds = Object.keys(PARTS).filter((name) => urgent.some(({ kind }) => kind === name));
+  await Promise.allSettled(kinds.map(async (kind) => Object.assign(parts, { [kind]: await PARTS[kind]() })));
+
+  const open = urgent.flatMap((finding, index) => {
+    if (!parts[finding.kind]) return [{ finding }];
+    const isFirstOfKind = urgent.findIndex(({ kind }) => kind === finding.kind) === index;
+    return isFirstOfKind ? parts[finding.kind].map((part) => ({ finding, part })) : [];
+  });
+  return { open, notes: findings.filter(({ severity }) => severity === 'info') };
 }
 
-export const numberOf = ({ events, sagas, letters, draws, paused, tasks, server, intakes }) =>
-  [events, sagas, letters, draws, paused, tasks, server, intakes].flat().filter(Boolean).length;
+// The titles of the events that these decisions are about, by id.
+export async function titlesOf(open) {
+  const ids = [...new Set(open.flatMap(({ finding }) => finding.subject ?? []))].slice(0, TITLES);
+  const read = (id) => optional(`${campaignPath(id)}?lean=true`).catch(() => undefined);
+  const campaigns = await Promise.all(ids.map(read));
+  return new Map(ids.map((id, index) => [id, campaigns[index]?.title]));
+}
 
 // The number for the menu. All pages of a tab share it for a while.
 export async function waiting() {
   const kept = JSON.parse(sessionStorage.getItem('dibs.waiting') ?? 'null');
   if (kept && Date.now() - kept.at < KEPT_MS) return kept.number;
   const number = await decisions()
-    .then(numberOf)
+    .then(({ open }) => open.length)
     .catch(() => 0);
   remember(number);
   return number;

@@ -23,7 +23,7 @@ pub use caller::{
     jwt::{JwtConfig, KeySource, KeyUrl, LoginHealth, Verifier},
     origin::WebOrigin,
     port::Port,
-    user::{READ_ONLY_LOGIN, UserSource},
+    user::UserSource,
 };
 pub use customers::presses::Presses;
 use customers::{answer_times::AnswerTimes, pictures::Pictures, rejections::Rejections, streams::Streams};

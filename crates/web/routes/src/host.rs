@@ -7,8 +7,8 @@ mod errors;
 use std::{collections::BTreeMap, io, sync::Arc};
 
 use dibs_api::{
-    hazards::Hazard,
-    live::{CheckName, RehearsalResult},
+    findings::{Finding, Hazard},
+    live::RehearsalResult,
 };
 use dibs_audit::{Audit, AuditError};
 use dibs_flow::{
@@ -81,9 +81,8 @@ pub trait LedgerProbe: Send + Sync {
     /// Reads something small from the ledger.
     fn ping(&self) -> BoxFuture<'_, Result<(), Unavailable>>;
 
-    /// Finds unsafe commit settings, and events that nobody reads. Returns the checks that warn, each with
-    /// its message.
-    fn find_risks(&self) -> BoxFuture<'_, Vec<DatabaseRisk>>;
+    /// Finds unsafe commit settings, and events that nobody reads.
+    fn find_risks(&self) -> BoxFuture<'_, Vec<Finding>>;
 
     /// Id of the event that has issued a coupon.
     fn issued_event(&self, partition: u32, offset: Offset, rank: Rank) -> Box<str>;
@@ -137,6 +136,9 @@ pub trait ShopTable: Send + Sync {
 
 /// The machine of this node: its disk, its data directory, and what it can run or reach.
 pub trait Machine: Send + Sync {
+    /// Fails if the data directory is no longer the one that the server has opened.
+    fn check_data_directory(&self) -> io::Result<()>;
+
     /// Free bytes on the disk of the log.
     fn free_bytes(&self) -> io::Result<u64>;
 
@@ -202,14 +204,4 @@ pub struct SimulatedOpening {
     pub has_draw: bool,
     /// The campaign's `pace_per_minute`.
     pub pace: Option<u32>,
-}
-
-/// Something that works today in a database, and will cause trouble later.
-pub struct DatabaseRisk {
-    /// The pre-launch check that shows it.
-    pub check: CheckName,
-    /// What can happen, and what to do.
-    pub message: String,
-    /// Whether it can oversell, and the server's settings do not accept that.
-    pub is_critical: bool,
 }

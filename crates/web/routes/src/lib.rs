@@ -30,8 +30,8 @@ use dibs_flow::intake::IntakeTopics;
 use dibs_http::{App, caller, customers, view, wire};
 use dibs_model::Timestamp;
 pub use host::{
-    BeaconProbe, CheckFailed, DatabaseRisk, ErasureQueue, ErasureState, Host, LedgerProbe, Machine, RowError,
-    ShopTable, SimulatedOpening, TestClock, TimedWork, Unavailable, Unfinished,
+    BeaconProbe, CheckFailed, ErasureQueue, ErasureState, Host, LedgerProbe, Machine, RowError, ShopTable,
+    SimulatedOpening, TestClock, TimedWork, Unavailable, Unfinished,
 };
 pub use openapi::openapi_document;
 pub use route::RouteKind;
@@ -40,7 +40,7 @@ use shop::guesses::Guesses;
 pub use staff::monitoring::prometheus::Metrics;
 use staff::{
     messaging::dead_letters::DeadLetters,
-    monitoring::{health::gauge::LatestSurvey, ledger::LedgerPing},
+    monitoring::{findings::gauge::LatestSurvey, ledger::LedgerPing},
     reports::{audit::Audits, live::Proofs},
 };
 pub use table::route_table;

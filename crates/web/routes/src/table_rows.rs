@@ -78,18 +78,17 @@ impl RouteState {
         let outcome = self.refresh_counts(ids.clone(), Extent::AllRows).await;
 
         let latest = self.row_counts.latest();
-        let mut all = Vec::new();
-        for id in &ids {
-            let mut shown = match latest.own.get(id) {
-                Some((rows, start)) => {
-                    TableRows { counted_at: start.if_before(asked), ..dibs_audit::show_rows(id, *rows) }
-                }
-                None => TableRows { campaign: id.to_string(), ..TableRows::default() },
-            };
-            latest.add_other_rows(&mut shown, asked, &outcome);
-            all.push(shown);
-        }
-        all
+        ids.iter().map(|id| latest.show(id, asked, &outcome)).collect()
+    }
+
+    /// Like [`RouteState::count_rows`], without reading the table.
+    pub(crate) fn latest_rows(&self, id: &str) -> TableRows {
+        self.row_counts.latest().show(id, Instant::now(), &Ok(()))
+    }
+
+    /// Like [`RouteState::count_undecided`], without reading the table.
+    pub(crate) fn latest_undecided(&self, id: &str) -> Option<u64> {
+        self.row_counts.latest().undecided.get(id).copied()
     }
 
     /// Adds the other rows to the counts of an audit, which has found `own`.
@@ -351,6 +350,17 @@ impl RouteState {
 }
 
 impl Latest {
+    fn show(&self, id: &str, asked: Instant, outcome: &Result<(), Unavailable>) -> TableRows {
+        let mut shown = match self.own.get(id) {
+            Some((rows, start)) => {
+                TableRows { counted_at: start.if_before(asked), ..dibs_audit::show_rows(id, *rows) }
+            }
+            None => TableRows { campaign: id.to_owned(), ..TableRows::default() },
+        };
+        self.add_other_rows(&mut shown, asked, outcome);
+        shown
+    }
+
     /// Adds the latest count of a campaign's other rows. `outcome` is that of the count which was `asked`
     /// for.
     fn add_other_rows(&self, shown: &mut TableRows, asked: Instant, outcome: &Result<(), Unavailable>) {

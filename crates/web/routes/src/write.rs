@@ -368,8 +368,11 @@ async fn respond(mut write: Write, handler: Handler, log: &WriteLog) -> Result<R
 /// Runs the effect of a write between two records of the journal: its beginning and its outcome.
 async fn carry_out(write: &Write, prepared: PreparedWrite, mut entry: Journaled) -> Result<Done, Problem> {
     let stores_response = write.key.is_some() && prepared.keeps_answer;
-    // A write that changes nothing needs the journal only to store its response.
-    if prepared.is_idle && !stores_response {
+    // A write that changes nothing needs the journal only to store its response, or a new acceptance.
+    let accepted =
+        write.app.flow.settings().accepted_hazards(entry.work.campaign.as_deref().unwrap_or_default());
+    let accepts_more = entry.work.accepted_hazards.iter().any(|name| !accepted.contains(name));
+    if prepared.is_idle && !stores_response && !accepts_more {
         return prepared.effect.await;
     }
 

@@ -15,8 +15,8 @@ use dibs_keys::Secret;
 use dibs_log::{MemoryStorage, Store, StoreConfig};
 use dibs_model::{Offset, Rank, Timestamp};
 use dibs_routes::{
-    CheckFailed, DatabaseRisk, Host, LedgerProbe, Machine, Metrics, RouteState, RowError, ShopTable,
-    SimulatedOpening, Unavailable, openapi_document, route_table, router,
+    CheckFailed, Host, LedgerProbe, Machine, Metrics, RouteState, RowError, ShopTable, SimulatedOpening,
+    Unavailable, openapi_document, route_table, router,
 };
 use hyper::StatusCode;
 use tokio::sync::watch;
@@ -46,7 +46,7 @@ impl LedgerProbe for Unused {
     fn ping(&self) -> BoxFuture<'_, Result<(), Unavailable>> {
         unreachable!()
     }
-    fn find_risks(&self) -> BoxFuture<'_, Vec<DatabaseRisk>> {
+    fn find_risks(&self) -> BoxFuture<'_, Vec<dibs_api::findings::Finding>> {
         unreachable!()
     }
     fn issued_event(&self, _: u32, _: Offset, _: Rank) -> Box<str> {
@@ -100,6 +100,9 @@ impl ShopTable for Unused {
 }
 
 impl Machine for Unused {
+    fn check_data_directory(&self) -> io::Result<()> {
+        Ok(())
+    }
     fn free_bytes(&self) -> io::Result<u64> {
         unreachable!()
     }

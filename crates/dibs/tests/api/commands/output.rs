@@ -4,25 +4,10 @@ use serde_json::{Value, json};
 
 use super::shell::Shell;
 use crate::support::{
-    checks::expect_finding,
     commands::{expect_exit, stderr, stdout},
     ledger::shop,
     server::{ADMIN_KEY, Server, dibs_command, run_dibs, wait_until},
 };
-
-/// Runs `dibs status`, which must fail. Returns the sources of its problems.
-fn failing_sources(args: &[&str]) -> Vec<Value> {
-    let output = run_dibs(&[&["status", "--json"], args].concat());
-    let status: Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!((output.status.code(), &status["ok"]), (Some(1), &json!(false)), "{status}");
-    status["attention"].as_array().unwrap().iter().map(|item| item["source"].clone()).collect()
-}
-
-/// On a busy machine, the status can also report a slow ledger for a moment.
-#[track_caller]
-fn wait_for_only_problem(args: &[&str], source: &str) {
-    wait_until(source, || (failing_sources(args) == [source]).then_some(()));
-}
 
 #[test]
 fn status_succeeds_only_if_every_check_has_run_and_passed() {
@@ -39,61 +24,13 @@ fn status_succeeds_only_if_every_check_has_run_and_passed() {
     let printed = String::from_utf8([without_key.stdout, without_key.stderr].concat()).unwrap();
     assert!(printed.contains("DIBS_ADMIN_KEY"), "{printed}");
     assert!(stderr(&run_dibs(&["key", "list", "--url", &url, "--admin-key", "typo"])).contains("wrong"));
-    let viewer = shell.run(&format!("key create eye --role viewer {at}"));
-    assert!(failing_sources(&["--url", &url, "--admin-key", viewer.trim()]).contains(&json!("dead_letters")));
 
-    shell.run(&format!(
-        "campaign create lots --stock 1 --draw-seconds 1 --opens-at 2024-01-01T00:00:00Z {at}"
-    ));
-    wait_for_only_problem(&["--url", &url, "--admin-key", ADMIN_KEY], "draws");
-}
-
-#[test]
-fn status_merges_equal_findings_and_counts_the_campaigns_that_it_checks() {
-    let (shell, server) = (Shell::new(), Server::start(&[]));
-    let url = server.url();
-    for number in 1..=11 {
-        shell
-            .run(&format!("campaign create c{number} --stock 1 --opens-at 2099-01-01T00:00:00Z --url {url}"));
-    }
-    let text = stdout(&run_dibs(&["status", "--url", &url]));
-    assert!(text.contains("Only the next 10 of 11 scheduled campaigns were checked"), "{text}");
-    assert_eq!(text.matches("there is no recent backup").count(), 1, "{text}");
-}
-
-#[test]
-fn status_reports_the_checks_of_a_scheduled_campaign() {
-    let shell = Shell::new();
-    let (_db, file) = shop(&shell.path(""));
-    let server = Server::start_in(&shell.path(""), &["--coupon-table", &file]);
-    let url = server.url();
-    let later = format!("--stock 1 --opens-at 2099-01-01T00:00:00Z --url {url}");
-    shell.run(&format!(r#"campaign create rehearsal --data {{"policy_id":17}} --stock 1 --url {url}"#));
-    shell.run(&format!(r#"campaign create sale --data {{"policy_id":17}} --accept key_shared {later}"#));
-    let text = shell.retry(&format!("status --url {url}"));
+    shell.run(&format!("claim summer kim {at}"));
+    server.wait_for_ledger();
     assert!(
-        text.contains("`coupon_table` of sale warns") && text.contains("campaign is rehearsal"),
-        "{text}"
+        shell.retry(&format!("status {at}")).contains("sold_out"),
+        "it lists a campaign that has just sold out"
     );
-    assert!(!text.contains("Nothing needs attention"), "{text}");
-
-    let codes_later = "--imported-codes --accept codes_missing";
-    shell.run(&format!(r#"campaign create no-codes --data {{"policy_id":18}} {codes_later} {later}"#));
-    wait_for_only_problem(&["--url", &url], "checks");
-    expect_finding(&server, "failed_check", true);
-}
-
-#[test]
-fn status_reports_winners_who_wait_at_a_pace_of_zero() {
-    let (shell, server) = (Shell::new(), Server::start(&[]));
-    let url = server.url();
-    shell.run(&format!("campaign create c --stock 1 --pace-per-minute 0 --url {url}"));
-    assert!(shell.retry(&format!("status --url {url}")).contains("Nothing needs attention"));
-    shell.run(&format!("claim c kim --url {url}"));
-    wait_for_only_problem(&["--url", &url], "queue");
-    expect_finding(&server, "queue", true);
-    shell.run(&format!("campaign change c --pace-per-minute 600 --url {url}"));
-    expect_finding(&server, "queue", false);
 }
 
 #[test]
@@ -113,12 +50,9 @@ fn a_rush_fills_the_coupon_table_and_logs_no_lookups() {
     shell.run(&format!("claim no-row 1 --url {url}"));
     wait_until("the status shows the rejected row", || {
         stdout(&run_dibs(&["status", "--url", &url]))
-            .contains("rejects: 1. The first is in no-row")
+            .contains("no-row: Coupons wait, because the database rejects their rows: 1.")
             .then_some(())
     });
-    let status: Value =
-        serde_json::from_slice(&run_dibs(&["status", "--json", "--url", &url]).stdout).unwrap();
-    assert_eq!(status["campaigns"][0]["id"], "no-row", "it is sold out, but its coupon is not written");
     server.stop();
     assert!(!server.log().contains("no_claim"), "{}", server.log());
 }
@@ -173,22 +107,6 @@ fn a_rush_claims_as_the_backend_and_winners_have_their_choices() {
 }
 
 #[test]
-fn status_reports_a_campaign_whose_last_units_are_withheld() {
-    let (shell, first) = (Shell::new(), Server::start(&[]));
-    shell.run(&format!("campaign create c --stock 2 --url {}", first.url()));
-    shell.run(&format!("backup --data {} --to restored/", first.folder().display()));
-    let second = Server::start_in(&shell.path("restored"), &[]);
-    let url = second.url();
-    second.wait_for_ledger();
-    shell.run(&format!("campaign resume c --missing-wins 1 --url {url}"));
-    shell.run(&format!("claim c kim --url {url}"));
-    assert!(stdout(&run_dibs(&["status", "--url", &url])).contains("withheld since a restore: 1"));
-    expect_finding(&second, "withheld", true);
-    shell.run(&format!("campaign close c --url {url}"));
-    expect_finding(&second, "withheld", false);
-}
-
-#[test]
 fn resuming_all_campaigns_skips_those_that_staff_have_paused_or_that_lack_codes() {
     let (shell, first) = (Shell::new(), Server::start(&[]));
     let campaign = |args: &str| shell.run(&format!("campaign {args} --url {}", first.url()));
@@ -207,5 +125,8 @@ fn resuming_all_campaigns_skips_those_that_staff_have_paused_or_that_lack_codes(
     let result: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(result, json!({"resumed": ["d"], "paused": ["a", "b", "c"]}));
     assert_eq!(shell.json(&format!("campaign show d --url {}", second.url()))["remaining"], 1);
-    expect_finding(&second, "restore", true);
+    assert!(
+        stdout(&run_dibs(&["status", "--url", &second.url()]))
+            .contains("c: The campaign is paused since a restore")
+    );
 }

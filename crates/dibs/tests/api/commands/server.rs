@@ -165,7 +165,7 @@ pub(super) fn take_over(shell: &Shell) {
     shell.expect(&format!("take-over receipts receipts.txt --url {url}"), "1 wins recovered");
     let show = format!("take-over show --url {url}");
     wait_until("the ledger is compared", || (shell.json(&show)["ledger_compared"] == true).then_some(()));
-    assert!(stdout(&run_dibs(&["status", "--url", &url])).contains("paused after a restore"));
+    assert!(stdout(&run_dibs(&["status", "--url", &url])).contains("[restore]"));
     shell.expect(
         &format!("take-over resume --missing-wins 0 --dry-run --url {url}"),
         "1 campaigns would resume",

@@ -6,11 +6,12 @@ use std::{
     fs::{self, File},
 };
 
-use dibs_client::TopicPartition;
-use serde_json::{Value, json};
+use dibs_client::{Isolation, OffsetSpec, TopicPartition};
+use serde_json::json;
 use tempfile::TempDir;
 
 use crate::support::{
+    checks::{Kind, find_all, see},
     commands::stdout,
     contract::Api,
     endpoint::{Endpoint, Tls},
@@ -24,39 +25,8 @@ use crate::support::{
 const MAPPING: &str = "table = 'wallet'\nkey = ['member', 'sale']\ncheckout_in_shop = false\ncolumns = { member = 'user', sale = 'campaign' }";
 const WEEK_SECONDS: i64 = 7 * 86_400;
 
-/// Checks a server for the finding of the case, or for none.
-type Expect<'a> = &'a dyn Fn(&Server, bool);
-
-/// The result that is lost, a part of its finding, and how it is broken and repaired.
-type Case = (&'static str, &'static str, fn(Expect<'_>));
-
-const CASES: [Case; 9] = [
-    ("a verdict", "wallet.member", send_ids_that_do_not_fit),
-    ("a verdict", "signed-in customers in c: 12", mix_two_logins),
-    ("a verdict", "only the shop's backend", keep_backend_only),
-    ("a verdict", "--allow-origin https://shop.example", move_the_page),
-    ("a verdict", "invalid signature", rotate_the_secret),
-    ("a row", "has not stored it", swallow_rows),
-    ("an event", "another process has its lock", hold_the_outbox),
-    ("a saga's step", "the step charge of fulfil that get no reply", stop_the_service),
-    ("a saga's step", "payments.commands is paused: 2", forget_a_pause),
-];
-
 fn status(server: &Server) -> String {
     stdout(&run_dibs(&["status", "--url", &server.url(), "--admin-key", ADMIN_KEY]))
-}
-
-#[test]
-fn a_result_that_does_not_arrive_is_a_finding_until_the_repair() {
-    for (result, cause, run) in CASES {
-        run(&|server, is_broken| {
-            wait_until(&format!("{result}: {cause} is {is_broken}"), || {
-                let shown = status(server);
-                let is_clear = shown.contains("Nothing needs attention") && !shown.contains(cause);
-                (if is_broken { shown.contains(cause) } else { is_clear }).then_some(())
-            });
-        });
-    }
 }
 
 #[test]
@@ -97,6 +67,42 @@ fn the_lag_of_a_group_includes_a_partition_without_a_commit() {
     }
 }
 
+#[test]
+fn a_group_that_begins_at_the_end_has_no_lag_and_one_that_is_stuck_at_the_start_has() {
+    let mut server = Server::start(&KAFKA);
+    let address = server.kafka_address();
+    let producer = Producer::connect(&address);
+    producer.create_topic("orders", 2);
+    producer.send("orders", ["a", "b", "c", "d", "e", "f"].map(message));
+    let lag = |server: &Server, group: &str| {
+        let pattern = format!(r#"dibs_consumer_lag_records.group="{group}",topic="orders". (\d+)"#);
+        String::from_iter(find_all(&pattern, Api::new(&server.address).get("/metrics").text()))
+    };
+
+    // As a consumer does, ask for the group's offsets, and then for those of `auto.offset.reset`.
+    let partitions = [0, 1].map(|number| TopicPartition::new("orders", number));
+    for (group, reset, expected) in [("late", OffsetSpec::Latest, "0"), ("stuck", OffsetSpec::Earliest, "3")]
+    {
+        producer.runtime.block_on(async {
+            producer.cluster.committed(group, Some(&partitions)).await.unwrap();
+            producer
+                .cluster
+                .offsets(&partitions.clone().map(|one| (one, reset)), Isolation::default())
+                .await
+                .unwrap();
+            producer
+                .cluster
+                .commit(group, None, &BTreeMap::from([(partitions[0].clone(), 3)]))
+                .await
+                .unwrap();
+        });
+        assert_eq!(lag(&server, group), expected, "{group}");
+    }
+
+    server.stop();
+    assert_eq!(lag(&Server::start_in(server.folder(), &KAFKA), "late"), "0", "after a restart");
+}
+
 /// A data directory whose ledger has a table with numeric members.
 fn folder_with_table() -> TempDir {
     let folder = tempfile::tempdir().unwrap();
@@ -127,101 +133,98 @@ fn sign_in_and_claim(server: &Server, user: &str) -> u16 {
     claim(&Api::new(&server.address), &token("HS256", &valid_claims(user), &hs256())).status
 }
 
-fn login_check(server: &Server) -> Value {
-    let checks = Api::new(&server.address).get_as_admin("/v1/campaigns/c/checks").expect_status(200);
-    checks["checks"].as_array().unwrap().iter().find(|check| check["name"] == "login").unwrap().clone()
-}
-
-fn send_ids_that_do_not_fit(expect: Expect<'_>) {
+#[test]
+fn ids_that_do_not_fit_the_table_get_no_verdict() {
     let folder = folder_with_table();
     let server = start(&folder, &[]);
     assert_eq!(sign_in_and_claim(&server, "1"), 201);
     for number in 0..10 {
         assert_eq!(sign_in_and_claim(&server, &format!("customer{number}@example.com")), 422);
     }
-    expect(&server, true);
-    assert_eq!(login_check(&server)["ok"], false);
+    let seen = see(&server, Kind::RejectedClaims).saying("wallet.member");
 
     assert_eq!(sign_in_and_claim(&server, "2"), 201);
-    expect(&server, false);
-    assert_eq!(login_check(&server)["ok"], true);
+    seen.ends(&server);
 }
 
-fn mix_two_logins(expect: Expect<'_>) {
+#[test]
+fn the_ids_of_one_of_two_logins_get_no_verdict() {
     let folder = folder_with_table();
     let server = start(&folder, &[]);
     for number in 0..12 {
         assert_eq!(sign_in_and_claim(&server, &format!("naver_{number}")), 422);
         assert_eq!(sign_in_and_claim(&server, &number.to_string()), 201);
     }
-    expect(&server, true);
+    let seen = see(&server, Kind::InvalidClaims).saying(": 12.");
 
     Api::new(&server.address).advance(3_600);
-    expect(&server, false);
+    seen.ends(&server);
 }
 
-fn keep_backend_only(expect: Expect<'_>) {
+#[test]
+fn customers_get_no_verdict_beside_backend_only() {
     let folder = folder_with_table();
     let mut server = start(&folder, &["--backend-only"]);
-    server.wait_for_log("with backend_only");
-    assert_eq!(login_check(&server)["warning"], true);
-    assert!(status(&server).contains("Customers cannot claim: with backend_only"));
+    server.wait_for_log("With backend_only");
+    let read_only = see(&server, Kind::ReadOnlyLogin);
     // Everybody can send a claim without a login.
     assert_eq!(claim(&Api::new(&server.address), "no token").status, 401);
     assert!(!status(&server).contains("Needs attention"));
 
     assert_eq!(sign_in_and_claim(&server, "1"), 401);
-    expect(&server, true);
-    assert_eq!(login_check(&server)["ok"], false);
+    let seen = see(&server, Kind::RejectedClaims).saying("only the shop's backend");
 
     server.stop();
     let server = start(&folder, &["--drop-protections"]);
+    read_only.ends(&server);
     assert_eq!(sign_in_and_claim(&server, "1"), 201);
-    expect(&server, false);
+    seen.ends(&server);
 }
 
 /// Its repair is to wait, as after a visitor from a page that nobody should use.
-fn move_the_page(expect: Expect<'_>) {
+#[test]
+fn a_page_that_has_moved_gets_no_verdict() {
     let folder = folder_with_table();
     let server = start(&folder, &[]);
     let api = Api::new(&server.address);
     let authorization = format!("Bearer {}", token("HS256", &valid_claims("1"), &hs256()));
     let headers = [("authorization", &*authorization), ("origin", "https://shop.example")];
     api.call("POST", "/v1/campaigns/c/claims", &headers, b"").expect_status(403);
-    expect(&server, true);
+    let seen = see(&server, Kind::RejectedClaims).saying("--allow-origin https://shop.example");
 
     api.advance(3_600);
-    expect(&server, false);
+    seen.ends(&server);
 }
 
-fn rotate_the_secret(expect: Expect<'_>) {
+#[test]
+fn tokens_of_a_rotated_secret_are_only_a_warning() {
     let folder = folder_with_table();
     let server = start(&folder, &[]);
     assert_eq!(sign_in_and_claim(&server, "1"), 201);
     let rotated = token("HS256", &valid_claims("2"), &secret(&[7; 32]));
     assert_eq!(claim(&Api::new(&server.address), &rotated).status, 401);
-    expect(&server, true);
-    let check = login_check(&server);
-    assert_eq!([&check["ok"], &check["warning"], &check["value"]["is_tested"]], [true, true, false]);
+    let seen = see(&server, Kind::LoginUntested).saying("invalid signature");
     assert!(!status(&server).contains("Needs attention"), "everybody can send such a token");
 
     assert_eq!(sign_in_and_claim(&server, "2"), 201);
-    expect(&server, false);
+    seen.ends(&server);
 }
 
-fn swallow_rows(expect: Expect<'_>) {
+#[test]
+fn rows_that_a_trigger_swallows_are_rejected_coupons() {
     let folder = folder_with_table();
     let server = start(&folder, &[]);
     run_sql(&folder, "CREATE TRIGGER swallow BEFORE INSERT ON wallet BEGIN SELECT RAISE(IGNORE); END");
     assert_eq!(sign_in_and_claim(&server, "1"), 201);
-    expect(&server, true);
+    let seen = see(&server, Kind::RefusedCoupons).saying("has not stored it");
 
     run_sql(&folder, "DROP TRIGGER swallow");
-    expect(&server, false);
+    seen.ends(&server);
 }
 
 /// A relay that hangs keeps its lock.
-fn hold_the_outbox(expect: Expect<'_>) {
+#[test]
+fn a_locked_outbox_is_a_finding() {
     let folder = folder_with_table();
     let lock = File::create(folder.path().join("ledger.db-relay")).unwrap();
     lock.lock().unwrap();
@@ -230,32 +233,50 @@ fn hold_the_outbox(expect: Expect<'_>) {
     let server = start(&folder, &["--events", &webhook.url, "--webhook-secret-file", key.to_str().unwrap()]);
     assert_eq!(sign_in_and_claim(&server, "1"), 201);
     Api::new(&server.address).advance(61);
-    expect(&server, true);
+    let seen = see(&server, Kind::OutboxLocked);
 
     drop(lock);
-    expect(&server, false);
+    seen.ends(&server);
     wait_until("the event arrives", || webhook.requests().pop());
 }
 
-fn stop_the_service(expect: Expect<'_>) {
+#[test]
+fn a_stopped_service_is_a_finding() {
     let shop = Shop::start(&documented_definition("saga.md"));
     shop.sell("mug", &["kim", "lee"]);
-    expect(&shop.server, false);
+    assert!(status(&shop.server).contains("Nothing needs attention"));
     shop.api.advance(31);
-    expect(&shop.server, true);
+    let seen = see(&shop.server, Kind::SagaTimeouts).saying("the step charge of fulfil");
     assert_eq!(shop.api.get("/v1/sagas?state=retrying").expect_status(200)["matching"], 2);
 
     shop.commands("payments.commands").iter().take(2).for_each(|command| shop.reply_paid(command));
-    expect(&shop.server, false);
+    seen.ends(&shop.server);
 }
 
-fn forget_a_pause(expect: Expect<'_>) {
+#[test]
+fn a_saga_that_is_late_and_then_gives_up_is_a_finding() {
+    let steps =
+        "[{ name = 'ship', command = 'parcels', timeout = '1h', retries = 0, reply.success.field = 'ok' }]";
+    let shop = Shop::start(&format!("[saga.gift]\nexpected = '1m'\nstep = {steps}"));
+    shop.api.call("POST", "/v1/sagas/gift", &[("idempotency-key", "1")], b"{}");
+    shop.api.advance(120);
+    let overdue = see(&shop.server, Kind::OverdueSagas).saying("1 of gift");
+
+    shop.api.advance(3_600);
+    let stuck = see(&shop.server, Kind::StuckSagas).saying("gift:1 at ship");
+    shop.api.post("/v1/sagas", &json!({"action": "done", "id": "gift:1"})).expect_status(200);
+    stuck.ends(&shop.server);
+    overdue.ends(&shop.server);
+}
+
+#[test]
+fn a_forgotten_pause_is_a_finding() {
     let shop = Shop::start(&documented_definition("saga.md"));
     let run = |command| run_dibs(&["saga", command, "payments.commands", "--url", &shop.server.url()]);
     assert!(run("pause").status.success());
     shop.sell("mug", &["kim", "lee"]);
-    expect(&shop.server, true);
+    let seen = see(&shop.server, Kind::PausedTopic).saying("2 for payments.commands");
 
     assert!(run("resume").status.success());
-    expect(&shop.server, false);
+    seen.ends(&shop.server);
 }

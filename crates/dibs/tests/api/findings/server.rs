@@ -1,119 +1,218 @@
-//! Tests of the pre-launch checks. What the server does not know is never good.
+//! The findings about a server. What it does not know is never good.
 
 use std::{
-    fs::File,
+    fs::{self, File},
     net::TcpListener,
-    sync::{Arc, atomic::AtomicU16},
+    sync::{
+        Arc,
+        atomic::{AtomicU16, Ordering},
+    },
 };
 
 use serde_json::{Value, json};
 
+use super::schedule;
 use crate::support::{
-    checks::{check, create_campaign, verdict},
-    commands::back_up,
+    checks::{Kind, check, create_campaign, see},
+    commands::{back_up, stdout},
     contract::Api,
-    endpoint::{Endpoint, OWN_BEACON, OWN_ROUND, Tls},
+    endpoint::{Endpoint, Tls},
     events::serve_webhooks,
-    folders::start_with_damaged_log,
-    server::{ADMIN_KEY, Server, fixture, wait_until},
+    folders::{append, start_with_damaged_log, write_log},
+    server::{ADMIN_KEY, Server, fixture, run_dibs},
     tokens::{hs256, secret, token, valid_claims},
 };
 
 #[test]
-fn the_check_of_claimers_names_the_backend_if_a_customer_with_a_login_cannot_claim() {
-    for (more, proven_by, status) in [(&[][..], "gateway", 201), (&["--backend-only"], "backend", 401)] {
-        let server = Server::start(&[&["--admin-key", ADMIN_KEY, "--user-header", "x-user"], more].concat());
-        let api = Api::new(&server.address);
-        api.post("/v1/campaigns", &json!({"id": "summer", "stock": 1})).expect_status(201);
+fn a_node_notices_that_its_data_directory_is_gone_or_replaced() {
+    let folder = tempfile::tempdir().unwrap();
+    let [data, away] = ["data", "away"].map(|name| folder.path().join(name));
+    let server = Server::start_in(&data, &[]);
+    create_campaign(&server);
+    server.wait_for_ledger();
 
-        let claim = api.call("POST", "/v1/campaigns/summer/claims", &[("x-user", "kim")], b"{}");
-        assert_eq!(claim.status, status);
-        assert_eq!(check(&server, "claimers")["value"]["proven_by"], proven_by);
+    for is_replaced in [false, true] {
+        fs::rename(&data, &away).unwrap();
+        if is_replaced {
+            fs::create_dir(&data).unwrap();
+            for name in [".lock", "topics"] {
+                fs::copy(away.join(name), data.join(name)).unwrap();
+            }
+        }
+        let seen = see(&server, Kind::DataDirectory);
+        if is_replaced {
+            fs::remove_dir_all(&data).unwrap();
+        }
+        fs::rename(&away, &data).unwrap();
+        seen.ends(&server);
     }
 }
 
-fn wait_for_good_events(server: &Server) -> Value {
-    wait_until("the events are good", || Some(check(server, "events")).filter(|check| check["ok"] == true))
-}
-
-/// Runs a server with one campaign, and changes its ledger afterwards. Returns its data directory.
-fn folder_with(sql: &str) -> tempfile::TempDir {
-    let folder = tempfile::tempdir().unwrap();
-    let mut server = Server::start_in(folder.path(), &[]);
+#[test]
+fn a_broken_table_of_the_ledger_is_named_with_the_tasks_that_it_stops() {
+    let server = Server::start(&[]);
     create_campaign(&server);
-    assert_eq!(wait_for_good_events(&server)["value"], json!({"refused": 0, "failing_seconds": 0}));
+    let ledger = server.ledger();
+    ledger.busy_timeout(std::time::Duration::from_secs(60)).unwrap();
+    let rename = |from, to| ledger.execute_batch(&format!("ALTER TABLE {from} RENAME TO {to}")).unwrap();
+
+    rename("progress", "away");
+    Api::new(&server.address).claim("summer", "kim").expect_status(201);
+    let seen = [
+        see(&server, Kind::Database).saying("progress"),
+        see(&server, Kind::VitalTask).saying("task issuer"),
+    ];
+    rename("away", "progress");
+    seen.into_iter().for_each(|seen| seen.ends(&server));
+
     server.wait_for_ledger();
-    assert!(server.stop().success());
-    rusqlite::Connection::open(folder.path().join("ledger.db")).unwrap().execute_batch(sql).unwrap();
-    folder
+    rename("outbox", "away");
+    let seen = see(&server, Kind::Task).saying("task relay");
+    rename("away", "outbox");
+    seen.ends(&server);
+
+    let rename_column = |from, to| {
+        ledger.execute_batch(&format!("ALTER TABLE dibs_relay_errors RENAME {from} TO {to}")).unwrap()
+    };
+    rename_column("reason", "away");
+    let seen = see(&server, Kind::Unchecked).saying("refused_events");
+    assert_eq!(Api::new(&server.address).get("/v1/campaigns/summer/checks").json()["ready"], false);
+    rename_column("away", "reason");
+    seen.ends(&server);
 }
 
 #[test]
-fn events_are_not_good_while_the_outbox_cannot_be_read() {
-    let folder = folder_with("ALTER TABLE outbox RENAME TO elsewhere");
-    let server = Server::start_in(folder.path(), &[]);
-    server.wait_for_log("events wait in the outbox");
-    let events = check(&server, "events");
-    assert!(events["ok"] == false && events["value"]["error"].is_string(), "{events}");
-}
-
-#[test]
-fn a_server_without_events_has_none_that_fail() {
-    let server = Server::start(&["--events", "off"]);
-    create_campaign(&server);
-    assert_eq!(check(&server, "events")["ok"], true);
-}
-
-/// Starts a server whose webhook answers with this status.
-fn start_with_webhook(folder: &std::path::Path, status: u16) -> Server {
+fn rejected_events_are_counted_by_each_node_and_only_operators_see_why() {
+    let folder = tempfile::tempdir().unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/hooks", listener.local_addr().unwrap());
-    serve_webhooks(listener, Arc::new(AtomicU16::new(status)));
-    let secret = folder.join("secret");
-    std::fs::write(&secret, "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\n").unwrap();
-    Server::start_in(
-        &folder.join("data"),
-        &["--events", &url, "--webhook-secret-file", secret.to_str().unwrap()],
-    )
-}
+    let status = Arc::new(AtomicU16::new(400));
+    serve_webhooks(listener, status.clone());
+    let secret = folder.path().join("secret");
+    fs::write(&secret, "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\n").unwrap();
+    let flags =
+        ["--admin-key", ADMIN_KEY, "--events", &url, "--webhook-secret-file", secret.to_str().unwrap()];
+    let start = || Server::start_in(&folder.path().join("data"), &flags);
 
-#[test]
-fn a_node_that_does_not_publish_counts_the_refused_events_in_the_ledger() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut server = start_with_webhook(folder.path(), 400);
+    let mut server = start();
     create_campaign(&server);
-    wait_until("the event is refused", || (check(&server, "events")["value"]["refused"] == 1).then_some(()));
+    let seen = see(&server, Kind::RefusedEvents).saying("400");
+    let viewer =
+        Api::new(&server.address).post("/v1/api-keys", &json!({"name": "eye", "role": "viewer"})).json();
+    let shown = stdout(&run_dibs(&[
+        "status",
+        "--url",
+        &server.url(),
+        "--admin-key",
+        viewer["key"].as_str().unwrap(),
+    ]));
+    assert!(shown.contains("[refused_events]") && !shown.contains("responds"), "{shown}");
     assert!(server.stop().success());
+
     // Like the relay of another node.
     let lock = File::open(folder.path().join("data/ledger.db-relay")).unwrap();
     lock.lock().unwrap();
-    let server = start_with_webhook(folder.path(), 400);
-    let events = wait_until("the node finds the outbox taken", || {
-        Some(check(&server, "events")).filter(|check| check["value"]["error"].is_null())
-    });
-    assert_eq!((&events["ok"], &events["value"]), (&json!(false), &json!({"refused": 1})));
+    let server = start();
+    assert_eq!(check(&server, "summer", Kind::RefusedEvents)["value"]["count"], 1);
+
+    drop(lock);
+    status.store(204, Ordering::Relaxed);
+    let api = Api::new(&server.address);
+    api.post(
+        "/v1/refused-events",
+        &json!({"id": api.get_as_admin("/v1/refused-events").json()["causes"][0]["event"]}),
+    );
+    seen.ends(&server);
 }
 
 #[test]
-fn events_are_not_good_from_the_first_failure_of_their_target() {
-    let folder = tempfile::tempdir().unwrap();
-    let server = start_with_webhook(folder.path(), 429);
+fn events_that_nobody_reads_are_a_finding() {
+    let server = Server::start(&["--events", "off", "--test-clock"]);
     create_campaign(&server);
-    server.wait_for_log("the target takes no events");
-    let events = check(&server, "events");
-    assert!(events["ok"] == false && events["value"]["failing_seconds"].as_u64() >= Some(1), "{events}");
+    Api::new(&server.address).advance(61);
+    let seen = see(&server, Kind::UnreadEvents);
+    server.ledger().execute_batch("DELETE FROM outbox").unwrap();
+    seen.ends(&server);
 }
 
 #[test]
-fn a_damaged_log_is_not_good() {
+fn a_damaged_log_is_not_ready() {
     let folder = tempfile::tempdir().unwrap();
-    let log = check(&start_with_damaged_log(folder.path()), "log");
-    assert!(log["ok"] == false && log["value"]["error"].to_string().contains("restore"), "{log}");
+    let found = check(&start_with_damaged_log(folder.path()), "summer", Kind::NotReady);
+    assert!(found["message"].to_string().contains("restore"), "{found}");
+}
+
+#[test]
+fn a_clock_behind_the_log_is_a_finding() {
+    let start_with_log_ahead_by = |ms: i64| {
+        let folder = tempfile::tempdir().unwrap();
+        write_log(folder.path(), &[("c", json!({"draw_seconds": 0}))], &[""; 0]);
+        let time = jiff::Timestamp::now().as_millisecond() + ms;
+        append(folder.path(), time, &[("c", json!({"type": "open"}))]);
+        (Server::start_in(folder.path(), &[]), folder)
+    };
+    let (server, _folder) = start_with_log_ahead_by(3_600_000);
+    let seen = see(&server, Kind::Clock).saying("behind the log");
+
+    // A test cannot set the system's clock, so it takes a log whose time has come.
+    let (server, _folder) = start_with_log_ahead_by(0);
+    seen.ends(&server);
+}
+
+#[test]
+fn a_certificate_must_be_valid_now_and_at_the_opening() {
+    let folder = tempfile::tempdir().unwrap();
+    let start = |chain| {
+        let tls = ["--tls-cert", &fixture(chain), "--tls-key", &fixture("p256.pem")];
+        Server::start_in(
+            folder.path(),
+            &[&tls[..], &["--public-listen", "127.0.0.1:0", "--user-header", "x-user"]].concat(),
+        )
+    };
+    let mut server = start("p256.expired.pem");
+    schedule(&server, "c", &json!({}));
+    let seen = [see(&server, Kind::CertificateInvalid), see(&server, Kind::CertificateBeforeOpening)];
+    assert!(Api::new(&server.address).get("/metrics").text().contains("\ndibs_certificate_valid_seconds -"));
+
+    server.stop();
+    let server = start("p256.crt.pem");
+    seen.into_iter().for_each(|seen| seen.ends(&server));
+}
+
+#[test]
+fn a_server_needs_recent_backups_and_a_standby_that_follows() {
+    let (server, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    schedule(&server, "c", &json!({}));
+    let seen = see(&server, Kind::NoBackup);
+    back_up(&server, &folder.path().join("first"));
+    seen.ends(&server);
+
+    let [last_copy, last_followed] = [".last-copy", ".last-followed"].map(|name| server.folder().join(name));
+    let mut point: Value = serde_json::from_slice(&fs::read(&last_copy).unwrap()).unwrap();
+    point["time"] = (point["time"].as_i64().unwrap() - 27 * 3_600_000).into();
+    for file in [&last_copy, &last_followed] {
+        fs::write(file, point.to_string()).unwrap();
+    }
+    let seen = [see(&server, Kind::OldBackup), see(&server, Kind::Standby)];
+    back_up(&server, &folder.path().join("second"));
+    fs::remove_file(last_followed).unwrap();
+    seen.into_iter().for_each(|seen| seen.ends(&server));
+}
+
+#[test]
+fn the_status_checks_ten_openings_and_names_a_finding_of_the_server_once() {
+    let server = Server::start(&[]);
+    (1..=11).for_each(|number| schedule(&server, &format!("c{number}"), &json!({})));
+    let seen = see(&server, Kind::LaterOpenings).saying("11 are scheduled");
+    assert_eq!(stdout(&run_dibs(&["status", "--url", &server.url()])).matches("[no_backup]").count(), 1);
+
+    Api::new(&server.address).post("/v1/campaigns/c1/close", &Value::Null).expect_status(200);
+    seen.ends(&server);
 }
 
 fn start_with_audience() -> Server {
     let server = Server::start(&["--jwt-hmac-secret-file", &fixture("hs256.txt"), "--jwt-audience", "shop"]);
-    create_campaign(&server);
+    schedule(&server, "summer", &json!({}));
     server
 }
 
@@ -134,15 +233,16 @@ fn an_audience_that_refuses_every_customer_is_not_good() {
     let server = start_with_audience();
     let show =
         |user: &str, audience| is_accepted(&server, &token("HS256", &claims_for(user, audience), &hs256()));
-    assert_eq!(verdict(&check(&server, "login")), (true, true), "nobody has signed in");
+    let untested = see(&server, Kind::LoginUntested);
     assert!(!show("kim", "app"));
-    let login = check(&server, "login");
-    assert!(login["ok"] == false && login["value"]["error"].to_string().contains("audience"), "{login}");
+    let seen = see(&server, Kind::Login).saying("audience");
     assert!(show("kim", "shop"));
-    assert_eq!(verdict(&check(&server, "login")), (true, false));
+    seen.ends(&server);
+    untested.ends(&server);
+
     // The identity provider changes its audience.
     (0..10).for_each(|user| assert!(!show(&format!("u-{user}"), "app")));
-    assert_eq!(verdict(&check(&server, "login")), (false, false));
+    assert!(check(&server, "summer", Kind::Login).is_object());
 }
 
 #[test]
@@ -156,58 +256,20 @@ fn forged_expired_and_repeated_tokens_leave_the_login_good() {
             assert!(!is_accepted(&server, &junk));
         }
     }
-    assert_eq!(verdict(&check(&server, "login")), (true, true));
+    assert_eq!(check(&server, "summer", Kind::Login), Value::Null);
     assert!(is_accepted(&server, &token("HS256", &claims_for("kim", "shop"), &hs256())));
     let foreign = token("HS256", &claims_for("kim", "app"), &hs256());
     (0..20).for_each(|_| assert!(!is_accepted(&server, &foreign)));
-    assert_eq!(verdict(&check(&server, "login")), (true, false));
+    assert_eq!(check(&server, "summer", Kind::Login), Value::Null);
 }
 
 #[test]
-fn the_login_is_not_good_without_the_keys_of_its_provider() {
-    let provider = Endpoint::start(Tls::Off, &[("500 Internal Server Error", ""); 8]);
-    let server = Server::start(&["--jwt-key", &provider.url]);
+fn a_node_is_not_ready_without_the_keys_of_its_identity_provider() {
+    let provider = Endpoint::start(Tls::Off, &[("500 Internal Server Error", ""); 64]);
+    let mut server = Server::start(&["--jwt-key", &provider.url]);
     create_campaign(&server);
-    assert_eq!(verdict(&check(&server, "login")), (false, false));
-}
+    let seen = see(&server, Kind::NotReady).saying("keys");
 
-#[test]
-fn a_draw_is_good_only_with_a_beacon_that_signs_with_its_key() {
-    let beacon = Endpoint::start(Tls::Off, &[("503 Busy", ""), ("200 OK", OWN_ROUND), ("200 OK", OWN_ROUND)]);
-    let start = |args: &[&str], mut campaign: Value| {
-        let server = Server::start(args);
-        let draw =
-            json!({"id": "summer", "stock": 5, "opens_at": "2099-01-01T00:00:00Z", "draw_seconds": 10});
-        campaign.as_object_mut().unwrap().extend(draw.as_object().unwrap().clone());
-        Api::new(&server.address).post("/v1/campaigns", &campaign).expect_status(201);
-        server
-    };
-    let server = start(&["--beacon", &beacon.url], json!({ "draw_beacon": OWN_BEACON }));
-    let away = check(&server, "beacon");
-    assert!(away["ok"] == false && away["value"]["error"].to_string().contains("503"), "{away}");
-    assert_eq!(verdict(&check(&server, "beacon")), (true, false));
-    let other_key = check(&start(&["--beacon", &beacon.url], json!({})), "beacon");
-    assert!(other_key["value"]["error"].to_string().contains("chain hash"), "{other_key}");
-    assert_eq!(verdict(&check(&start(&[], json!({})), "beacon")), (true, true), "an operator must draw");
-}
-
-#[test]
-fn the_checks_warn_until_the_first_backup() {
-    let (server, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
-    create_campaign(&server);
-    assert_eq!(verdict(&check(&server, "backup")), (true, true));
-    back_up(&server, &folder.path().join("copy"));
-    assert_eq!(verdict(&check(&server, "backup")), (true, false));
-}
-
-#[test]
-fn the_checks_warn_of_coupons_that_the_database_refuses() {
-    let folder =
-        folder_with("CREATE TRIGGER no BEFORE INSERT ON coupons BEGIN SELECT RAISE(ABORT, 'no'); END");
-    let server = Server::start_in(folder.path(), &[]);
-    assert!(check(&server, "issuing").is_null());
-    Api::new(&server.address).claim("summer", "kim").expect_status(201);
-    let issuing =
-        wait_until("the refusal", || Some(check(&server, "issuing")).filter(|check| !check.is_null()));
-    assert_eq!((verdict(&issuing), &issuing["value"]["refused"]), ((true, true), &json!(1)));
+    server.stop();
+    seen.ends(&Server::start_in(server.folder(), &["--jwt-key", &fixture("jwks.json")]));
 }

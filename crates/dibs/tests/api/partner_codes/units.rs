@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::{create, import};
 use crate::support::{
+    checks::{Kind, check},
     contract::Api,
     server::{Server, run_dibs},
 };
@@ -122,8 +123,7 @@ fn a_shop_whose_codes_arrive_later_accepts_that_with_each_write_that_adds_units(
         api.post(&path, &body).expect_status(status);
     }
     api.post("/v1/campaigns/c/change", &json!({"title": "Gifts"})).expect_status(200);
-    let checks = api.get("/v1/campaigns/c/checks").expect_status(200)["checks"].take();
-    assert!(checks.as_array().unwrap().iter().any(|check| check["value"]["missing_codes"] == 3), "{checks}");
+    assert_eq!(check(&server, "c", Kind::CodesMissing)["value"]["count"], 3);
 
     assert!(api.claim("c", "kim").expect_status(201)["code"].is_null());
     import(&api, "c", "", "LATE-1").expect_status(200);

@@ -63,7 +63,13 @@ fn each_hazard_of_a_definition_is_rejected_until_it_is_fixed_or_accepted() {
 
         api.post("/v1/campaigns", &merged(campaign.clone(), &json!({"accept": [id]}))).expect_status(201);
         let report = api.get_as_admin(&format!("/v1/campaigns/{id}/checks")).expect_status(200);
-        assert!(report["plan"].to_string().contains(&format!("[{id}]")), "{report}");
+        let finding = &report["plan"]["mistakes"][0];
+        assert_eq!(
+            json!([finding["kind"], finding["severity"], report["ready"]]),
+            json!([id, "info", true]),
+            "{report}"
+        );
+        assert_eq!(finding["message"], problem["findings"][0]["message"]);
 
         // These writes introduce nothing.
         api.post("/v1/campaigns", &campaign).expect_status(200);
@@ -94,7 +100,7 @@ fn a_mistake_that_nobody_intends_cannot_be_accepted() {
     for (policy, (id, cause, field)) in (10..).zip(causes) {
         let campaign = merged(safe_campaign(id, policy), &cause);
         let problem = api.post("/v1/campaigns", &campaign).expect_problem(422, "invalid_request");
-        assert_eq!([&problem["mistake"]["kind"], &problem["field"]], [id, field]);
+        assert_eq!([&problem["findings"][0]["kind"], &problem["field"]], [id, field]);
 
         let accepting = merged(campaign.clone(), &json!({"accept": [id]}));
         assert!(api.post("/v1/campaigns", &accepting).text().contains("is no hazard"), "{id}");

@@ -4,7 +4,6 @@ use serde_json::{Value, json};
 
 use super::{WITH_LOGIN, merged, start_with_table};
 use crate::support::{
-    checks::expect_finding,
     commands::{expect_exit, stdout},
     contract::Api,
     server::{ADMIN_KEY, Server, run_dibs},
@@ -67,12 +66,12 @@ fn a_campaign_whose_customers_confirm_keeps_that_and_has_a_finding() {
     api.call("POST", "/v1/campaigns/c/claims", &[("x-user", "kim")], b"").expect_status(201);
     api.call("POST", "/v1/campaigns/c/claims/me/confirm", &[("x-user", "kim")], b"").expect_status(200);
 
-    let checks = api.get_as_admin("/v1/campaigns/c/checks").expect_status(200)["checks"].to_string();
+    let checks = api.get_as_admin("/v1/campaigns/c/checks").expect_status(200)["findings"].to_string();
     for text in [checks, stdout(&dibs("status"))] {
         assert!(text.contains("--service-confirms") && text.contains("--service-cancels"), "{text}");
     }
     expect_exit(&dibs("campaign change c --service-confirms --service-cancels --yes"), 0);
-    expect_finding(&server, "unpaid_coupons", false);
+    assert!(!stdout(&dibs("status")).contains("--service-"));
 }
 
 #[test]
@@ -133,4 +132,7 @@ fn a_cancellation_for_abuse_frees_no_limit_of_its_user_or_device() {
         );
     }
     claim("lee", "tablet").expect_status(201);
+
+    let repeated = run_dibs(&["claim", "c", "kim", "--fact", "device=phone", "--url", &server.url()]);
+    assert_eq!(repeated.status.code(), Some(1), "{repeated:?}");
 }

@@ -156,7 +156,9 @@ fn no_recipe_has_a_mistake() {
             Api::new(&server.address).post("/v1/campaigns?dry_run=true", &recipe).expect_status(200);
         let mistakes = planned["plan"]["mistakes"].as_array().unwrap().iter();
         // Days that share a total are a kind of event.
-        let mistakes = Vec::from_iter(mistakes.filter(|mistake| mistake["kind"] != "stock_below_limits"));
+        let mistakes = Vec::from_iter(
+            mistakes.filter(|mistake| mistake["kind"] != "stock_below_limits" && mistake["accepted"] != true),
+        );
         assert!(mistakes.is_empty(), "{}: {mistakes:?}", recipe["id"]);
     }
 }

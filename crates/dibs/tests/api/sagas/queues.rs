@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::support::{
-    checks::expect_finding,
+    checks::{Kind, see},
     commands::{expect_exit, stdout},
     saga_shop::{Shop, documented_definition},
     server::{Server, run_dibs},
@@ -51,10 +51,11 @@ fn a_file_that_new_sagas_do_not_follow_is_reported() {
     let mut shop = Shop::start(&with(2, "2h"));
     let without_keep = with(3, "3h").replace("keep = \"30d\"", "");
     let with_keep = with(3, "3h").replace("30d", "1h");
-    for (file, is_ignored) in [(with(1, "2h"), true), (with_keep, false), (without_keep, false)] {
-        shop = shop.crash_and_restart(&file);
-        expect_finding(&shop.server, "saga_file", is_ignored);
-    }
+    shop = shop.crash_and_restart(&with(1, "2h"));
+    let seen = see(&shop.server, Kind::SagaFile);
+    shop = shop.crash_and_restart(&with_keep).crash_and_restart(&without_keep);
+    shop.settle();
+    seen.ends(&shop.server);
 }
 
 #[test]

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::{HEAD, ID, Shop, as_customer};
 use crate::support::{
+    checks::{Kind, see},
     commands::{stderr, stdout},
     server::run_dibs,
 };
@@ -49,7 +50,7 @@ fn missing_and_other_rows_are_told_without_failing_the_audit_or_the_status() {
     add_rows(&shop, "3", &["choi", "jung"]);
     let difference = "In your coupon table, tea has rows for 2 of its 3 coupons, and 2 other rows";
     shop.expect_output("audit", 0, &format!("{EXACT}. {difference}\n"));
-    shop.expect_output("status", 0, difference);
+    shop.expect_output("status", 0, "tea has rows for 2 of its 3 coupons, and 2 other rows");
     assert_eq!(counts(&shop, "tea"), json!([3, 2, 2]));
 
     shop.server.stop();
@@ -123,7 +124,9 @@ fn a_table_that_cannot_be_read_has_an_old_count_or_none() {
         "{old}"
     );
     assert!(none["rows_found"].is_null() && none["not_counted"].is_string(), "{none}");
-    shop.expect_output("status", 0, "Your coupon table is not fully counted");
+    let seen = see(&shop.server, Kind::TableNotCounted);
+    shop.run("ALTER TABLE away RENAME TO wallet");
+    seen.ends(&shop.server);
 }
 
 #[test]

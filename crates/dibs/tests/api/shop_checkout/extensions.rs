@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{Shop, as_customer};
+use crate::support::checks::{Kind, see_in};
 
 const DAY: i64 = 86_400;
 const STATUS: &str = "state = { issued = 'ISSUED', cancelled = 'GONE', used = 'USED', expired = 'EXPIRED' }";
@@ -29,6 +30,15 @@ fn counts(shop: &Shop, action: &str, body: &Value) -> Value {
     all.find(|statement| statement["value"]["usable_again"].is_number()).map_or(Value::Null, |found| {
         json!([found["kind"], found["value"]["usable_again"], found["value"]["stay_expired"]])
     })
+}
+
+#[test]
+fn only_the_write_that_extends_coupons_says_that_some_stay_expired() {
+    let (shop, _) = with_expired_coupons(EXPIRY, "keep");
+    let change = |body| {
+        shop.api().post("/v1/campaigns/c/change?dry_run=true", &body).expect_status(200)["plan"].to_string()
+    };
+    see_in(&change(json!({"valid_days": 9})), Kind::StayExpired).ends_in(&change(json!({"title": "New"})));
 }
 
 #[test]

@@ -3,12 +3,10 @@
 use serde_json::{Value, json};
 
 use super::{HEAD, SHAPES, Shop};
-use crate::support::server::wait_until;
-
-pub(super) fn table_check(shop: &Shop, id: &str) -> Value {
-    let checks = shop.api().get_as_admin(&format!("/v1/campaigns/{id}/checks")).expect_status(200);
-    checks["checks"].as_array().unwrap().iter().find(|check| check["name"] == "coupon_table").unwrap().clone()
-}
+use crate::support::{
+    checks::{Kind, check, see},
+    server::wait_until,
+};
 
 /// Goes to the next round, and tells whether the table has refused a coupon.
 fn lacks_rows(shop: &Shop, id: &str) -> bool {
@@ -30,10 +28,7 @@ fn a_campaign_without_the_data_for_the_table_is_not_ready_and_issues_its_coupons
     let mut shop = Shop::open(&format!("{}\ncode = \"data.policy\"", SHAPES[0].settings));
     shop.expect_output("campaign create c --stock 1", 1, r#""data": {"policy": VALUE}"#);
     shop.create_before_mapping(&[json!({"id": "c", "stock": 1})]);
-    assert_eq!(
-        (&shop.get("campaigns/c/checks")["ready"], &table_check(&shop, "c")["ok"]),
-        (&json!(false), &json!(false))
-    );
+    let seen = see(&shop.server, Kind::DataMissing);
     let path = format!("coupons/{}", shop.win("c", "kim"));
     let issued = || {
         let is_issued = shop.get(&path)["issuance"]["state"] == "issued";
@@ -42,7 +37,7 @@ fn a_campaign_without_the_data_for_the_table_is_not_ready_and_issues_its_coupons
     assert_eq!(issued(), (false, 0, 0));
     shop.api().post("/v1/campaigns/c/change", &json!({ "data": { "policy": 1 } })).expect_status(200);
     wait_until("the coupon is issued", || (issued() == (true, 1, 1)).then_some(()));
-    assert_eq!(table_check(&shop, "c")["ok"], true);
+    seen.ends(&shop.server);
 }
 
 #[test]
@@ -58,8 +53,7 @@ fn a_table_that_skips_campaigns_without_data_leaves_their_coupons_to_dibs() {
         [("plain", json!({ "id": "plain", "stock": 1 }), true), ("mapped", mapped, false)]
     {
         shop.create(&campaign);
-        let check = table_check(&shop, id);
-        assert_eq!((&check["ok"], check["warning"] == true), (&json!(true), is_skipped), "{check}");
+        assert_eq!(check(&shop.server, id, Kind::NoRows).is_object(), is_skipped);
         let redeemed =
             shop.api().post(&format!("/v1/coupons/{}/redeem", shop.win(id, "kim")), &json!({ "by": "till" }));
         assert_eq!((shop.events("issued", id).len(), redeemed.status == 200), (1, is_skipped));
@@ -89,7 +83,8 @@ fn the_checks_foretell_for_every_key_and_limit_whether_a_second_win_gets_its_row
         for campaign in campaigns {
             let id = campaign["id"].as_str().unwrap().to_owned();
             let path = format!("/v1/campaigns/{id}");
-            let check = table_check(&shop, &id);
+            let [repeats, after_cancel] = [Kind::KeyRepeats, Kind::KeyRepeatsAfterCancel]
+                .map(|kind| check(&shop.server, &id, kind).is_object());
             let claim = |user, item| {
                 let (key, body) =
                     (fastrand::u64(..).to_string(), json!({ "choice": { "item": item } }).to_string());
@@ -109,7 +104,7 @@ fn the_checks_foretell_for_every_key_and_limit_whether_a_second_win_gets_its_row
             api.advance(0);
             api.post(&format!("{path}/claims/lee/cancel"), &Value::Null).expect_status(200);
             claim("lee", "a");
-            let found = (check["ok"] == false, check["warning"] == true);
+            let found = (repeats, !repeats && after_cancel);
             assert_eq!(found, (fails, !fails && lacks_rows(&shop, &id)), "{campaign} with the key{more}");
         }
     }
@@ -124,13 +119,9 @@ fn the_checks_foretell_whether_the_winner_of_another_campaign_gets_a_row() {
         {
             let rounds = json!({ "every_seconds": 86_400 });
             shop.create(&json!({ "id": id, "stock": 1, "rounds": rounds, "data": { "policy": policy } }));
-            let check = table_check(&shop, id);
+            let is_shared = check(&shop.server, id, Kind::KeyShared).is_object();
             shop.win(id, "kim");
-            assert_eq!(
-                check["ok"] == false || check["warning"] == true,
-                lacks_rows(&shop, id),
-                "{id} with {key:?}"
-            );
+            assert_eq!(is_shared, lacks_rows(&shop, id), "{id} with {key:?}");
         }
     }
 }
@@ -162,8 +153,7 @@ fn the_checks_test_the_data_of_a_campaign_against_constraints() {
         );
         for (id, percent, is_ok) in [("fits", 10, true), ("breaks", 1_000, false)] {
             shop.create_before_mapping(&[json!({"id": id, "stock": 1, "data": {"percent": percent}})]);
-            let check = table_check(&shop, id);
-            assert_eq!(check["ok"], is_ok, "{kind}: {check}");
+            assert_eq!(check(&shop.server, id, Kind::RowsRejected).is_null(), is_ok, "{kind}");
         }
     }
 }

@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::{HEAD, ID, Shop};
 use crate::support::{
+    checks::{Kind, see},
     commands::stderr,
     contract::{Api, Coverage},
     server::run_dibs,
@@ -66,12 +67,13 @@ fn a_rebuild_reports_a_missing_row_until_the_operator_decides() {
         // The campaign is no longer recent.
         shop.api().advance(90 * 86_400);
         assert_eq!(members(&shop), "lee park");
-        shop.expect_output("status", 1, "1 of c. You may have deleted them");
+        let seen = see(&shop.server, Kind::MissingRows).saying(": 1.");
         shop.expect_output("audit", 1, "c rank 1: wallet: the rebuild has found no row for the user kim");
         shop.expect_output("campaign missing-rows c", 0, "--insert would write: 1");
 
         shop.expect_output(&format!("campaign missing-rows --all {flag}"), 0, ": 1.");
         assert_eq!(members(&shop), if *flag == "--insert" { "kim lee park" } else { "lee park" });
+        seen.ends(&shop.server);
         shop.expect_quiet_status();
         assert_eq!(shop.audit()["named"], json!([]));
     }
@@ -130,9 +132,10 @@ fn a_restored_table_is_reported_until_it_has_the_cancellations_again() {
         shop.win("c", "park");
 
         restore();
-        shop.expect_output("status", 1, "whose rows are usable in your coupon table, as after a restore: 1.");
+        let seen = see(&shop.server, Kind::RevivedRows).saying(": 1.");
         shop.expect_output("campaign missing-rows c --insert", 0, "inserted: 1. Usable rows marked as");
         assert_eq!(usable(), 2, "{columns}");
+        seen.ends(&shop.server);
         assert_eq!(shop.audit()["named"], json!([]), "{columns}");
         shop.expect_quiet_status();
 
@@ -159,8 +162,9 @@ fn a_row_that_becomes_usable_after_a_recall_is_reported_until_the_next_one() {
     shop.expect_output("status", 0, "Nothing needs attention");
 
     shop.run("UPDATE wallet SET state = 'ISSUED'");
-    shop.expect_output("status", 0, "a restore: 1. Repeat the recall");
+    let seen = see(&shop.server, Kind::UsableAfterRecall).saying(": 1.");
     shop.expect_output("campaign recall c --reason Sorry --yes", 0, "");
+    seen.ends(&shop.server);
     shop.expect_output("status", 0, "Nothing needs attention");
 }
 
@@ -229,7 +233,7 @@ fn a_recall_reports_a_moved_coupon_before_and_afterwards() {
             "cannot cancel in your coupon table: 2.",
         );
     }
-    shop.expect_output("status", 0, "the recall of c cannot cancel in your coupon table: 2.");
+    shop.expect_output("status", 0, "may still be usable: 2.");
 }
 
 /// Causes each rejection of the route.

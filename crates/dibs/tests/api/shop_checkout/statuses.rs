@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::{SHAPES, Shop, keys::table_check};
+use super::{SHAPES, Shop};
+use crate::support::checks::{Kind, check};
 
 const VALUES: [&str; 5] = ["ISSUED", "USED", "SHIPPED", "EXPIRED", "FROZEN"];
 
@@ -46,7 +47,7 @@ fn a_mapping_that_declares_no_value_counts_all_as_used_and_warns() {
     let shop = Shop::open_declaring("", "checkout_updates_conditionally = true", SHAPES[0].settings);
     fill(&shop, &VALUES);
     assert_eq!(shop.get("campaigns/c/results")["total"]["used"], 4);
-    assert!(table_check(&shop, "c").to_string().contains("which status means used"));
+    assert!(check(&shop.server, "c", Kind::TableMapping).to_string().contains("which status means used"));
 }
 
 #[test]

@@ -2,7 +2,8 @@
 
 use serde_json::json;
 
-use super::{HEAD, Shop, as_customer, keys::table_check};
+use super::{HEAD, Shop, as_customer};
+use crate::support::checks::{Kind, check};
 
 const DECLARATION: &str = "checkout_updates_conditionally = true";
 const USE: &str = "used_at = \"redeemed_at\"";
@@ -16,7 +17,7 @@ fn no_unit_comes_back_until_the_mapping_has_the_lines_that_the_rejections_name()
         let campaign = json!({"id": "c", "stock": 1, "valid_days": 1, "unused_coupons": "forfeit"});
         let created = shop.api().post("/v1/campaigns", &campaign).expect_status(201);
         assert_eq!(created["plan"]["mistakes"][0]["kind"], "cannot_return");
-        assert!(table_check(&shop, "d").to_string().contains("Then restart Dibs"));
+        assert!(check(&shop.server, "d", Kind::TableMapping).to_string().contains("Then restart Dibs"));
         let cancel = format!("/v1/coupons/{}/cancel", shop.win("c", "kim"));
         let replacement = json!({"user": "lee", "grant_reason": "transfer", "replaces_rank": 1});
         for (path, body) in [

@@ -28,7 +28,7 @@ impl Database {
         }
     }
 
-    /// Says why a crash or a failover can lose wins. `None` if no setting is known to be unsafe.
+    /// Says what to change so that no crash or failover loses wins. `None` if no setting is known as unsafe.
     pub fn find_unsafe_settings(&self) -> BoxFuture<'_, Result<Option<String>, SqlError>> {
         Box::pin(async move {
             let mut session = self.session();
@@ -41,7 +41,7 @@ impl Database {
                 }
             }
             let remedies = remedies(&settings).join("; ");
-            Ok((!remedies.is_empty()).then(|| format!("The database can lose acknowledged wins: {remedies}")))
+            Ok((!remedies.is_empty()).then_some(remedies))
         })
     }
 }

@@ -239,7 +239,7 @@ async fn connect(store: Arc<Store>, config: DatabaseLogConfig) -> Result<(Databa
     let mut tables = Tables::new(database);
     create_if_missing(&mut tables, &store, &config).await?;
     if let Ok(Some(risk)) = database.find_unsafe_settings().await {
-        tracing::warn!("{risk}");
+        tracing::warn!("the database can lose acknowledged wins: {risk}");
     }
 
     if store.topic(CLAIMS_TOPIC).is_none() || identity::copied_id(&store)?.is_some() {

@@ -90,6 +90,17 @@ impl Issuance {
         all.take(limit).collect()
     }
 
+    /// The number of a campaign's coupons whose rows the database rejects, and the first of them.
+    pub fn refused_of(&self, campaign: &str) -> Option<(u64, Waiting)> {
+        let refusals = self.refusals();
+        let (campaign, ranks) = refusals.get_key_value(campaign)?;
+        let (rank, reason) = ranks.first_key_value()?;
+        Some((
+            ranks.len() as u64,
+            Waiting { campaign: campaign.clone(), rank: *rank, reason: reason.clone() },
+        ))
+    }
+
     fn refusals(&self) -> MutexGuard<'_, Refusals> {
         self.refused.lock().expect("no panic while locked")
     }

@@ -5,7 +5,7 @@
 //! code.
 
 use std::{
-    collections::{BTreeMap, HashMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
     ops::Range,
     sync::Arc,
 };
@@ -148,6 +148,8 @@ pub(super) struct Journal {
     keys: HashMap<Arc<str>, (Box<str>, Offset)>,
     /// Oldest first.
     key_order: VecDeque<Arc<str>>,
+    /// The hazards that successful writes have accepted, by campaign.
+    accepted: HashMap<Box<str>, BTreeSet<String>>,
 }
 
 impl Journal {
@@ -168,6 +170,18 @@ impl Journal {
         }
         if let Some(request_key) = &entry.request_key {
             self.assign_key(&request_key.key, id, entry.outcome, record.offset);
+        }
+        if matches!(entry.outcome, Outcome::Done | Outcome::Unchanged) {
+            self.record_acceptance(entry.work);
+        }
+    }
+
+    fn record_acceptance(&mut self, work: Work) {
+        let Some(campaign) = work.campaign else { return };
+        if work.action == "delete_draft" {
+            self.accepted.remove(campaign.as_str());
+        } else if !work.accepted_hazards.is_empty() {
+            self.accepted.entry(campaign.into()).or_default().extend(work.accepted_hazards);
         }
     }
 
@@ -205,6 +219,13 @@ impl Journal {
                 }
             }
         }
+    }
+}
+
+impl Settings {
+    /// The names of the hazards that writes to this campaign have accepted.
+    pub fn accepted_hazards(&self, campaign: &str) -> BTreeSet<String> {
+        self.current().journal.accepted.get(campaign).cloned().unwrap_or_default()
     }
 }
 

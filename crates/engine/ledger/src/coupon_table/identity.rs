@@ -9,12 +9,12 @@ use dibs_model::alias::is_alias;
 
 use super::{
     column::{Column, ColumnValue, Kind},
-    key::KEY_ADVICE,
     layout::TableLayout,
     rows::{RowsByKey, Update},
     source::Source,
     written::digest,
 };
+use crate::error::Poison;
 
 impl TableLayout {
     /// Returns the rows that have the key of a coupon. If the shop has added some, it returns only the row
@@ -49,19 +49,19 @@ impl TableLayout {
         update: &Update,
         expected: &[ColumnValue],
         rows: &'r [Vec<ColumnValue>],
-    ) -> Result<&'r Vec<ColumnValue>, String> {
-        let [stored] = rows else { return Err("several rows have the key of this coupon".into()) };
+    ) -> Result<&'r Vec<ColumnValue>, Poison> {
+        let [stored] = rows else { return Err(self.refusal("several rows have the key of this coupon")) };
         if let Some(Column { name, .. }) = self.column_of_another_win(update, expected, stored) {
-            return Err(format!(
-                "another coupon already has a row with this key ({name} differs). {KEY_ADVICE}"
-            ));
+            return Err(
+                self.taken_key(&format!("another coupon already has a row with this key ({name} differs)"))
+            );
         }
 
         let needs_proof = update.is_first_write || update.is_new && self.lacks_code(expected, stored);
         // Two campaigns can have imported the same code.
         let is_of_other_campaign = update.is_first_write && self.has_other_data(expected, stored);
         if is_of_other_campaign || needs_proof && !self.proves_win(update, expected, stored) {
-            return Err(format!("a row had the key of this coupon before it was won. {KEY_ADVICE}"));
+            return Err(self.taken_key("a row had the key of this coupon before it was won"));
         }
         Ok(stored)
     }

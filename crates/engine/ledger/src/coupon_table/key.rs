@@ -8,10 +8,6 @@ use serde_json::Value as Json;
 use super::source::{Source, scalar_text};
 use crate::rows::Coupon;
 
-/// What to do about a coupon whose key is taken. Removing the other row is no option, because the shop may
-/// have used it.
-pub const KEY_ADVICE: &str = "Cancel the waiting coupon, and refund it if it was paid. To give it a row instead, see \"Change the key\" in docs/coupon-table.md";
-
 /// What goes into the columns that identify the row of a coupon.
 #[derive(Clone, Debug)]
 pub struct TableKey(Vec<Source>);

@@ -17,7 +17,6 @@ use dibs_sql::{Dialect, TextRow};
 
 use super::{
     column::{Column, ColumnValue, DataFields, Kind, data_fields_of},
-    key::KEY_ADVICE,
     layout::TableLayout,
     placement::Placement,
     source::{Source, scalar_text},
@@ -256,7 +255,7 @@ impl TableLayout {
                 let key = &expected[..self.key.len()];
                 let is_duplicate = self.repeats_key(&update) || !keys.insert(key.to_vec());
                 if is_duplicate {
-                    return Err(self.refusal(&format!("another coupon has the same key. {KEY_ADVICE}")));
+                    return Err(self.taken_key("another coupon has the same key"));
                 }
             }
             rows.push((update, expected));
@@ -400,7 +399,11 @@ impl TableLayout {
         self.columns.iter().filter_map(|column| column.take_ids(rows.len())).chain([insert]).collect()
     }
 
-    fn refusal(&self, problem: &str) -> Poison {
+    pub(super) fn taken_key(&self, problem: &str) -> Poison {
+        Poison::KeyTaken(format!("{}: {problem}", self.name).into())
+    }
+
+    pub(super) fn refusal(&self, problem: &str) -> Poison {
         Poison::Refused(format!("{}: {problem}", self.name).into())
     }
 }
@@ -447,8 +450,7 @@ impl<'a> Lookup<'a> {
                 continue;
             }
 
-            let stored =
-                layout.own_row(update, expected, rows).map_err(|problem| layout.refusal(&problem))?;
+            let stored = layout.own_row(update, expected, rows)?;
             let columns = layout.changed_columns(update, expected, stored);
             if columns.is_empty() {
                 continue;

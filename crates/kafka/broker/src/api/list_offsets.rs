@@ -33,6 +33,10 @@ pub(crate) async fn handle(cx: Context, request: ListOffsetsRequest) -> ListOffs
                 let partition = partition.ok_or(ResponseError::UnknownTopicOrPartition)?;
                 find(&cx, &partition, &wanted, only_committed)
             });
+            if let (Ok(Some((offset, _))), Some(topic)) = (found, cx.shared.topics.get(&topic.name)) {
+                let partition = (topic.id(), wanted.partition_index);
+                cx.shared.group_starts().record_listed_offset(cx.client_name(), partition, offset);
+            }
 
             let response =
                 ListOffsetsPartitionResponse::default().with_partition_index(wanted.partition_index);

@@ -80,6 +80,12 @@ pub(crate) struct Context {
     pub(crate) version: i16,
 }
 
+impl Context {
+    fn client_name(&self) -> crate::group_starts::ClientName {
+        (self.client.host.clone(), self.client_id.clone())
+    }
+}
+
 /// A request whose body is not decoded yet.
 struct UndecodedRequest {
     cx: Context,

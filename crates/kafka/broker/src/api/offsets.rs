@@ -267,7 +267,17 @@ async fn fetch_group(
             None => reader.read_all_topics(),
         })
     });
-    found.await?
+    let topics: Vec<OffsetFetchResponseTopics> = found.await??;
+
+    for topic in &topics {
+        let Some(topic_id) = cx.shared.topics.get(&topic.name).map(|topic| topic.id()) else { continue };
+        let missing = topic.partitions.iter().filter(|one| one.committed_offset < 0 && one.error_code == 0);
+        for partition in missing {
+            let partition = (topic_id, partition.partition_index);
+            cx.shared.group_starts().record_missing_commit(cx.client_name(), partition, id);
+        }
+    }
+    Ok(topics)
 }
 
 /// Reads the offsets of one group for one client.

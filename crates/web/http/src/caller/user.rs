@@ -11,10 +11,6 @@ use hyper::{HeaderMap, header};
 use super::jwt::Verifier;
 use crate::{App, wire::problem::Problem};
 
-/// The warning for `--backend-only` beside a login.
-pub const READ_ONLY_LOGIN: &str = "with backend_only, the login lets customers read their coupons, but their claims get 401. \
-    To let them claim, remove backend_only, and start once with --drop-protections";
-
 /// Where the user of a request is named.
 pub enum UserSource {
     /// `user` in the body (or the path).

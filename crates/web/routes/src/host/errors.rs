@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use dibs_flow::rows::KEY_ADVICE;
 use thiserror::Error;
 
 /// The database cannot be asked. The answer is unknown, and a later try can succeed.
@@ -25,11 +24,8 @@ impl Unavailable {
 #[derive(Debug, Error)]
 pub enum RowError {
     /// Another row has the coupon's key. The same coupon never fits.
-    #[error("{cause}{KEY_ADVICE}")]
-    KeyTaken {
-        /// A whole sentence, with a space after it.
-        cause: String,
-    },
+    #[error("{0}")]
+    KeyTaken(String),
     /// The table rejects the row. Somebody must change the coupon or the table.
     #[error("{0}")]
     Rejected(String),

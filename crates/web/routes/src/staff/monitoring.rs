@@ -1,6 +1,7 @@
 //! Whether the server works, and whether it is ready for an opening.
 
 pub(crate) mod checks;
+pub(crate) mod findings;
 pub(crate) mod health;
 pub(crate) mod ledger;
 pub(crate) mod probes;

@@ -4,6 +4,7 @@ use std::sync::{Arc, LazyLock};
 
 use axum::response::{IntoResponse, Response};
 use dibs_api::{
+    findings::Finding,
     journal::{self as api, Trial},
     plan::{CampaignPlan, PlanStatement},
 };
@@ -51,7 +52,7 @@ impl Outline {
     }
 
     /// Adds a mistake that the response to a real write shows too.
-    pub(crate) fn with_mistake(self, mistake: PlanStatement) -> Outline {
+    pub(crate) fn with_mistake(self, mistake: Finding) -> Outline {
         Outline { is_urgent: true, ..self.map(|plan| plan.mistakes.push(mistake)) }
     }
 

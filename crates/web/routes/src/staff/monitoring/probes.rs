@@ -38,7 +38,7 @@ pub(crate) async fn metrics(
     headers: header::HeaderMap,
 ) -> impl IntoResponse {
     let mut text = app.render_metrics();
-    super::health::gauge::render(&app, &mut text);
+    super::findings::gauge::render(&app, &mut text).await;
     super::prometheus::event_metrics::render(&app, app.is_staff(&headers).await, &mut text).await;
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text)
 }

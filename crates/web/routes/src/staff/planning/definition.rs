@@ -36,7 +36,7 @@ use crate::wire::problem::Problem;
 
 /// Days before the expiry of a coupon at which an event reminds of it, unless the definition says otherwise.
 const REMIND_DAYS: u64 = 3;
-/// The field of an [`Acceptance`](dibs_api::hazards::Acceptance). It is not a part of the definition.
+/// The field of an [`Acceptance`](dibs_api::findings::Acceptance). It is not a part of the definition.
 const ACCEPT: &str = "accept";
 
 /// Reads a [`dibs_api::campaigns::CreateCampaign`], and names the field that is wrong.

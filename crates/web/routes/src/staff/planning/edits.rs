@@ -144,7 +144,7 @@ pub(super) async fn prepare_change(write: Arc<Write>, change: SpecChange) -> Res
     change.warning = previous.and_then(|previous| previous.warn_of_next(change.altered_settings()));
 
     let extension = Extension::survey(&write, &change.before, &change.after).await?;
-    let outline = extension.add_to(change.outline(&write).await?);
+    let outline = extension.add_to(change.outline(&write).await?, &write.variable);
 
     let prepared =
         change.into_write(&write, write.show_campaign(&write.variable)?, |change, write| async move {
@@ -481,12 +481,13 @@ async fn apply_to_existing(
         let answer =
             applied(&id, ApplyResult::Unchanged, &[], Some(&spec), &wanted, kept_total).revision(revision);
         let outline = plan::prepare(&write, id.as_str(), &spec, Effect::None).await?;
+        let outline = plan::with_kept_total(outline, id.as_str(), kept_total);
         let prepared =
             PreparedWrite::idle(work("change", Some(id.as_str())), answer.clone()).answered_by(async move {
                 this_apply.remember(&write, &id).await?;
                 Ok(answer.changed(false))
             });
-        return Ok(prepared.with_outline(plan::with_kept_total(outline, kept_total)));
+        return Ok(prepared.with_outline(outline));
     }
 
     let mut change = CheckedChange::new(&write, SpecChange::new(different.clone()), spec)?;
@@ -494,7 +495,7 @@ async fn apply_to_existing(
     let changes = Vec::from_iter(change.compare(&different));
     let answer = applied(&id, ApplyResult::Changed, &changes, Some(&change.before), &wanted, kept_total);
     let extension = Extension::survey(&write, &change.before, &change.after).await?;
-    let outline = extension.add_to(change.outline(&write).await?);
+    let outline = extension.add_to(change.outline(&write).await?, &write.variable);
 
     let prepared = change.into_write(&write, answer.clone().revision(revision), |change, write| async move {
         extension.record(&write).await?;
@@ -504,7 +505,7 @@ async fn apply_to_existing(
         this_apply.remember(&write, &id).await?;
         Ok(answer.revision(write.revision(id.as_str())))
     });
-    Ok(prepared.with_outline(plan::with_kept_total(outline, kept_total)))
+    Ok(prepared.with_outline(plan::with_kept_total(outline, &write.variable, kept_total)))
 }
 
 /// Builds the response of `apply`. It tells whether the new definition (`wanted`) opens or ends the campaign

@@ -1,6 +1,9 @@
 //! What a longer validity does to coupons that have expired (docs/decisions/0046).
 
-use dibs_api::plan::{PlanStatement, StatementKind, StatementValue};
+use dibs_api::{
+    findings::FindingKind,
+    plan::{PlanStatement, StatementKind, StatementValue},
+};
 use dibs_decide::{Campaign, Status, Win};
 use dibs_flow::{
     now,
@@ -105,42 +108,31 @@ impl Extension {
     }
 
     /// Adds the counts to a plan. Coupons that stay expired make them a warning.
-    pub(super) fn add_to(&self, outline: Outline) -> Outline {
-        match self.stay_expired {
-            _ if !self.extends_coupons => outline,
-            0 => outline.with_term(self.statement()),
-            _ => outline.with_mistake(self.statement()),
+    pub(super) fn add_to(&self, outline: Outline, id: &str) -> Outline {
+        if !self.extends_coupons {
+            return outline;
         }
-    }
-
-    /// Describes the counts in a sentence for the plan.
-    fn statement(&self) -> PlanStatement {
         let Extension { usable_again, stay_expired, unknown, .. } = *self;
-        let (kind, why) = match stay_expired {
-            0 => (StatementKind::Extension, ""),
-            _ => (
-                StatementKind::StayExpired,
-                " They have returned to the stock, or your shop has expired their rows.",
-            ),
-        };
 
         let unknown = (unknown > 0).then_some(unknown);
         let unread =
             unknown.map_or(String::new(), |count| format!(" Expired coupons whose use is unknown: {count}."));
+        let text = format!(
+            "Coupons that become usable again: {usable_again}. Coupons that stay expired: {stay_expired}.{unread}"
+        );
+        let value = StatementValue {
+            usable_again: Some(usable_again),
+            stay_expired: Some(stay_expired),
+            unknown,
+            ..StatementValue::default()
+        };
 
-        PlanStatement {
-            kind,
-            text: format!(
-                "Coupons that become usable again: {usable_again}. Coupons that stay expired: {stay_expired}.{why}{unread}"
-            ),
-            value: StatementValue {
-                usable_again: Some(usable_again),
-                stay_expired: Some(stay_expired),
-                unknown,
-                ..StatementValue::default()
-            },
-            hazard: None,
+        if stay_expired == 0 {
+            return outline.with_term(PlanStatement { kind: StatementKind::Extension, text, value });
         }
+        let mut found = FindingKind::StayExpired.found().valued(value).of(id);
+        found.message += &format!(" {text}");
+        outline.with_mistake(found)
     }
 
     /// Tells all nodes which rows stay expired. Call it before the change, so that no crash leaves them shown

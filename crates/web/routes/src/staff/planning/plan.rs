@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 use dibs_api::{
     Time,
-    hazards::{Acceptance, Hazard},
+    findings::{Acceptance, Finding, FindingKind, Scope},
     plan::{CampaignPlan, PlanStatement, StatementKind as Kind, StatementValue as Value},
 };
 use dibs_flow::now;
@@ -25,14 +25,14 @@ use dibs_model::{
     limits,
 };
 
-pub(crate) use self::hazards::find_unpaid_paths;
+pub(crate) use self::table::find_in_rows;
 use crate::{
     RouteState,
     wire::problem::Problem,
     write::{Outline, Write},
 };
 
-/// Maximum number of restocked or reduced counters of past rounds that a plan names.
+/// Maximum number of restocked or reduced counters that a plan names.
 const ADJUSTED: usize = 20;
 
 /// A campaign before a write, with the total and the restocks that it has afterwards.
@@ -109,18 +109,36 @@ pub(super) enum Effect {
     Total,
 }
 
-/// The plan of an existing campaign, without the hazards that the server accepts.
-pub(crate) async fn of_campaign(app: &RouteState, id: &str, spec: &CampaignSpec) -> CampaignPlan {
-    let mut plan = outline(spec, Current::read(app, id, None).as_ref(), now());
-    plan.mistakes.extend(hazards::find(app, id, spec));
-    plan.mistakes.extend(table::find_mistakes(app, id, spec).await);
-    plan.mistakes.retain(|found| !is_accepted(found, &app.host.accepted));
-    plan
+/// The definition of an existing campaign in plain terms.
+pub(crate) fn terms_of(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<PlanStatement> {
+    let current = Current::read(app, id, None);
+    list_terms(spec, &Supply::new(spec, current.as_ref()), now())
+}
+
+/// The findings about the definition of an existing campaign that need no query.
+pub(crate) fn find_in_definition(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<Finding> {
+    let current = Current::read(app, id, None);
+    let mut found = find_mistakes(spec, Some(spec), &Supply::new(spec, current.as_ref()), now());
+    // Days that share a total are a kind of event. Whoever has published one has read that.
+    found.retain(|finding| spec.draft || finding.kind != FindingKind::StockBelowLimits);
+    found.extend(hazards::find(app, id, spec));
+    found.extend(table::find_in_mapping(app, spec));
+    found
+}
+
+/// The findings that depend on the server and the shop's table. Only they can reject a write.
+async fn find_on_server(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<Finding> {
+    let mut found = hazards::find(app, id, spec);
+    found.extend(table::find_in_mapping(app, spec));
+    found.extend(find_in_rows(app, id, spec).await);
+    // A database that is away rejects no write. The pre-launch checks report it.
+    found.retain(|finding| finding.kind.info().scope == Scope::Plan);
+    found.into_iter().map(|finding| finding.of(id)).collect()
 }
 
 /// Prepares the plan of the campaign as it is after a write: its definition `spec` in plain terms, and its
-/// mistakes. Hazards that the server or the request accepts are left out. Fails if the write introduces
-/// another hazard, or a mistake that nobody can intend.
+/// findings. Fails if the write introduces a hazard that is not accepted, or a mistake that nobody can
+/// intend.
 pub(super) async fn prepare(
     write: &Write,
     id: &str,
@@ -129,52 +147,68 @@ pub(super) async fn prepare(
 ) -> Result<Outline, Problem> {
     let app = &*write.app;
     let spec = spec.clone();
-
-    let accepted_in_request = write.optional_body::<Acceptance>()?.accept;
-    let all_accepted = [&app.host.accepted[..], &accepted_in_request].concat();
-    let is_shown = |found: &PlanStatement| !is_accepted(found, &all_accepted);
-
     let new_total = (effect == Effect::Total).then_some(spec.stock);
     let current = Current::read(app, id, new_total);
-    let of_table = table::find_mistakes(app, id, &spec).await;
-    // A mistake about the shop's table is shown even to a caller who skips the dry run.
-    let is_urgent = of_table.iter().any(is_shown);
-    let of_change = current.iter().flat_map(|current| hazards::find_in_change(&current.spec, &spec));
-    let (found, accepted): (Vec<_>, Vec<_>) =
-        hazards::find(app, id, &spec).into_iter().chain(of_change).chain(of_table).partition(is_shown);
+    let before = current.as_ref().map(|current| &current.spec);
+
+    let mut found = find_on_server(app, id, &spec).await;
+    found.extend(before.and_then(|before| hazards::find_in_change(before, &spec)).map(|found| found.of(id)));
 
     // The journal records the hazards that the request accepts and the campaign really has.
-    let mut accepted_hazards: Vec<String> = accepted_in_request
-        .iter()
-        .filter(|hazard| accepted.iter().any(|mistake| mistake.hazard == Some(**hazard)))
-        .map(|hazard| hazard.info().name.to_owned())
-        .collect();
+    let accept = write.optional_body::<Acceptance>()?.accept;
+    let has = |hazard| found.iter().any(|finding| finding.kind.hazard() == Some(hazard));
+    let mut accepted_hazards =
+        Vec::from_iter(accept.iter().filter(|hazard| has(**hazard)).map(|hazard| hazard.name().to_owned()));
+    accepted_hazards.extend(codes::check_definition(app, id, &spec, new_total, &accept)?);
 
+    for finding in &mut found {
+        finding.accept(&accept);
+        finding.accept(&app.host.accepted);
+    }
     if effect != Effect::None {
-        accepted_hazards.extend(codes::check_definition(app, id, &spec, new_total, &accepted_in_request)?);
-        let before = current.as_ref().map(|current| &current.spec);
         rejection::check(app, id, before, &spec, &found).await?;
     }
+    for finding in &mut found {
+        app.apply_acceptance(finding);
+    }
 
+    // What is wrong with the shop's table is shown even to a caller who skips the dry run.
+    let is_urgent =
+        found.iter().any(|finding| finding.needs_attention() || finding.kind == FindingKind::CannotReturn);
+    let id = id.to_owned();
     let compute = move || {
-        let mut plan = outline(&spec, current.as_ref(), now());
-        plan.mistakes.extend(found);
-        plan
+        let CampaignPlan { terms, mistakes } = outline(&spec, current.as_ref(), now());
+        CampaignPlan {
+            terms,
+            mistakes: mistakes.into_iter().map(|found| found.of(&id)).chain(found).collect(),
+        }
     };
     Ok(Outline { is_urgent, accepted_hazards, compute: Box::new(compute) })
 }
 
-fn is_accepted(mistake: &PlanStatement, accepted: &[Hazard]) -> bool {
-    mistake.hazard.is_some_and(|hazard| accepted.contains(&hazard))
+impl RouteState {
+    /// Marks a finding as accepted if the server's settings or an earlier write have accepted it.
+    pub(crate) fn apply_acceptance(&self, finding: &mut Finding) {
+        if finding.kind.hazard().is_none() {
+            return;
+        }
+        finding.accept(&self.host.accepted);
+
+        // Only the later of two campaigns with the same key is asked.
+        let campaigns = [finding.subject.clone(), finding.value.campaign.clone()];
+        // A draft is judged when it is published.
+        for id in campaigns.iter().flatten().filter(|id| !self.is_draft(id)) {
+            let names = self.flow.settings().accepted_hazards(id);
+            finding.accept(&Vec::from_iter(names.iter().filter_map(|name| name.parse().ok())));
+        }
+    }
 }
 
 /// Warns that `apply` keeps this total instead of the requested one.
-pub(super) fn with_kept_total(outline: Outline, total: Option<u64>) -> Outline {
+pub(super) fn with_kept_total(outline: Outline, id: &str, total: Option<u64>) -> Outline {
     let Some(stock) = total else { return outline };
-    let text = format!(
-        "The total stays {stock}, because the definition's stock has not changed. To replace the total, edit stock, or set it with change."
-    );
-    outline.with_mistake(state(Kind::StockDiffers, text, Value { stock: Some(stock), ..Value::default() }))
+    let found = FindingKind::StockDiffers.with(format!("it is {stock}"));
+    outline.with_mistake(found.valued(Value { stock: Some(stock), ..Value::default() }).of(id))
 }
 
 /// What a definition gives out, with the restocks and reductions of its campaign.
@@ -186,17 +220,22 @@ struct Supply {
     limits_total: Option<u64>,
 }
 
-/// The plan of a definition, without its hazards.
-fn outline(spec: &CampaignSpec, current: Option<&Current>, now: Timestamp) -> CampaignPlan {
-    let stock = current.map_or(spec.stock, |current| current.stock);
-    let adjusted = current.map_or(Vec::new(), |current| current.adjusted_in(spec));
-    let supply = Supply {
-        stock,
-        units: bounds::most_units(spec, stock, &adjusted),
-        limits_total: bounds::limits_total(spec, &adjusted),
-        adjusted,
-    };
+impl Supply {
+    fn new(spec: &CampaignSpec, current: Option<&Current>) -> Supply {
+        let stock = current.map_or(spec.stock, |current| current.stock);
+        let adjusted = current.map_or(Vec::new(), |current| current.adjusted_in(spec));
+        Supply {
+            stock,
+            units: bounds::most_units(spec, stock, &adjusted),
+            limits_total: bounds::limits_total(spec, &adjusted),
+            adjusted,
+        }
+    }
+}
 
+/// The plan of a definition, without the findings that depend on the server.
+fn outline(spec: &CampaignSpec, current: Option<&Current>, now: Timestamp) -> CampaignPlan {
+    let supply = Supply::new(spec, current);
     let before = current.map(|current| &current.spec);
     CampaignPlan {
         terms: list_terms(spec, &supply, now),
@@ -224,14 +263,22 @@ fn list_terms(spec: &CampaignSpec, supply: &Supply, now: Timestamp) -> Vec<PlanS
     terms
 }
 
-/// Names the latest adjusted counters of past periods, and all others.
+/// Names the next adjusted counters, then the latest past ones, and counts the others.
 fn adjustments(spec: &CampaignSpec, adjusted: &[(CounterId, i64)], now: Timestamp) -> Vec<PlanStatement> {
     let (past, coming): (Vec<_>, Vec<_>) = adjusted.iter().copied().partition(|((index, period, _), _)| {
         *period < spec.allotment.limits()[usize::from(*index)].period(spec.round_at(now))
     });
 
-    let latest_past = &past[past.len().saturating_sub(ADJUSTED)..];
-    latest_past.iter().chain(&coming).map(|counter| adjustment(spec, *counter)).collect()
+    let coming = &coming[..coming.len().min(ADJUSTED)];
+    let past = &past[past.len().saturating_sub(ADJUSTED - coming.len())..];
+    let mut named = Vec::from_iter(past.iter().chain(coming).map(|counter| adjustment(spec, *counter)));
+
+    let more = (adjusted.len() - named.len()) as u64;
+    if more > 0 {
+        let text = format!("Restocks and reductions have changed {more} more quantities.");
+        named.push(state(Kind::Adjusted, text, Value { count: Some(more), ..Value::default() }));
+    }
+    named
 }
 
 /// Returns the settings of `spec` that cannot do what they say. `before` is the definition before a change.
@@ -240,7 +287,7 @@ fn find_mistakes(
     before: Option<&CampaignSpec>,
     supply: &Supply,
     now: Timestamp,
-) -> Vec<PlanStatement> {
+) -> Vec<Finding> {
     let Supply { stock, units, limits_total, .. } = *supply;
     let mut found = mistakes::in_times(spec, before, now);
 
@@ -266,7 +313,7 @@ fn find_mistakes(
 }
 
 fn state(kind: Kind, text: impl Into<String>, value: Value) -> PlanStatement {
-    PlanStatement { kind, text: text.into(), value, hazard: None }
+    PlanStatement { kind, text: text.into(), value }
 }
 
 /// `1 coupon` or `2 coupons`.
@@ -320,7 +367,7 @@ fn rounds(spec: &CampaignSpec) -> Option<PlanStatement> {
     let at = Time::if_ever(spec.round_start(count));
     let last = at.map_or(String::new(), |at| format!(" The last one begins at {at}."));
     let text = format!("It has {}.{last}", counted(count, "round"));
-    Some(state(Kind::Rounds, text, Value { at, count: Some(count), ..Value::default() }))
+    Some(state(Kind::Rounds, text, Value { at, count: Some(count.into()), ..Value::default() }))
 }
 
 fn closing(spec: &CampaignSpec) -> PlanStatement {
@@ -332,7 +379,7 @@ fn closing(spec: &CampaignSpec) -> PlanStatement {
 fn draw(spec: &CampaignSpec) -> Option<PlanStatement> {
     let seconds = Some(spec.draw_seconds).filter(|seconds| *seconds > 0)?;
     let text = format!("A draw orders those who claim within {} after an opening.", duration(seconds));
-    Some(state(Kind::Draw, text, Value { seconds: Some(seconds), ..Value::default() }))
+    Some(state(Kind::Draw, text, Value { seconds: Some(seconds.into()), ..Value::default() }))
 }
 
 fn amounts(spec: &CampaignSpec, units: u64, limits_total: Option<u64>, restocked: u64) -> Vec<PlanStatement> {
@@ -422,7 +469,7 @@ fn hold(spec: &CampaignSpec) -> Option<PlanStatement> {
     };
     let value = Value {
         at,
-        seconds: Some(seconds),
+        seconds: Some(seconds.into()),
         ends_with_round: spec.hold_for_round.then_some(true),
         ..Value::default()
     };

@@ -1,15 +1,11 @@
 //! The campaigns as people look for them: those that open or have opened around now come first.
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{Json, extract::State};
 use dibs_api::{
     Time,
     campaigns::{Campaign, CampaignSearch, CampaignState, CampaignSummary, Overview},
-    intake::IntakeStatus,
 };
 use dibs_decide::Listing;
 use dibs_flow::{Partition, now};
@@ -17,7 +13,6 @@ use dibs_model::{CampaignId, Timestamp};
 
 use crate::{
     RouteState,
-    staff::running::intake,
     view::{Detail, campaign_state, draw},
     wire::{extract::Query, problem::Problem},
 };
@@ -84,19 +79,14 @@ struct Matches {
     older: usize,
 }
 
-/// Finds the campaigns that match a search, sorted by how close their opening is to now. `failing` has the
-/// campaigns whose intake topic fails. If it is given, only those can match.
-fn find_matches(
-    app: &RouteState,
-    search: &CampaignSearch,
-    failing: Option<&HashMap<CampaignId, IntakeStatus>>,
-) -> Matches {
+/// Finds the campaigns that match a search, sorted by how close their opening is to now.
+fn find_matches(app: &RouteState, search: &CampaignSearch) -> Matches {
     let text = search.find.to_lowercase();
     let now = now();
     let mut result = Matches::default();
 
     let mut visit = |campaign: &Listing, log_time: Timestamp| {
-        if !matches(search, campaign, &text) || failing.is_some_and(|ids| !ids.contains_key(campaign.id())) {
+        if !matches(search, campaign, &text) {
             return;
         }
 
@@ -139,17 +129,11 @@ pub(crate) async fn show(
         return Err(Problem::invalid("limit must be 1 to 200"));
     }
 
-    let mut failing = match search.intake_failing {
-        Some(true) => Some(intake::fetch_failing(&app).await),
-        _ => None,
-    };
-    let Matches { found, states, older } = find_matches(&app, &search, failing.as_ref());
+    let Matches { found, states, older } = find_matches(&app, &search);
 
     let mut campaigns = Vec::new();
     for (_, id) in found.iter().skip(search.skip).take(limit) {
-        let mut campaign = app.show_campaign(id.as_str(), Detail::STAFF)?;
-        campaign.intake = failing.as_mut().and_then(|failing| failing.remove(id));
-        campaigns.push(campaign);
+        campaigns.push(app.show_campaign(id.as_str(), Detail::STAFF)?);
     }
 
     let summaries =

@@ -6,7 +6,7 @@ use axum::{Json, extract::State, http::HeaderMap, response::IntoResponse};
 use dibs_api::{
     Page,
     campaigns::{CampaignFilter, CampaignPage, Lean, OfRound, Restock},
-    hazards::Hazard,
+    findings::Hazard,
 };
 use dibs_decide::{Campaign, Phase};
 use dibs_flow::Work;

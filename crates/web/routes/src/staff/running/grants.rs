@@ -321,10 +321,9 @@ async fn check_table_accepts(
 
 fn explain_row_error(error: RowError, key_use: KeyUse) -> Problem {
     match error {
-        RowError::KeyTaken { .. } if key_use == KeyUse::OfCancelled => key_is_taken(),
-        // The error's own advice is for a coupon that waits.
-        RowError::KeyTaken { cause } => {
-            Problem::new(ProblemType::RowRefused).detail(format!("{cause}Nothing was changed"))
+        RowError::KeyTaken(_) if key_use == KeyUse::OfCancelled => key_is_taken(),
+        RowError::KeyTaken(cause) => {
+            Problem::new(ProblemType::RowRefused).detail(format!("{cause}. Nothing was changed"))
         }
         RowError::Rejected(reason) => Problem::new(ProblemType::RowRefused).detail(format!(
             "{reason}. Nothing was changed. Check that the user id is that of a member of your shop"

@@ -1,12 +1,10 @@
 //! Diagnoses the intake topic of a campaign, for the campaign's view, its checks and the metrics.
 
-use std::{collections::HashMap, time::Duration};
+use std::time::Duration;
 
 use dibs_api::intake::{IntakeState, IntakeStatus};
 use dibs_client::similar;
 use dibs_flow::intake::{Counts, IntakeError, Subscription, TopicStatus};
-use dibs_model::CampaignId;
-use futures_util::future::join_all;
 
 use crate::RouteState;
 
@@ -63,26 +61,6 @@ pub(crate) async fn fetch_status(app: &RouteState, campaign: &str) -> Option<Int
         overlaps_with,
         similar_topic,
     })
-}
-
-/// The status of each published campaign whose check `intake` fails.
-pub(crate) async fn fetch_failing(app: &RouteState) -> HashMap<CampaignId, IntakeStatus> {
-    let mut ids = Vec::new();
-    for partition in app.flow.partitions() {
-        let state = partition.state();
-        ids.extend(
-            state
-                .with_intake()
-                .filter(|campaign| !campaign.spec().draft)
-                .map(|campaign| campaign.id().clone()),
-        );
-    }
-    ids.retain(|id| Subscription::of(&app.flow, id.as_str()).is_some_and(|own| !own.has_ended(&app.flow)));
-    let statuses = join_all(ids.iter().map(|id| fetch_status(app, id.as_str()))).await;
-    ids.into_iter()
-        .zip(statuses)
-        .filter_map(|(id, status)| Some((id, status.filter(IntakeStatus::is_failing)?)))
-        .collect()
 }
 
 async fn look_up(app: &RouteState, subscription: &Subscription) -> Result<Lookup, IntakeError> {

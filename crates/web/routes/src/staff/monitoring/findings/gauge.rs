@@ -1,19 +1,19 @@
 //! The gauge `dibs_findings`: the lines of `dibs status`, counted by kind.
 
 use std::{
+    collections::{BTreeMap, BTreeSet},
     fmt::Write,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
-use dibs_api::health::Finding;
+use dibs_api::findings::{Finding, FindingKind};
 use tokio::time::{Instant, sleep};
 
-use super::{kind, node, survey};
+use super::{find_now, survey};
 use crate::{RouteState, staff::monitoring::readiness::is_ready};
 
-/// Pause between the surveys that scrapes start. An alert on their findings waits longer, so that it needs
-/// two of them.
+/// Pause between the surveys that scrapes start.
 const PAUSE: Duration = Duration::from_secs(60);
 
 /// The latest survey. A scrape needs no API key and has a short timeout, so it never waits for one.
@@ -28,7 +28,7 @@ pub(crate) struct LatestSurvey {
 /// Runs a complete survey, and updates the gauge.
 pub(super) async fn refresh(app: &Arc<RouteState>) -> Vec<Finding> {
     let start = Some(Instant::now());
-    let findings = survey::run(app, true).await;
+    let findings = survey(app, true).await;
     let mut latest = app.survey.result.lock().expect("no holder panics");
     if latest.0 < start {
         *latest = (start, findings.clone());
@@ -36,32 +36,48 @@ pub(super) async fn refresh(app: &Arc<RouteState>) -> Vec<Finding> {
     findings
 }
 
+fn find_urgent_kinds(findings: &[Finding]) -> BTreeSet<FindingKind> {
+    findings.iter().filter(|finding| finding.needs_attention()).map(|finding| finding.kind).collect()
+}
+
 fn refresh_if_due(app: Arc<RouteState>) {
     let Ok(turn) = app.survey.turn.clone().try_lock_owned() else { return };
     tokio::spawn(async move {
-        tokio::select! {
-            _ = refresh(&app) => {}
-            () = app.stopping() => {}
-        }
+        let kinds_before = find_urgent_kinds(&app.survey.result.lock().expect("no holder panics").1);
+        let kinds = tokio::select! {
+            findings = refresh(&app) => find_urgent_kinds(&findings),
+            () = app.stopping() => return,
+        };
         // It would keep the data directory open after a stop.
         drop(app);
-        sleep(PAUSE).await;
+
+        // The next scrape confirms a new finding, so that a single reading raises no alert.
+        if kinds.is_subset(&kinds_before) {
+            sleep(PAUSE).await;
+        }
         drop(turn);
     });
 }
 
 /// Appends the gauge as Prometheus text. A node that is not ready keeps its latest survey, so that an outage
 /// ends no alert.
-pub(crate) fn render(app: &Arc<RouteState>, text: &mut String) {
+pub(crate) async fn render(app: &Arc<RouteState>, text: &mut String) {
     if is_ready(app) {
         refresh_if_due(app.clone());
     }
-    let mut findings = node::find_all(app);
+    let mut findings = find_now(app).await;
     findings.extend_from_slice(&app.survey.result.lock().expect("no holder panics").1);
+
+    let mut counts =
+        BTreeMap::from_iter(FindingKind::ALL.iter().map(|kind| ((*kind, kind.info().severity), 0)));
+    for finding in findings {
+        *counts.entry((finding.kind, finding.severity)).or_default() += 1;
+    }
+
     let metric = "dibs_findings";
-    let _ = writeln!(text, "# HELP {metric} Lines of this kind in `dibs status`.\n# TYPE {metric} gauge");
-    for kind::Kind { name, severity, .. } in kind::ALL {
-        let count = findings.iter().filter(|finding| finding.kind == *name).count();
-        let _ = writeln!(text, "{metric}{{kind=\"{name}\",severity=\"{}\"}} {count}", severity.name());
+    let _ = writeln!(text, "# HELP {metric} Findings of this kind in `dibs status`.\n# TYPE {metric} gauge");
+    for ((kind, severity), count) in counts {
+        let _ =
+            writeln!(text, "{metric}{{kind=\"{}\",severity=\"{}\"}} {count}", kind.name(), severity.name());
     }
 }

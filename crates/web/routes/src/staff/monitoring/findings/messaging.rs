@@ -1,85 +1,101 @@
-//! Reports whether the steps of sagas get their replies.
+//! The probes of coupon events, dead-letter topics and sagas.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use axum::extract::State;
 use dibs_api::{
-    Time,
-    health::{Finding, SagaQueue},
+    findings::{Finding, FindingKind as Kind},
     sagas::{PausedTopic, Saga, SagaPage, SagaSelection},
 };
-use dibs_saga::CommandQueue;
+use tokio::time::timeout;
 
-use super::kind::{OVERDUE_SAGAS, SAGA_FILE, SAGA_TIMEOUTS, STUCK_SAGAS, unchecked};
+use super::counted;
 use crate::{
     RouteState,
-    staff::messaging::sagas,
+    staff::messaging::{dead_letters, refused_events, sagas},
     wire::{extract::Query, problem::Problem},
 };
 
 /// Maximum number of stuck sagas that their finding names.
 const NAMED_SAGAS: usize = 10;
+/// Longest wait of a scrape for the sagas.
+const SCRAPE_WAIT: Duration = Duration::from_secs(1);
 
-/// If the sagas cannot be read, one finding says so.
-pub(super) async fn check(app: &Arc<RouteState>) -> Vec<Finding> {
-    let found = find(app).await;
-    found.unwrap_or_else(|problem| vec![unchecked(STUCK_SAGAS, STUCK_SAGAS.source, problem)])
+pub(super) async fn find_refused_events(app: &Arc<RouteState>, may_see_causes: bool) -> Vec<Finding> {
+    let causes = match refused_events::list(State(app.clone())).await {
+        Ok(listed) => listed.0.causes,
+        Err(problem) => return vec![Kind::RefusedEvents.unchecked(problem)],
+    };
+    let Some(first) = causes.first() else { return Vec::new() };
+
+    let mut found = counted(Kind::RefusedEvents, causes.iter().map(|cause| cause.count as u64).sum());
+    if may_see_causes {
+        found.message += &format!(" The receiver responds: {}.", first.reason);
+    }
+    vec![found]
 }
 
-async fn find(app: &Arc<RouteState>) -> Result<Vec<Finding>, Problem> {
+pub(super) async fn find_dead_letters(app: &RouteState, may_see_causes: bool) -> Vec<Finding> {
+    let groups = match dead_letters::find_unresolved(app).await {
+        Ok(groups) => groups,
+        Err(problem) => return vec![Kind::DeadLetters.unchecked(problem)],
+    };
+    let details = groups.into_iter().map(|group| match may_see_causes {
+        true => format!("{} ({})", group.topic, group.cause),
+        false => group.topic,
+    });
+    details.map(|detail| Kind::DeadLetters.with(detail)).collect()
+}
+
+/// This needs no survey, because its alert must fire before the retries are used up. If the sagas cannot be
+/// read, [`find_in_sagas`] says so.
+pub(super) async fn find_saga_timeouts(app: &RouteState) -> Vec<Finding> {
+    let Some(sagas) = &app.host.sagas else { return Vec::new() };
+    let Ok(Ok(queues)) = timeout(SCRAPE_WAIT, sagas.queues()).await else { return Vec::new() };
+
+    let mut found = Vec::new();
+    for (topic, queue) in queues {
+        for ((saga, step), count) in queue.timed_out {
+            found.push(Kind::SagaTimeouts.with(format!("{count} of the step {step} of {saga}, in {topic}")));
+        }
+    }
+    found
+}
+
+pub(super) async fn find_in_sagas(app: &Arc<RouteState>) -> Vec<Finding> {
+    read_sagas(app).await.unwrap_or_else(|problem| vec![Kind::StuckSagas.unchecked(problem)])
+}
+
+async fn read_sagas(app: &Arc<RouteState>) -> Result<Vec<Finding>, Problem> {
+    let Some(running) = &app.host.sagas else { return Ok(Vec::new()) };
     let stuck = SagaSelection {
         state: Some("needs_attention".into()),
         limit: Some(NAMED_SAGAS),
         ..SagaSelection::default()
     };
     let stuck = sagas::list(State(app.clone()), Query(stuck)).await?.0;
-    let Some(sagas) = &app.host.sagas else { return Ok(Vec::new()) };
-    let mut findings = Vec::new();
 
-    for (saga, count) in sagas.count_overdue().await.map_err(Problem::unavailable)? {
-        let message =
-            format!("Sagas that take longer than expected: {count}. See `dibs saga list --saga {saga}`");
-        findings.extend((count > 0).then(|| OVERDUE_SAGAS.with(message)));
-    }
+    let mut found = Vec::from_iter(describe_stuck(&stuck));
     for PausedTopic { topic, waiting } in &stuck.paused_topics {
-        findings.push(OVERDUE_SAGAS.with(format!(
-            "Sagas that wait because {topic} is paused: {waiting}. Continue with `dibs saga resume {topic}`"
-        )));
+        found.push(Kind::PausedTopic.with(format!("{waiting} for {topic}")));
     }
-    findings.extend(describe_stuck(&stuck));
-
-    for (topic, queue) in sagas.queues().await.map_err(Problem::unavailable)? {
-        for ((saga, step), count) in queue.timed_out {
-            findings.push(SAGA_TIMEOUTS.with(format!(
-                "Commands of the step {step} of {saga} that get no reply in time: {count}. Check the service that reads \
-                 {topic}. To save their retries meanwhile, run `dibs saga pause {topic}`"
-            )));
+    for (saga, count) in running.count_overdue().await.map_err(Problem::unavailable)? {
+        if count > 0 {
+            found.push(Kind::OverdueSagas.with(format!("{count} of {saga}")));
         }
     }
 
-    let ignored = sagas.describe_ignored_definitions().await.map_err(Problem::unavailable)?;
-    findings.extend(ignored.into_iter().map(|message| SAGA_FILE.with(message)));
-    Ok(findings)
+    let ignored = running.describe_ignored_definitions().await.map_err(Problem::unavailable)?;
+    found.extend(ignored.into_iter().map(|why| Kind::SagaFile.with(why)));
+    Ok(found)
 }
 
-fn describe_stuck(SagaPage { matching: count, sagas, .. }: &SagaPage) -> Option<Finding> {
+fn describe_stuck(SagaPage { matching, sagas, .. }: &SagaPage) -> Option<Finding> {
     let describe = |saga: &Saga| {
         let step = saga.step.as_deref().unwrap_or_default();
         let error = saga.describe_error().unwrap_or_default();
         format!(". {} at {step} ({error:.200})", saga.id)
     };
     let first: String = sagas.iter().map(describe).collect();
-    let message = format!("Stuck sagas: {count}. See `dibs saga list --state needs_attention`{first}");
-    (*count > 0).then(|| STUCK_SAGAS.with(message))
-}
-
-/// The topics in which commands wait. None if the sagas cannot be read, which [`check`] reports.
-pub(super) async fn list_queues(app: &RouteState) -> Vec<SagaQueue> {
-    let Some(sagas) = &app.host.sagas else { return Vec::new() };
-    let show = |(topic, queue): (String, CommandQueue)| {
-        let (sent_at, oldest_saga) = queue.oldest?;
-        let oldest_sent_at = Time::from_ms(sent_at.cast_signed());
-        Some(SagaQueue { topic, commands: queue.commands, oldest_sent_at, oldest_saga })
-    };
-    sagas.queues().await.unwrap_or_default().into_iter().filter_map(show).collect()
+    (*matching > 0).then(|| Kind::StuckSagas.with(format!("{matching}{first}")))
 }

@@ -2,7 +2,8 @@
 
 use dibs_api::{
     Time,
-    live::{CampaignCheck, CheckName, CheckValue},
+    findings::{Finding, FindingKind as Kind},
+    plan::StatementValue,
 };
 use dibs_decide::Campaign;
 use dibs_flow::now;
@@ -13,7 +14,7 @@ use crate::{RouteState, caller::user::UserSource};
 /// How long before an opening customers sign in.
 const EARLY_SECONDS: u64 = 600;
 
-pub(super) fn warnings(app: &RouteState, id: &str) -> Vec<CampaignCheck> {
+pub(super) fn find(app: &RouteState, id: &str) -> Vec<Finding> {
     let state = app.flow.partition(id).state();
     let Some(campaign) = state.campaign(id) else { return Vec::new() };
     let round = campaign.round_to_show(now());
@@ -26,21 +27,16 @@ pub(super) fn warnings(app: &RouteState, id: &str) -> Vec<CampaignCheck> {
 
     let wait =
         campaign.spec().pace_per_minute.map_or(Some(0), |pace| (winners * 60).checked_div(pace.into()));
-    let found = [
-        (CheckName::Pace, expiring_coupons(campaign, round, wait)),
-        (CheckName::TokenLifetime, expiring_tokens(app, wait.unwrap_or(0))),
-    ];
-
-    let warning =
-        |(name, value): (_, Option<_>)| Some(CampaignCheck { name, ok: true, warning: true, value: value? });
-    found.into_iter().filter_map(warning).collect()
+    [expiring_coupons(campaign, round, wait), expiring_tokens(app, wait.unwrap_or(0))]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
-/// Checks whether a coupon of a paced campaign would expire before the queue has admitted its last winner. If
-/// so, returns the wait and that expiry for the warning.
+/// Checks whether a coupon of a paced campaign would expire before the queue has admitted its last winner.
 ///
 /// `wait_seconds` is how long the last winner waits, or `None` if the queue stands still.
-fn expiring_coupons(campaign: &Campaign, round: u32, wait_seconds: Option<u64>) -> Option<CheckValue> {
+fn expiring_coupons(campaign: &Campaign, round: u32, wait_seconds: Option<u64>) -> Option<Finding> {
     let spec = campaign.spec();
     // Only a campaign with a pace has a queue.
     spec.pace_per_minute?;
@@ -65,20 +61,20 @@ fn expiring_coupons(campaign: &Campaign, round: u32, wait_seconds: Option<u64>) 
     let last_admission = wait_seconds
         .and_then(|wait| wait.try_into().ok())
         .map_or(Timestamp::NEVER, |wait| start.plus_seconds(wait));
-    (expiry.0 <= last_admission).then(|| CheckValue {
-        wait_seconds,
-        valid_until: Some(expiry),
-        ..CheckValue::default()
-    })
+    let wait = wait_seconds
+        .map_or("the queue is on hold".to_owned(), |wait| format!("the last winner waits {wait} s"));
+    let value = StatementValue { seconds: wait_seconds, at: Some(expiry), ..StatementValue::default() };
+    (expiry.0 <= last_admission)
+        .then(|| Kind::Pace.with(format!("{wait}, and they expire at {expiry}")).valued(value))
 }
 
-fn expiring_tokens(app: &RouteState, wait: u64) -> Option<CheckValue> {
+fn expiring_tokens(app: &RouteState, wait: u64) -> Option<Finding> {
     let UserSource::Jwt(verifier) = &app.users else { return None };
     let needed = EARLY_SECONDS + wait;
     let token_seconds = verifier.token_seconds();
-    token_seconds.map_or(wait > 0, |lifetime| lifetime < needed).then(|| CheckValue {
-        needed_seconds: Some(needed),
-        token_seconds,
-        ..CheckValue::default()
-    })
+
+    let seen = token_seconds.map_or(String::new(), |seconds| format!(", but last {seconds} s"));
+    let found = Kind::TokenLifetime.with(format!("tokens should last {needed} s{seen}"));
+    let value = StatementValue { seconds: Some(needed), ..StatementValue::default() };
+    token_seconds.map_or(wait > 0, |lifetime| lifetime < needed).then(|| found.valued(value))
 }

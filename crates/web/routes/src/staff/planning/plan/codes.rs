@@ -1,6 +1,6 @@
 //! Rejects a definition that needs more imported codes than the campaign has.
 
-use dibs_api::hazards::Hazard;
+use dibs_api::findings::Hazard;
 use dibs_decide::{Campaign, Mutability};
 use dibs_flow::now;
 use dibs_model::{CampaignSpec, CodeSource, Setting};

@@ -2,44 +2,35 @@
 //! table.
 
 use dibs_api::{
-    hazards::{FoundHazard, Hazard},
-    plan::{PlanStatement, StatementKind as Kind, StatementValue as Value},
+    findings::{Finding, FindingKind as Kind},
+    plan::StatementValue as Value,
     rounds::RoundsSetting,
 };
 use dibs_model::{CampaignSpec, Timestamp};
 
-use super::{bounds, has_endless_rounds, periods, state};
+use super::{bounds, has_endless_rounds, periods};
 use crate::RouteState;
 
 /// The longest day, at the end of daylight saving time.
 const DAY_SECONDS: u32 = 25 * 3_600;
 
-pub(super) fn mistake(kind: Kind, found: impl Into<FoundHazard>, value: Value) -> PlanStatement {
-    let found = found.into();
-    PlanStatement { hazard: Some(found.hazard), ..state(kind, found.to_string(), value) }
-}
-
 /// Returns those that the definition has on this server.
-pub(super) fn find(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<PlanStatement> {
+pub(super) fn find(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<Finding> {
     let mut found = find_unpaid_paths(app, spec);
     if spec.service_confirms && spec.hold_seconds == 0 {
-        let text = "service_confirms has no effect without hold_seconds. Winners get their coupons at once. \
-                    Set the time to pay, such as `\"hold_seconds\": 600` (--hold-seconds).";
-        found.push(state(Kind::NothingToConfirm, text, Value::default()));
+        found.push(Kind::NothingToConfirm.found());
     }
 
     if lacks_share_per_round(spec) {
-        found.push(mistake(Kind::StockInFirstRound, Hazard::StockInFirstRound, Value::default()));
+        found.push(Kind::StockInFirstRound.found());
     }
     if is_open_on_days_off(spec) {
-        let text = "A round stays open until the next one begins, so Friday's lasts all weekend. \
-                    Add your zone to rounds, such as `\"midnight_zone\": \"Asia/Seoul\"`.";
-        found.push(state(Kind::OpenOnDaysOff, text, Value::default()));
+        found.push(Kind::OpenOnDaysOff.found());
     }
 
     let is_endless = has_endless_rounds(spec) || spec.ends_at() == Timestamp::NEVER;
     if app.host.has_retention && is_endless {
-        found.push(mistake(Kind::NeverErased, Hazard::NeverErased, Value::default()));
+        found.push(Kind::NeverErased.found());
     }
     if app.flow.partition(id).state().is_checkout_in_shop() {
         found.extend(not_enforced(spec));
@@ -48,29 +39,24 @@ pub(super) fn find(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<PlanS
 }
 
 /// Returns what customers can do with a reservation and its coupon, without the shop that takes the payment.
-pub(crate) fn find_unpaid_paths(app: &RouteState, spec: &CampaignSpec) -> Vec<PlanStatement> {
+fn find_unpaid_paths(app: &RouteState, spec: &CampaignSpec) -> Vec<Finding> {
     let mut found = Vec::new();
     if spec.hold_seconds == 0 || !app.lets_customers_act() {
         return found;
     }
 
     if !spec.service_confirms {
-        let text = "Winners can confirm their own reservations without paying. \
-                    To prevent that, set `\"service_confirms\": true` (--service-confirms).";
-        found.push(state(Kind::CustomersConfirm, text, Value::default()));
+        found.push(Kind::CustomersConfirm.found());
     }
     if !spec.service_cancels && spec.cancel_until == Timestamp::NEVER {
-        let text = "Customers can cancel a paid coupon themselves, at any time. To prevent that, \
-                    set `\"service_cancels\": true` (--service-cancels), or a deadline in cancel_until.";
-        found.push(state(Kind::CustomersCancel, text, Value::default()));
+        found.push(Kind::CustomersCancel.found());
     }
     found
 }
 
 /// The hazard that only a comparison with the earlier definition shows.
-pub(super) fn find_in_change(before: &CampaignSpec, after: &CampaignSpec) -> Option<PlanStatement> {
-    periods::are_shifted(before, after)
-        .then(|| mistake(Kind::PeriodsShifted, Hazard::PeriodsShifted, Value::default()))
+pub(super) fn find_in_change(before: &CampaignSpec, after: &CampaignSpec) -> Option<Finding> {
+    periods::are_shifted(before, after).then(|| Kind::PeriodsShifted.found())
 }
 
 fn lacks_share_per_round(spec: &CampaignSpec) -> bool {
@@ -86,12 +72,12 @@ fn is_open_on_days_off(spec: &CampaignSpec) -> bool {
 }
 
 /// The settings that only a redemption through Dibs obeys.
-fn not_enforced(spec: &CampaignSpec) -> impl Iterator<Item = PlanStatement> {
+fn not_enforced(spec: &CampaignSpec) -> impl Iterator<Item = Finding> {
     let starts_later = spec.valid_from != Timestamp::NEVER
         || spec.allotment.timed_values().any(|(.., times)| times.valid_from > Timestamp(0));
     let settings = [("valid_from", starts_later), ("max_redemptions", spec.max_redemptions > 0)];
     settings.into_iter().filter(|(_, is_set)| *is_set).map(|(field, _)| {
-        let found = Hazard::NotEnforced.at(format!("The campaign has {field}"));
-        mistake(Kind::NotEnforced, found, Value { field: Some(field), ..Value::default() })
+        let found = Kind::NotEnforced.with(format!("the campaign has {field}"));
+        found.valued(Value { field: Some(field.into()), ..Value::default() })
     })
 }

@@ -2,23 +2,20 @@
 
 use dibs_api::{
     Time,
-    plan::{PlanStatement, StatementKind as Kind, StatementValue as Value},
+    findings::{Finding, FindingKind as Kind},
+    plan::StatementValue as Value,
 };
 use dibs_model::{CampaignSpec, CodeSource, Timestamp, UnusedCoupons, allotment::Limit};
 
 use super::{
-    bounds, counted, counts_wins, describe, first_opening, has_endless_rounds, planned_end, state, values_of,
+    bounds, counted, counts_wins, describe, first_opening, has_endless_rounds, planned_end, values_of,
 };
 
 /// An opening that is at most this old means "now", in seconds.
 const NOW_SECONDS: u32 = 60;
 
 /// A time that has passed is no mistake if the campaign has run through it as `before`.
-pub(super) fn in_times(
-    spec: &CampaignSpec,
-    before: Option<&CampaignSpec>,
-    now: Timestamp,
-) -> Vec<PlanStatement> {
+pub(super) fn in_times(spec: &CampaignSpec, before: Option<&CampaignSpec>, now: Timestamp) -> Vec<Finding> {
     let before = before.filter(|before| before.has_begun(now));
     if end_of_wins(spec) <= now {
         let was_over = before.is_some_and(|before| end_of_wins(before) <= now);
@@ -42,7 +39,7 @@ fn value_at(time: Timestamp) -> Value {
 }
 
 /// Names the setting that has ended the campaign.
-fn passed_end(spec: &CampaignSpec) -> PlanStatement {
+fn passed_end(spec: &CampaignSpec) -> Finding {
     let end_of_claims = planned_end(spec);
     let field = if spec.validity.until < end_of_claims {
         "valid_until"
@@ -55,18 +52,17 @@ fn passed_end(spec: &CampaignSpec) -> PlanStatement {
     };
 
     let end = end_of_wins(spec);
-    let text = format!("The end in {field} is in the past ({}), so nobody can win.", Time(end));
-    state(Kind::EndPassed, text, Value { field: Some(field), ..value_at(end) })
+    let found = Kind::EndPassed.with(format!("{field} gives {}", Time(end)));
+    found.valued(Value { field: Some(field.into()), ..value_at(end) })
 }
 
-fn passed_opening(spec: &CampaignSpec, now: Timestamp) -> Option<PlanStatement> {
+fn passed_opening(spec: &CampaignSpec, now: Timestamp) -> Option<Finding> {
     let opening = first_opening(spec).filter(|at| at.plus_seconds(NOW_SECONDS) < now)?;
-    let text = format!("The opening is in the past ({}). Check its date and zone.", Time(opening));
-    Some(state(Kind::OpeningPassed, text, value_at(opening)))
+    Some(Kind::OpeningPassed.with(Time(opening)).valued(value_at(opening)))
 }
 
 /// Warns if `valid_until` comes before the last round, or before the closing.
-fn early_expiry(spec: &CampaignSpec) -> Option<PlanStatement> {
+fn early_expiry(spec: &CampaignSpec) -> Option<Finding> {
     let end = planned_end(spec);
     let until = spec.validity.until;
     let loses_rounds =
@@ -79,39 +75,27 @@ fn early_expiry(spec: &CampaignSpec) -> Option<PlanStatement> {
         return None;
     };
 
-    let text = format!(
-        "Coupons expire at {}, before {lost}. Nobody can win after that. Set a later valid_until.",
-        Time(until)
-    );
-    Some(state(Kind::CouponsEndEarly, text, value_at(until)))
+    let found = Kind::CouponsEndEarly.with(format!("they expire at {}, before {lost}", Time(until)));
+    Some(found.valued(value_at(until)))
 }
 
 /// `units` is the most that winners can get.
-pub(super) fn in_amounts(spec: &CampaignSpec, units: u64) -> Vec<PlanStatement> {
+pub(super) fn in_amounts(spec: &CampaignSpec, units: u64) -> Vec<Finding> {
     let mut found = Vec::new();
     if units < spec.stock {
-        let text = format!(
-            "The limits let winners get only {units} of {}. Lower the stock, or raise the limits.",
-            counted(spec.stock, "coupon")
-        );
-        found.push(state(
-            Kind::StockUnreachable,
-            text,
-            Value { units: Some(units), stock: Some(spec.stock), ..Value::default() },
-        ));
+        let detail = format!("winners get only {units} of {}", counted(spec.stock, "coupon"));
+        let value = Value { units: Some(units), stock: Some(spec.stock), ..Value::default() };
+        found.push(Kind::StockUnreachable.with(detail).valued(value));
     }
     let shared = spec.allotment.limits().iter().filter(|limit| !limit.is_personal());
     found.extend(shared.filter_map(|limit| unreachable_limit(spec, limit)));
     found
 }
 
-pub(super) fn in_total(stock: u64, limits_total: Option<u64>) -> Option<PlanStatement> {
+pub(super) fn in_total(stock: u64, limits_total: Option<u64>) -> Option<Finding> {
     let sum = limits_total.filter(|sum| stock < *sum)?;
-    let text = format!(
-        "The limits add up to {}, but the stock is {stock}. Some rounds or choices get less than their limit. To give each its share, set stock to {sum}.",
-        counted(sum, "coupon")
-    );
-    Some(state(Kind::StockBelowLimits, text, Value { stock: Some(stock), limits_total, ..Value::default() }))
+    let found = Kind::StockBelowLimits.with(format!("the stock is {stock}, and the sum is {sum}"));
+    Some(found.valued(Value { stock: Some(stock), limits_total, ..Value::default() }))
 }
 
 /// Warns if unused coupons return to the stock, but nobody can win them again.
@@ -120,7 +104,7 @@ pub(super) fn in_returns(
     stock: u64,
     limits_total: Option<u64>,
     now: Timestamp,
-) -> Option<PlanStatement> {
+) -> Option<Finding> {
     if spec.unused_coupons == UnusedCoupons::Keep {
         return None;
     }
@@ -138,18 +122,16 @@ pub(super) fn in_returns(
     let has_fixed_rounds =
         shared_limits.all(Limit::is_per_round) && limits_total.is_some_and(|sum| sum <= stock);
     let cause = if is_too_late {
-        "they expire only when claims have ended. Shorten their validity"
+        "they expire only when claims have ended"
     } else if has_fixed_rounds
         && rounds.all(|round| earliest_return(spec, round, now) >= wins_end(spec, round))
     {
-        "they expire after their round, and each later round keeps its limit. Raise the limits above the stock"
+        "they expire after their round, and each later round keeps its limit"
     } else {
         return None;
     };
 
-    let text =
-        format!("Nobody can win the coupons that return, because {cause}, or set unused_coupons to keep.");
-    Some(state(Kind::ReturnsReachNobody, text, Value::default()))
+    Some(Kind::ReturnsReachNobody.with(cause))
 }
 
 /// The expiry of the first coupon of a round. `now` stands in for an opening "at once".
@@ -168,32 +150,25 @@ fn wins_end(spec: &CampaignSpec, round: u32) -> Timestamp {
     }
 }
 
-pub(super) fn in_personal_settings(spec: &CampaignSpec) -> Vec<PlanStatement> {
+pub(super) fn in_personal_settings(spec: &CampaignSpec) -> Vec<Finding> {
     let allotment = &spec.allotment;
     let personal = allotment.limits().iter().filter(|limit| limit.is_personal());
     let mut found: Vec<_> = personal.filter_map(|limit| unreachable_limit(spec, limit)).collect();
     if spec.codes == CodeSource::Imported && allotment.max_quantity() > 1 {
-        let text = "A win of several units gets only one imported code. Set max_quantity to 1.";
-        found.push(state(
-            Kind::UnitsShareCode,
-            text,
-            Value { max_quantity: Some(allotment.max_quantity()), ..Value::default() },
-        ));
+        found.push(Kind::UnitsShareCode.found());
     }
     found
 }
 
 /// Warns of a limit that can never be reached, such as 200 per store with a stock of 100. An exact duplicate
 /// gets no warning.
-fn unreachable_limit(spec: &CampaignSpec, limit: &Limit) -> Option<PlanStatement> {
+fn unreachable_limit(spec: &CampaignSpec, limit: &Limit) -> Option<Finding> {
     let max = u64::from(limit.common_max()?);
     let stricter = stricter_setting(spec, limit, max).or_else(|| stricter_limit(spec, limit, max))?;
 
     let StricterBound { field, units, cause } = stricter;
-    let text =
-        format!("The limit of {} has no effect, because {cause}. Change one of them.", describe(limit));
-    let value = Value { field: Some(field), units: Some(units), ..values_of(limit) };
-    Some(state(Kind::LimitUnreachable, text, value))
+    let found = Kind::LimitUnreachable.with(format!("it allows {}, but {cause}", describe(limit)));
+    Some(found.valued(Value { field: Some(field.into()), units: Some(units), ..values_of(limit) }))
 }
 
 /// What stops claims before a limit does.

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use dibs_api::{
-    hazards::Hazard,
-    plan::{PlanStatement, StatementKind as Kind, StatementValue as Value},
+    findings::{Finding, FindingKind as Kind},
+    plan::StatementValue as Value,
 };
 use dibs_decide::Listing;
 use dibs_flow::{
@@ -13,8 +13,13 @@ use dibs_flow::{
 };
 use dibs_model::{CampaignSpec, UnusedCoupons};
 
-use super::{can_win_again, hazards::mistake, state};
-use crate::{RouteState, earlier_rows::WAIT, host::RowError, view};
+use super::can_win_again;
+use crate::{
+    RouteState,
+    earlier_rows::WAIT,
+    host::{RowError, Unavailable},
+    view,
+};
 
 /// How long a new campaign waits for the table, because the response decides the write.
 const CREATION_WAIT: Duration = Duration::from_secs(8);
@@ -28,70 +33,42 @@ fn longest_wait(app: &RouteState, id: &str) -> Duration {
     if is_new { CREATION_WAIT } else { WAIT }
 }
 
-/// Returns the reasons why the campaign's coupons would not fit into the shop's table.
-pub(super) async fn find_mistakes(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<PlanStatement> {
+/// Returns what the mapping alone tells: why the campaign's coupons would not fit into the shop's table.
+pub(super) fn find_in_mapping(app: &RouteState, spec: &CampaignSpec) -> Vec<Finding> {
     let Some(table) = app.host.table_of(spec) else { return Vec::new() };
-    let mut mistakes = repeated_keys(table, spec);
-
-    if table.lacks_data(&spec.data) {
-        mistakes.insert(0, missing_data(table));
-    } else {
-        let (earlier, rejected) =
-            tokio::join!(earlier_rows(app, table, id, spec), rejected_rows(app, id, spec));
-        mistakes.extend(
-            [cannot_return(table, spec), earlier, shared_key(app, table, id, spec), rejected]
-                .into_iter()
-                .flatten(),
-        );
-    }
-    mistakes
-}
-
-/// Returns the ways in which one user can win two coupons with the same key.
-fn repeated_keys(table: &CouponTable, spec: &CampaignSpec) -> Vec<PlanStatement> {
-    const OTHER_KEY: &str = "Or add code or rank to the key. See \"Change the key\" in docs/coupon-table.md.";
     let mut found = Vec::new();
 
+    if table.lacks_data(&spec.data) {
+        found.push(missing_data(table));
+    }
     if table.key.can_repeat_in(spec) {
-        let text = format!(
-            "A user can win two coupons with the same key in your coupon table, and the second gets no row. \
-             Set `\"per_user_limit\": 1`. {OTHER_KEY}"
-        );
-        found.push(state(Kind::KeyRepeats, text, Value::default()));
+        found.push(Kind::KeyRepeats.found());
     }
 
     let wins_again = spec.unused_coupons == UnusedCoupons::Return || can_win_again(spec);
     if wins_again && table.key.is_per_user() {
-        let text = format!(
-            "A user who wins again after a cancellation or a return gets no row in your coupon table, because the first has its \
-             key. Set `\"claim_again_after_cancel\": false`, and give unused_coupons the value forfeit instead of return. {OTHER_KEY}"
-        );
-        found.push(state(Kind::KeyRepeatsAfterCancel, text, Value::default()));
+        found.push(Kind::KeyRepeatsAfterCancel.found());
+    }
+    if spec.unused_coupons != UnusedCoupons::Keep {
+        found.extend(table.cancellation_obstacle().map(|obstacle| Kind::CannotReturn.with(obstacle)));
     }
     found
 }
 
-fn missing_data(table: &CouponTable) -> PlanStatement {
-    let fields: Vec<String> = table.data_fields().map(str::to_owned).collect();
-    let example = Vec::from_iter(fields.iter().map(|field| format!("{field:?}: VALUE"))).join(", ");
-    let text = format!(
-        "Your coupon table needs data. Without it, winners get no rows. Set `\"data\": {{{example}}}` (--data). \
-         Only if such campaigns should never get rows, set skip_without_data = true in the mapping."
-    );
-    state(Kind::DataMissing, text, Value { data_fields: Some(fields), ..Value::default() })
+/// Returns what the table itself, and the other campaigns that write to it, would do to these coupons.
+pub(crate) async fn find_in_rows(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<Finding> {
+    let Some(table) = app.host.table_of(spec).filter(|table| !table.lacks_data(&spec.data)) else {
+        return Vec::new();
+    };
+    let (earlier, rejected) = tokio::join!(earlier_rows(app, table, id, spec), rejected_rows(app, id, spec));
+    [earlier, shared_key(app, table, id, spec), rejected].into_iter().flatten().collect()
 }
 
-fn cannot_return(table: &CouponTable, spec: &CampaignSpec) -> Option<PlanStatement> {
-    if spec.unused_coupons == UnusedCoupons::Keep {
-        return None;
-    }
-
-    let obstacle = table.cancellation_obstacle()?;
-    Some(state(
-        Kind::CannotReturn,
-        format!("Unused coupons cannot return to the stock: {obstacle}."),
-        Value::default(),
-    ))
+fn missing_data(table: &CouponTable) -> Finding {
+    let fields: Vec<String> = table.data_fields().map(str::to_owned).collect();
+    let example = Vec::from_iter(fields.iter().map(|field| format!("{field:?}: VALUE"))).join(", ");
+    let found = Kind::DataMissing.with(format!("`\"data\": {{{example}}}`"));
+    found.valued(Value { data_fields: Some(fields), ..Value::default() })
 }
 
 /// Reports a mistake if the shop's table already has rows under this campaign's keys, or cannot be searched.
@@ -100,7 +77,7 @@ async fn earlier_rows(
     table: &CouponTable,
     id: &str,
     spec: &CampaignSpec,
-) -> Option<PlanStatement> {
+) -> Option<Finding> {
     // After the first win, a row can be the campaign's own. So this is asked before the search, and again
     // after it.
     let has_no_win =
@@ -116,30 +93,19 @@ async fn earlier_rows(
             let rows = app.count_earlier_rows(id, keys, COUNT_WAIT).await;
             has_no_win().then(|| rows_exist(rows, spec))
         }
-        Err(why) => {
-            tracing::debug!(campaign = id, error = %why, "the coupon table cannot be searched for earlier rows");
-            let text = format!(
-                "Dibs cannot tell whether your coupon table already has rows of this campaign: {why}. Try again later. [{}]",
-                Hazard::RowsExist.info().name
-            );
-            // With a test clock, the table may be created later, and is empty then. That is no hazard.
-            let hazard = (!table.may_be_missing).then_some(Hazard::RowsExist);
-            Some(PlanStatement { hazard, ..state(Kind::RowsUnknown, text, Value::default()) })
-        }
+        // With a test clock, the table may be created later, and is empty then.
+        Err(_) if table.may_be_missing => None,
+        Err(why) => Some(Kind::RowsUnknown.with(why)),
     }
 }
 
-fn rows_exist(rows: Option<u64>, spec: &CampaignSpec) -> PlanStatement {
-    let found = match rows {
-        Some(rows) => {
-            Hazard::RowsExist.at(format!("It has {rows} rows now, and the stock adds {}", spec.stock))
-        }
-        None => Hazard::RowsExist.into(),
-    };
-    mistake(Kind::RowsExist, found, Value { rows, ..Value::default() })
+fn rows_exist(rows: Option<u64>, spec: &CampaignSpec) -> Finding {
+    let Some(count) = rows else { return Kind::RowsExist.found() };
+    let found = Kind::RowsExist.with(format!("it has {count} rows now, and the stock adds {}", spec.stock));
+    found.valued(Value { count: rows, ..Value::default() })
 }
 
-fn shared_key(app: &RouteState, table: &CouponTable, id: &str, spec: &CampaignSpec) -> Option<PlanStatement> {
+fn shared_key(app: &RouteState, table: &CouponTable, id: &str, spec: &CampaignSpec) -> Option<Finding> {
     let collides = table.key.collides_with(spec);
     // A draft is judged when it is published.
     let can_have_rows = |other: &Listing| {
@@ -155,34 +121,22 @@ fn shared_key(app: &RouteState, table: &CouponTable, id: &str, spec: &CampaignSp
         found.map(|other| other.id().to_string())
     })?;
 
-    let found = Hazard::KeyShared.at(format!("That campaign is {other}"));
-    Some(mistake(Kind::KeyShared, found, Value { campaign: Some(other), ..Value::default() }))
+    let found = Kind::KeyShared.with(format!("that campaign is {other}"));
+    Some(found.valued(Value { campaign: Some(other), ..Value::default() }))
 }
 
-/// Reports a mistake if the shop's table would reject the largest row that this campaign can write. Returns
-/// `None` also if the database does not respond, because the pre-launch checks report that. A test server
-/// that still waits for its table counts as such a database.
-async fn rejected_rows(app: &RouteState, id: &str, spec: &CampaignSpec) -> Option<PlanStatement> {
+/// Reports a mistake if the shop's table would reject the largest row that this campaign can write.
+async fn rejected_rows(app: &RouteState, id: &str, spec: &CampaignSpec) -> Option<Finding> {
     let row = largest_row(
         view::planned_state(app, id, spec).campaign(id)?,
         app.flow.codes(),
         spec.opens_at.max(now()),
     );
-    let reason = match tokio::time::timeout(longest_wait(app, id), app.host.shop_table.inspect(row)).await {
-        Ok(Ok(())) => return None,
-        Ok(Err(RowError::Unavailable(_))) | Err(_) => {
-            tracing::debug!(
-                campaign = id,
-                "the coupon table cannot be inspected, so the plan lacks its check"
-            );
-            return None;
-        }
-        Ok(Err(rejection)) => rejection.to_string(),
-    };
-
-    let text = format!(
-        "The coupons of this campaign do not fit a column of your coupon table, so winners can get no row. \
-         Cause: {reason}. Change the campaign or that column."
-    );
-    Some(state(Kind::RowsRejected, text, Value { reason: Some(reason), ..Value::default() }))
+    let wait = longest_wait(app, id);
+    let inspected = tokio::time::timeout(wait, app.host.shop_table.inspect(row)).await;
+    match inspected.unwrap_or_else(|_| Err(Unavailable::after(wait).into())) {
+        Ok(()) => None,
+        Err(RowError::Unavailable(why)) => Some(Kind::RowsRejected.unchecked(why)),
+        Err(rejection) => Some(Kind::RowsRejected.with(rejection)),
+    }
 }

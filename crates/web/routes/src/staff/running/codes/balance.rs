@@ -3,7 +3,10 @@
 //! Only staff can cause that. A claim takes one free unit and one code, and a cancelled coupon returns
 //! neither.
 
-use dibs_api::hazards::{Hazard, how_to_accept};
+use dibs_api::{
+    findings::{Finding, FindingKind, Hazard},
+    plan::StatementValue,
+};
 use dibs_decide::{Campaign, CodeNumbers};
 use dibs_flow::now;
 use dibs_model::{CampaignId, CampaignSpec, CodeSource, Timestamp};
@@ -56,6 +59,20 @@ impl CodeBalance {
         let winnable = if self.is_on_sale && !self.awaits_settlement { self.free } else { 0 };
         (self.promised + winnable).saturating_sub(self.codes)
     }
+
+    fn finding(&self, id: &str) -> Option<Finding> {
+        let missing = Some(self.missing()).filter(|missing| *missing > 0)?;
+        let detail = format!("{} imported codes, and it needs {}", self.codes, self.codes + missing);
+        let value = StatementValue { count: Some(missing), ..StatementValue::default() };
+        Some(FindingKind::CodesMissing.with(detail).valued(value).of(id))
+    }
+}
+
+/// Finds the codes that a campaign lacks. A draft counts as published.
+pub(crate) fn find_missing(app: &RouteState, id: &CampaignId) -> Option<Finding> {
+    let mut balance = CodeBalance::read(app, id);
+    balance.is_on_sale |= app.is_draft(id.as_str());
+    balance.finding(id.as_str())
 }
 
 /// Whether no claim can win under this definition any more.
@@ -72,35 +89,29 @@ pub(crate) fn is_on_sale(spec: &CampaignSpec, campaign: Option<&Campaign>) -> bo
 /// Fails if a write increases the number of missing codes. `change` applies the write to the balance.
 ///
 /// `accept` has the hazards that the request names, and is `None` if its route has no such field. Returns the
-/// one that the write has needed, for the journal.
+/// one that the campaign then has, for the journal.
 pub(crate) fn check_codes(
     app: &RouteState,
     id: &str,
     accept: Option<&[Hazard]>,
     change: impl FnOnce(&mut CodeBalance),
 ) -> Result<Vec<String>, Problem> {
-    const HAZARD: Hazard = Hazard::CodesMissing;
     let before = CodeBalance::read(app, &CampaignId::new(id).map_err(Problem::invalid)?);
     let mut after = before;
     change(&mut after);
 
-    if after.missing() <= before.missing() || app.host.accepted.contains(&HAZARD) {
+    let Some(finding) = after.finding(id) else { return Ok(Vec::new()) };
+    if finding.kind.is_named_in(accept.unwrap_or_default()) {
+        return Ok(vec![finding.kind.name().to_owned()]);
+    }
+    if after.missing() <= before.missing() || finding.kind.is_named_in(&app.host.accepted) {
         return Ok(Vec::new());
     }
-    if accept.is_some_and(|hazards| hazards.contains(&HAZARD)) {
-        return Ok(vec![HAZARD.info().name.to_owned()]);
-    }
 
-    let mut detail = format!(
-        "{id} would have {} imported codes, and needs {}, so a winner could get no code. First import more, with \
-         `dibs campaign import-codes {id} FILE`. That also works before you create the campaign",
-        after.codes,
-        after.codes + after.missing()
-    );
-    if accept.is_some() {
-        detail += &format!(". Accept this only if the codes arrive later.\n{}", how_to_accept(HAZARD));
-    }
-    Err(Problem::new(ProblemType::CodesMissing)
-        .detail(detail)
-        .with(|members| members.imported = Some(before.codes)))
+    let advice = accept.and(finding.kind.hazard()).map(|hazard| format!("\n{}", hazard.how_to_accept()));
+    let detail = format!("{finding}{}", advice.unwrap_or_default());
+    Err(Problem::new(ProblemType::CodesMissing).detail(detail).with(|members| {
+        members.imported = Some(before.codes);
+        members.findings = Some(vec![finding]);
+    }))
 }

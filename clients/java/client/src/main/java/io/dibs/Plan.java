@@ -6,10 +6,10 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /** What a dry run has found in the definition of a campaign. */
-record Plan(List<Mistake> mistakes) {
+record Plan(List<Finding> mistakes) {
     private static final Logger LOG = LoggerFactory.getLogger(Dibs.class);
 
-    record Mistake(String kind, String text) {}
+    record Finding(String kind, String message, String fix) {}
 
     static Plan of(Response dryRun) {
         return Json.read(dryRun.read(JsonObject.class).get("plan"), Plan.class);
@@ -20,6 +20,6 @@ record Plan(List<Mistake> mistakes) {
     }
 
     void logWarnings(String campaign) {
-        mistakes.forEach(mistake -> LOG.warn("Campaign {}: {}", campaign, mistake.text()));
+        mistakes.forEach(mistake -> LOG.warn("Campaign {}: {} {}", campaign, mistake.message(), mistake.fix()));
     }
 }

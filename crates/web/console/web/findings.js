@@ -1,0 +1,35 @@
+// Words a finding of the server in the language of the page.
+/** @import { Schemas } from './api-types.js' */
+/** @import { Unit } from './plan-words.js' */
+import { timeWords } from './dates.js';
+import { koreanWords } from './finding-words.js';
+import { html, Icon } from './html.js';
+
+/** @typedef {Schemas['Finding']} Finding */
+
+/** `cause` is the server's message, where the words lack it. @param {Finding} finding @param {Unit} [unit] */
+export function wordsOf({ kind, message, fix, value }, unit) {
+  if (document.documentElement.lang !== 'ko') {
+    return { what: value.at ? message.replace(value.at, timeWords(value.at)) : message, fix, cause: undefined };
+  }
+  const { forDevelopers, ...words } = koreanWords(kind, value, unit);
+  return { ...words, cause: forDevelopers ? `${message} ${fix}` : undefined };
+}
+
+/** @param {Finding} finding @param {Unit} [unit] */
+export function findingText(finding, unit) {
+  const { what, fix } = wordsOf(finding, unit);
+  return `${what} ${fix}`.trim();
+}
+
+/** A finding as a line of a list for developers. @param {Finding} finding */
+export function FindingLine(finding) {
+  const { what, fix } = wordsOf(finding);
+  const isKorean = document.documentElement.lang === 'ko';
+  const Original = html`<br><small class="soft" lang="en">${finding.message} ${finding.fix}</small>`;
+  return html`
+    <li class="${finding.severity === 'critical' && 'bad'}">
+      ${Icon('alert')}<code>${finding.kind}</code>
+      <span>${finding.subject && html`<b>${finding.subject}</b>: `}${what} ${isKorean ? Original : fix}</span>
+    </li>`;
+}
