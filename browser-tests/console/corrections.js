@@ -106,7 +106,7 @@ await test('a store without a number gets the one that the editor shows, also in
 });
 
 await test('the sentence, the editor and a copy have the numbers after a restock, and no range from 0', async () => {
-  await createWithWins({ id: 'more', stock: 10, choices, limits: [{ per: ['store'], max: 5 }] });
+  await createWithWins({ id: 'more', choices, limits: [{ per: ['store'], max: 5 }] });
   await server.api('campaigns/more/restock', { units: 3, per: { store: 'seongsu' } });
   await visit('editor', 'campaign=more');
   await see(page, '매장마다 5~8장, 모두 13장');
@@ -126,7 +126,7 @@ await test('the sentence, the editor and a copy have the numbers after a restock
 
 await test('an edit before the opening keeps the restock of a store', async () => {
   const limits = [{ per: ['store'], max: 5 }];
-  await create(server, { id: 'soon', stock: 10, opens_at: '2099-12-01T01:00:00Z', choices, limits }, NAMES);
+  await create(server, { id: 'soon', opens_at: '2099-12-01T01:00:00Z', choices, limits }, NAMES);
   await server.api('campaigns/soon/restock', { units: 3, per: { store: 'seongsu' } });
   await visit('editor', 'campaign=soon');
   await addStore(3, '망원점');
@@ -136,7 +136,10 @@ await test('an edit before the opening keeps the restock of a store', async () =
   await server.api('campaigns/soon/restock', { units: 2, per: { store: 'seongsu' } });
   await visit('editor', 'campaign=soon');
   await fill(page, { '매장 2 수량': 6 });
-  equal(await save(), ['연남점: 5장 → 6장']);
+  equal(await save(), [
+    '수량을 따로 정한 1곳은 바뀌지 않습니다. 이 수량은 이벤트 화면의 표에서 변경해 주세요.',
+    '연남점: 5장 → 6장',
+  ]);
   equal([await left('soon'), (await stored('soon')).stock], [[10, 6, 5], 32]);
 });
 

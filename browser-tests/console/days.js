@@ -132,7 +132,7 @@ await test('a wall shows the sell-out until shortly before the next opening, and
   await page.finish();
 });
 
-await test('Change leads to the store, previews its new quantity, and restocks or reduces', async () => {
+await test('Change leads to the store, previews its new quantity, and offers to raise the total', async () => {
   await createDaily('change', { from: '05-01', days: 3 });
   await advance('05-02T11:00:00');
   await claimAt('change', 'aa');
@@ -142,11 +142,13 @@ await test('Change leads to the store, previews its new quantity, and restocks o
   await see(page, '수량이 매장마다 정해져 있습니다');
 
   await enterQuantity(page, '성수점', 8);
-  await see(page, '18 → 23');
+  await see(page, '각 줄의 수량을 더하면 23장');
+  await page.getByLabel('전체 수량도 23장으로 늘리기').check();
   await inspect(page, 'days-change');
   equal(await quantitiesOf('change', '&value=a'), [3, 3, 3], 'after the preview');
   await confirm(page, '3 → 8');
   equal(await printedRows(page), ['8 2 0 6', '3 0 0 3', '11 2 0 9']);
+  equal((await server.api('campaigns/change')).stock, 23);
 
   await enterQuantity(page, '성수점', 1);
   await see(page, '그만큼 줄일 수 없습니다');
@@ -176,7 +178,7 @@ for (const draft of [true, false]) {
 
     equal(await quantitiesOf(id, '&value=a'), [9, 1, 3]);
     equal(await quantitiesOf(id, '&value=b'), [3, 3, 5], 'the earlier restock counts once');
-    equal((await server.api(`campaigns/${id}`)).stock, 24);
+    equal((await server.api(`campaigns/${id}`)).stock, 20, 'only the restock has changed it');
     await page.finish();
   });
 }
@@ -268,12 +270,12 @@ await test('a late cancellation leaves the time of the sell-out, and the end nam
 });
 
 await test('Overview, Share and Live show the same problems', async () => {
-  await createDaily('unpaid', { from: '10-01', days: 2, stock: 50, hold_seconds: 600 });
+  await createDaily('unpaid', { from: '10-01', days: 2, stock: 50, hold_seconds: 600, service_confirms: false });
   const page = await visit('campaigns');
   const lists = [];
   for (const address of ['campaigns#', 'live#', 'campaigns#tab=share&']) {
     await goTo(page, `${address}campaign=unpaid`);
-    await see(page, '결제 버튼이 나오지 않습니다');
+    await see(page, '고객이 결제 없이 확정할 수 있습니다');
     await lacks(page, '모두 정상');
     lists.push(await page.locator('.problems p').allInnerTexts());
     await inspect(page, `days-problems-${lists.length}`);
@@ -305,7 +307,7 @@ await test('365 days of 2,000 stores are paged around today, and searched', asyn
   await press(page, '1999호점');
   await see(page, '오늘 9장 남음');
   await goTo(page, 'results#campaign=year');
-  equal((await printedRows(page)).at(-1), '2,190,007 1 0 1,596,006');
+  equal((await printedRows(page)).at(-1), '2,190,000 1 0 1,596,006');
   await page.finish();
 });
 

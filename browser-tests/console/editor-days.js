@@ -57,7 +57,7 @@ await test('a corrected daily quantity shows the days that change, and what toda
 });
 
 await test('an added day is the only change after a grant of an extra coupon', async () => {
-  await create(server, { id: 'grant', stock: 3, rounds: daily('08-03', 3), limits: perDay(1) });
+  await create(server, { id: 'grant', rounds: daily('08-03', 3), limits: perDay(1) });
   await claim(server, 'grant', 'kim');
   await server.api('campaigns/grant/grants', { user: 'lee', grant_reason: 'complaint', add_unit: true });
   await visit('campaign=grant', { 종료일: '2099-08-06' });
@@ -82,7 +82,7 @@ await test('the editor warns before a change opens the event or skips its first 
 await test('a change of 365 days and 2,000 stores takes a few lines', async () => {
   const store = Array.from({ length: 2000 }, (_, i) => `s${i}`);
   const rules = { rounds: daily('09-01', 365), choices: { store }, limits: perStoreAndDay(1) };
-  await create(server, { id: 'chain', stock: 730_000, ...rules });
+  await create(server, { id: 'chain', ...rules });
   await visit('campaign=chain', { '매장별 하루 수량': 2 });
 
   equal(await askToSave(), ['매장별 하루 수량: 1장 → 2장']);
@@ -97,14 +97,14 @@ await test('a day keeps its own quantity when the usual quantity and the last da
   const byRound = (own, usual) => ({ by: 'round', 2: own, '*': usual });
   const byStore = (own, usual) => ({ by: 'store', 판교: own, '*': usual });
   const events = [
-    [{ id: 'own-day', stock: 19, limits: perDay(byRound(9, 5)) }, [6, 9, 6, 6], 27],
-    [{ id: 'day-first', stock: 34, choices, limits: perStoreAndDay(byRound(byStore(9, 5), 5)) }, [12, 15, 12, 12], 51],
-    [{ id: 'store-first', stock: 25, choices, limits: perStoreAndDay(byStore(byRound(0, 5), 5)) }, [12, 6, 12, 12], 42],
+    [{ id: 'own-day', limits: perDay(byRound(9, 5)) }, [6, 9, 6, 6], 27],
+    [{ id: 'day-first', choices, limits: perStoreAndDay(byRound(byStore(9, 5), 5)) }, [12, 15, 12, 12], 51],
+    [{ id: 'store-first', choices, limits: perStoreAndDay(byStore(byRound(0, 5), 5)) }, [12, 6, 12, 12], 42],
   ];
   for (const [rules, days, total] of events) {
     await create(server, { ...rules, rounds: daily('09-01', 3) });
     await visit(`campaign=${rules.id}`, { 종료일: '2099-09-04' });
-    await see(page, '수량을 따로 정한 날은');
+    await see(page, '수량을 따로 정한 날짜나 항목은');
     await page.locator('#share').fill('6');
     await askToSave();
     await sayYes();

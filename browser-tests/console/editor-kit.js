@@ -82,7 +82,7 @@ export async function paste(page, name, text) {
 }
 
 const sorted = (object) => Object.entries(object).sort(([a], [b]) => a.localeCompare(b));
-const NOT_RULES = ['id', 'title', 'partition', 'created_offset', 'draw', 'round'];
+const NOT_RULES = ['id', 'title', 'partition', 'created_offset', 'draw', 'round', 'stock_is_sum'];
 
 // The rules of a stored campaign, without the orders and spellings that mean the same.
 export function rulesOf(campaign) {

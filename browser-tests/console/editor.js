@@ -639,7 +639,7 @@ await test('the question and the checks show the plan of the server with its mis
   await saveDraft(page);
   await page.goto(`${server.url}/console/campaigns#campaign=outline`);
   await press(page, 'English');
-  await shown(page, 'The limits let winners get only 20 of 30 coupons');
+  await shown(page, 'winners get only 20 of 30 coupons');
   await page.getByText('What these settings mean').click();
   await shown(page, 'It has 2 days');
   await inspect(page, 'campaign-plan');

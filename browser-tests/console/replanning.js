@@ -59,7 +59,7 @@ async function rejected(label, text) {
 }
 
 await test('more days and more per day keep the total at their sum, also after a restock of one day', async () => {
-  await create(server, { id: 'days', stock: 10, rounds: daily('03-01', 2), limits: [{ per: ['round'], max: 5 }] });
+  await create(server, { id: 'days', rounds: daily('03-01', 2), limits: [{ per: ['round'], max: 5 }] });
   equal(await sellDays('days', ['03-01', '03-02']), [5, 5]);
   await edit('days', { 종료일: '2099-03-05' });
   await page.locator('#stock[placeholder="25"]').waitFor();
@@ -74,9 +74,9 @@ await test('more days and more per day keep the total at their sum, also after a
   equal([await sellDays('days', ['03-05']), (await stored('days')).remaining], [[3], 0]);
 });
 
-await test('added, removed and restocked stores give out the numbers of the form', async () => {
+await test('added and removed stores give out the numbers of the form, and a restocked one keeps its own', async () => {
   const limits = [{ per: ['store'], max: { 성수: 4, 연남: 5, 판교: 6 } }];
-  await create(server, { id: 'stores', stock: 15, choices: { store: ['성수', '연남', '판교'] }, limits });
+  await create(server, { id: 'stores', choices: { store: ['성수', '연남', '판교'] }, limits });
   await sellOut('stores', ['성수']);
   await server.api('campaigns/stores/restock', { units: 3, per: { store: '성수' } });
   await edit('stores', { '매장 2 수량': 2 });
@@ -86,12 +86,13 @@ await test('added, removed and restocked stores give out the numbers of the form
   await edit('stores');
   await press(page, '매장 1 삭제');
   await rejected('고를 수 있는 목록', '고객이 신청한 항목은 삭제할 수 없습니다');
-  await edit('stores', { '매장 1 수량': 3 });
-  await rejected('매장별 수량', '4장 이상으로');
-  await fill(page, { '매장 1 수량': 6 });
+  await sellOut('stores', ['연남']);
+  await edit('stores', { '매장 2 수량': 1 });
+  await rejected('매장별 수량', '2장 이상으로');
+  await fill(page, { '매장 1 수량': 6, '매장 2 수량': 2 });
   await press(page, '매장 3 삭제');
-  await save('전체 25 → 18', '성수: 7장 → 6장', '삭제: 판교');
-  equal(await sellOut('stores', ['망원', '판교', '성수', '연남']), [10, 0, 2, 2]);
+  await save('전체 25 → 19', '수량을 따로 정한 1곳은 바뀌지 않습니다', '삭제: 판교');
+  equal(await sellOut('stores', ['망원', '판교', '성수', '연남']), [10, 0, 3, 0]);
   equal((await stored('stores')).remaining, 0);
   await page.locator('.totals').waitFor();
   await lacks(page, '매장 추가');
@@ -99,7 +100,7 @@ await test('added, removed and restocked stores give out the numbers of the form
 
 await test('replacing a store of a daily event keeps what the others have today', async () => {
   const [choices, limits] = [{ store: ['성수', '연남'] }, [{ per: ['round', 'store'], max: { 성수: 2, 연남: 3 } }]];
-  await create(server, { id: 'both', stock: 10, rounds: daily('04-01', 2), choices, limits });
+  await create(server, { id: 'both', rounds: daily('04-01', 2), choices, limits });
   await sellDays('both', ['04-01'], ['성수']);
   await edit('both', { '매장 1 수량': 4 });
   await save('전체 10 → 12', '2장 → 4장, 2099년 4월 2일');
@@ -123,7 +124,7 @@ await test('a typed total stays, is warned about below the sum, and follows the 
   await fill(page, { '전체 수량': 7 });
   await press(page, 'English');
   await press(page, 'Save');
-  await see(dialog, 'The total is 7, but the days add up to 10');
+  await see(dialog, 'The rows add up to 10');
   await inspect(page, 'replanning-total');
   await press(dialog, 'Keep editing');
   await press(page, '한국어');
@@ -138,26 +139,34 @@ await test('a typed total stays, is warned about below the sum, and follows the 
 
 await test('an ended event reopens with the coupons of its new days', async () => {
   const rounds = { ...daily('05-31', 2), midnight_zone: 'Asia/Seoul' };
-  await create(server, { id: 'ended', stock: 4, rounds, limits: [{ per: ['round'], max: 2 }] });
+  await create(server, { id: 'ended', rounds, limits: [{ per: ['round'], max: 2 }] });
   equal(await sellDays('ended', ['05-31', '06-01', '06-02']), [2, 2, 0]);
   await edit('ended', { 종료일: '2099-06-03' });
   await save('전체 4 → 8', '남은 4장으로 다시 엽니다');
   equal([await sellOut('ended'), await sellDays('ended', ['06-03'])], [[2], [2]]);
 });
 
-await test('before the first win, the confirmation says that a new total resets the restock of one day', async () => {
-  await create(server, { id: 'early', stock: 4, rounds: daily('07-01', 2), limits: [{ per: ['round'], max: 2 }] });
-  await server.api('campaigns/early/restock', { units: 1, per: { round: '1' } });
-  await edit('early', { 종료일: '2099-07-03' });
-  await save('전체 5 → 6', '7월 1일(수) 3 → 2');
-  equal(await sellDays('early', ['07-01', '07-02', '07-03']), [2, 2, 2]);
+await test('a holiday keeps its date through the edits of a marketer who changes her mind', async () => {
+  await create(server, { id: 'early', rounds: daily('07-01', 4), limits: [{ per: ['round'], max: 2 }] });
+  await server.api('campaigns/early/quantity', { quantity: 0, date: '2099-07-03' });
+  await edit('early', { '하루 수량': 3 });
+  await save('전체 6 → 9', '수량을 따로 정한 1곳은 바뀌지 않습니다');
+  await edit('early', { 시작일: '2099-07-02', 종료일: '2099-07-06' });
+  await save('전체 9 → 12', '7월 1일(수) 삭제');
+  await edit('early');
+  await page.locator('#weekdays-sun').uncheck({ force: true });
+  await save('전체 12 → 9', '7월 5일(일) 삭제');
+  equal(await sellDays('early', ['07-02', '07-03', '07-04', '07-05', '07-06']), [3, 0, 3, 0, 3]);
+
+  await press(page, '변경 내역');
+  await see(page.locator('.log li', { hasText: '2 → 0' }), '7월 3일');
 });
 
 await test('an added slot needs the times that the others have, and its tickets get them', async () => {
   const hour = (h) => ({ valid_from: `2099-12-06T${h}:00:00+09:00`, valid_until: `2099-12-06T${h + 1}:00:00+09:00` });
   const store = { '11시': hour(11), '14시': hour(14) };
   const rules = { choices: { store: Object.keys(store) }, limits: [{ per: ['store'], max: 2 }] };
-  await create(server, { id: 'slots', stock: 4, ...rules, choice_times: { store } });
+  await create(server, { id: 'slots', ...rules, choice_times: { store } });
   await claimIn('slots', '11시');
   await edit('slots');
   await press(page, '매장 추가');

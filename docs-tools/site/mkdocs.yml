@@ -94,6 +94,7 @@ nav:
       - pace.md
       - checklist.md
       - grants.md
+      - quantities.md
       - changes.md
       - brakes.md
   - Operate:

@@ -142,9 +142,8 @@ pub(crate) async fn watch_clock(flow: Arc<Flow>, mut stopped: watch::Receiver<bo
 
             // A restart extends open reservations by the time since the last record. So the time is recorded
             // at each tick while a reservation is open, and otherwise once in each cycle.
-            let has_reservations =
-                flow.partitions().iter().any(|partition| partition.state().has_reservations());
-            is_record_due |= is_new_cycle || has_reservations;
+            let has_deadlines = flow.partitions().iter().any(|partition| partition.state().has_deadlines());
+            is_record_due |= is_new_cycle || has_deadlines;
             // Until the log knows of the last outage, the old record is its only trace and must not be
             // overwritten.
             if is_record_due && !flow.has_unrecorded_outage() {

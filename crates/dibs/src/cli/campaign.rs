@@ -12,6 +12,7 @@ mod links;
 mod list;
 mod missing_rows;
 mod pauses;
+mod quantity;
 mod settings;
 mod show;
 mod winners;
@@ -90,6 +91,7 @@ pub(crate) enum CampaignCommand {
     },
     /// Change the settings of a campaign. Some settings are fixed after its first win
     Change(change::ChangeCampaign),
+    Quantity(quantity::QuantityArgs),
     /// Add coupons to the stock of a campaign
     Restock {
         /// ID of the campaign
@@ -233,6 +235,7 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
         CampaignCommand::Show { id } => return print_body(api, &fetch(api, id)?.json, format_campaign),
         CampaignCommand::Winners { id } => return winners::list(api, id),
         CampaignCommand::Change(command) => return change::run(command, api),
+        CampaignCommand::Quantity(args) => return quantity::run(args, api),
         CampaignCommand::Restock { id, units, per, key, accept, confirm } => {
             let request = Restock { units: *units, per: by_name(per)?, accept: Vec::new() };
             restock(api, id, &request, accept, key.as_deref(), *confirm)?

@@ -171,14 +171,7 @@ fn every_trial_the_checks_and_the_commands_show_the_same_plan() {
     let change =
         dibs_command(&["campaign", "change", "a", "--note", "n", "--url", &server.url()]).output().unwrap();
     let stderr = String::from_utf8_lossy(&change.stderr);
-    let (of_file, of_plan) = stderr.split_once('\n').unwrap();
-    assert!(of_file.contains("the next apply undoes this change"), "{stderr}");
-    assert_eq!(of_plan, warning);
-
-    api.post("/v1/campaigns/a/restock", &json!({"units": 4})).expect_status(200);
-    let restocked =
-        |plan: Value| plan["terms"].as_array().unwrap().iter().any(|term| term["kind"] == "restocked");
-    assert!(restocked(plan("/a/apply", &body)) && !restocked(plan("/a/change", &json!({"stock": 5}))));
+    assert_eq!(stderr, warning);
 }
 
 #[test]

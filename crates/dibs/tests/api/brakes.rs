@@ -254,7 +254,7 @@ fn each_store_gets_what_its_limit_says_after_any_correction() {
     }
 }
 
-/// After any reduction and any new maximum that is accepted, a restock gives its units.
+/// After any reduction and any new maximum, a restock gives its units.
 #[test]
 fn a_new_maximum_never_swallows_a_later_restock() {
     let server = Server::start(&["--test-clock"]);
@@ -270,7 +270,7 @@ fn a_new_maximum_never_swallows_a_later_restock() {
     for (number, (taken, max)) in cases.into_iter().enumerate() {
         post(number, "reduce", json!({"units": taken, "per": part})).expect_status(200);
         let changed = post(number, "change", json!({"limits": limits(max)}));
-        assert_eq!(changed.status, if taken > max { 422 } else { 200 }, "{}", changed.text());
+        assert_eq!(changed.status, 200, "{}", changed.text());
         post(number, "restock", json!({"units": 2, "per": part})).expect_status(200);
     }
     api.advance(DAY);
@@ -278,12 +278,12 @@ fn a_new_maximum_never_swallows_a_later_restock() {
         let claim =
             |n: &i32| post(number, "claims", json!({"user": format!("u{n}"), "choice": {"store": "a"}}));
         let wins = (0..12).filter(|n| claim(n).status == 201).count();
-        assert_eq!(wins, if taken > max { 5 } else { max } + 2 - taken, "{taken} {max}");
+        assert_eq!(wins, 5 + 2 - taken, "{taken} {max}");
     }
 }
 
 #[test]
-fn a_plan_names_restocked_stores_with_what_they_can_win_after_a_change() {
+fn a_plan_names_restocked_stores_with_the_quantity_that_they_keep() {
     let server = Server::start(&["--test-clock"]);
     let api = Api::new(&server.address);
     let (stores, limits) =
@@ -293,11 +293,11 @@ fn a_plan_names_restocked_stores_with_what_they_can_win_after_a_change() {
     for store in &stores {
         post(&api, "restock", &json!({"units": 3, "per": {"store": store}}));
     }
-    let trial = post(&api, "change?dry_run=true", &json!({"limits": limits(8)}));
-    assert_eq!(trial.to_string().matches("can have 11 coupons").count(), stores.len(), "{trial}");
-    post(&api, "change", &json!({"limits": limits(8)}));
+    let trial = post(&api, "change?dry_run=true", &json!({"limits": limits(9)}));
+    assert_eq!(trial.to_string().matches("own quantity of 8 coupons").count(), stores.len(), "{trial}");
+    post(&api, "change", &json!({"limits": limits(9)}));
     open(&api, "c");
-    assert_eq!((0..15).filter(|n| claim(&api, &format!("u{n}"), "s0").status == 201).count(), 11);
+    assert_eq!((0..15).filter(|n| claim(&api, &format!("u{n}"), "s0").status == 201).count(), 8);
 }
 
 #[test]
@@ -366,9 +366,10 @@ fn new_times_keep_the_rounds_and_periods_that_something_refers_to() {
     };
     for (id, (route, body)) in ["c0", "c1", "c2"].into_iter().zip(marks) {
         api.post(&format!("/v1/campaigns/{id}/{route}"), &body).expect_status(200);
-        change(id, &["10:00"], 2).expect_problem(409, "too_late");
+        // An own quantity belongs to its date, so only the closed round must keep its number.
+        change(id, &["10:00"], 2).expect_status(if id == "c0" { 409 } else { 200 });
     }
-    for id in ["c0", "c1", "c2", "weekly"] {
+    for id in ["c0", "weekly"] {
         change(id, &["10:00", "15:00"], 10).expect_problem(409, "too_late");
         change(id, &["11:00"], 12).expect_status(200);
     }

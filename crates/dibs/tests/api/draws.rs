@@ -275,3 +275,27 @@ fn the_seed_of_an_earlier_round_is_no_success_while_a_draw_is_due() {
     draw("a").expect_problem(409, "no_draw");
     assert_eq!(draw("b").expect_status(200)["draw"]["state"], "drawn");
 }
+
+#[test]
+fn a_pause_over_the_time_for_entries_postpones_them() {
+    for pause in [json!({}), json!({"until": "2060-03-01T10:05:00Z"})] {
+        let server = Server::start(&["--test-clock"]);
+        let api = Api::new(&server.address);
+        let post = |path: &str, body: Value| api.post(path, &body).expect_status(200);
+        let shoes = json!({"id": "c", "stock": 1, "opens_at": "2060-03-01T10:00:00Z", "draw_seconds": 60});
+        api.post("/v1/campaigns", &shoes).expect_status(201);
+        post("/v1/campaigns/c/pause", pause.clone());
+        post("/v1/clock/advance", json!({"to": "2060-03-01T10:05:00Z"}));
+        if pause["until"].is_null() {
+            // The beacon does not wait for the pause.
+            post("/v1/campaigns/c/draw", json!({"seed": "0123456789abcdef"}));
+            post("/v1/campaigns/c/resume", json!({}));
+        }
+
+        for user in ["kim", "lee"] {
+            assert!(api.claim("c", user).json()["draw_entry"].is_string(), "{pause}");
+        }
+        post("/v1/clock/advance", json!({"seconds": 120}));
+        assert_eq!(post("/v1/campaigns/c/draw", json!({"seed": "fedcba9876543210"}))["won"], 1);
+    }
+}

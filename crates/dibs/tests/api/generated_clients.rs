@@ -104,7 +104,7 @@ fn null_in_a_change_removes_an_end_and_keeps_other_settings() {
     let api = Api::new(&server.address);
     let definition = json!({"id": "c", "stock": 4, "title": "Summer", "closes_at": "2099-01-01T00:00:00Z"});
     api.post("/v1/campaigns", &definition).expect_status(201);
-    let change = json!({"title": null, "stock": null, "closes_at": null});
+    let change = json!({"title": null, "waitlist": null, "closes_at": null});
     let changed = api.post("/v1/campaigns/c/change", &change).expect_status(200);
     assert_eq!(json!([changed["title"], changed["stock"], changed["closes_at"]]), json!(["Summer", 4, null]));
 }

@@ -1,7 +1,7 @@
 //! A log with a record of a newer Dibs.
 
 use dibs_flow::{CLAIMS_TOPIC, OWN_RECORD};
-use dibs_model::{RECORD_RULES, RULES};
+use dibs_model::RULES;
 use rusqlite::Connection as Db;
 use serde_json::json;
 
@@ -37,7 +37,7 @@ fn every_reader_stops_at_a_record_of_a_newer_release() {
         server.stop();
         let store = dibs_server::data::open_existing(server.folder()).unwrap();
         let log = store.partition(CLAIMS_TOPIC, 0).unwrap();
-        log.append_with(Some(b"c"), command(kind, RECORD_RULES + 1).value.as_deref(), &[OWN_RECORD]).unwrap();
+        log.append_with(Some(b"c"), command(kind, RULES + 1).value.as_deref(), &[OWN_RECORD]).unwrap();
         log.append(Some(b"c"), Some(br#"{"type":"claim","user":"lee"}"#)).unwrap();
         log.commit(dibs_flow::real_now().0).unwrap();
         store.close().unwrap();

@@ -1,6 +1,7 @@
 //! Quantity, won, used and left, day by day.
 
 mod histories;
+mod marketer;
 mod reports;
 mod setting;
 
@@ -155,7 +156,8 @@ fn adjusted_limits_keep_a_restock_of_one_day_apart() {
     let event = Event::create(two_stores(32, limits.clone()));
     event.advance_to(2, 11);
     let restock = json!({"units": 4, "per": {"store": "b"}});
-    let adjusted = &event.post("restock", &restock).expect_status(200)["adjusted"];
+    event.post("restock", &restock).expect_status(200);
+    let adjusted = &event.get("")["adjusted"];
 
     assert_eq!(
         adjusted["limits"][0]["max"],

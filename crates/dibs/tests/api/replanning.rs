@@ -285,7 +285,7 @@ fn apply_reports_the_total_that_it_keeps() {
             let kept = apply();
             assert_eq!(
                 json!([kept["result"], kept["total_stock"], kept["plan"]["mistakes"][0]["kind"]]),
-                json!(["unchanged", 20, "stock_differs"])
+                json!(["unchanged", 20, "differs_from_file"])
             );
             send(api, "change", json!({"stock": 2}), 200);
             assert_eq!((apply().get("total_stock"), sell_out(api, "u", &Value::Null)), (None, 1));
@@ -294,33 +294,31 @@ fn apply_reports_the_total_that_it_keeps() {
 }
 
 #[test]
-fn a_file_and_a_change_of_the_same_setting_warn_of_each_other() {
+fn a_file_changes_only_what_has_changed_in_it_and_names_what_differs() {
     with_campaign(
-        |_| json!({"stock": 5, "title": "Tea"}),
+        |api| json!({"stock": 5, "title": "Tea", "closes_at": api.time_in(DAY)}),
         |api, _| {
-            let warnings = |action: &str, body: &Value| {
-                let dry_run = send(api, &format!("{action}?dry_run=true"), body.clone(), 200);
-                let all = dry_run["preview"]["warnings"].as_array().cloned().unwrap_or_default();
-                Value::from_iter(all.iter().map(|one| json!([one["kind"], one["needs_confirmation"]])))
+            let end = api.get("/v1/campaigns/e").json()["closes_at"].take();
+            let apply = |title: &str, note: &str| {
+                let file = json!({"id": "e", "stock": 5, "title": title, "note": note, "closes_at": end});
+                let applied = send(api, "apply", file, 200);
+                let fields = |list: &Value, pointer| {
+                    Value::from_iter(
+                        list.as_array().into_iter().flatten().filter_map(|one| one.pointer(pointer).cloned()),
+                    )
+                };
+                json!([
+                    fields(&applied["changes"], "/field"),
+                    fields(&applied["plan"]["mistakes"], "/value/field")
+                ])
             };
-            let file = json!({"id": "e", "stock": 5, "title": "Tea"});
-            let rename = json!({"title": "Coffee"});
-            assert_eq!(warnings("change", &rename), json!([]), "no file has been applied yet");
+            send(api, "change", json!({"title": "Coffee", "closes_at": api.time_in(9 * DAY)}), 200);
+            api.advance(2 * DAY);
 
-            send(api, "apply", file.clone(), 200);
-            assert_eq!(warnings("change", &rename), json!([["file_will_undo", false]]));
-            assert_eq!(
-                warnings("change", &json!({"stock": 3, "title": "Tea"})),
-                json!([]),
-                "the total stays"
-            );
-
-            send(api, "change", rename, 200);
-            assert_eq!(warnings("apply", &file), json!([["undoes_change", true]]));
-            let edited_elsewhere = json!({"id": "e", "stock": 5, "title": "Tea", "note": "for spring"});
-            assert_eq!(warnings("apply", &edited_elsewhere), json!([["undoes_change", true]]));
-            assert_eq!(warnings("apply", &json!({"id": "e", "stock": 5, "title": "Cocoa"})), json!([]));
-            assert_eq!(send(api, "apply", file, 200)["result"], "changed");
+            assert_eq!(apply("Tea", ""), json!([[], ["title", "closes_at"]]));
+            assert_eq!(apply("Tea", "for spring"), json!([["note"], ["title", "closes_at"]]));
+            assert_eq!(apply("Cocoa", "for spring"), json!([["title"], ["closes_at"]]));
+            api.claim("e", "kim").expect_status(201);
         },
     );
 }

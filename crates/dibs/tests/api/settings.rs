@@ -21,6 +21,7 @@ fn sample(setting: Setting, round: u64) -> (Option<String>, Value) {
         Kind::Object => json!({ "policy_id": round }),
         Kind::U32(min, _) => json!(u64::from(min) + round),
         Kind::U64(min, _) => json!(min + round),
+        Kind::Budget(_) => json!(1 + round),
         Kind::Rate(_) => json!(round),
         Kind::Time => json!(format!("208{round}-01-01T00:00:00.000Z")),
         Kind::End => json!(format!("209{round}-01-01T00:00:00.000Z")),

@@ -6,7 +6,7 @@ use dibs_cluster::{Database, DatabaseLog, DatabaseLogConfig};
 use dibs_flow::{CLAIMS_TOPIC, OWN_RECORD, RemoteLog};
 use dibs_keys::Secret;
 use dibs_log::batch::BatchBuilder;
-use dibs_model::RECORD_RULES;
+use dibs_model::RULES;
 
 use crate::{
     cluster_limits::Cluster,
@@ -21,7 +21,7 @@ use crate::{
 const ADVICE: &str = "Upgrade Dibs";
 
 fn newer_command() -> String {
-    format!(r#"{{"type":"unknown_command","rules":{}}}"#, RECORD_RULES + 1)
+    format!(r#"{{"type":"unknown_command","rules":{}}}"#, RULES + 1)
 }
 
 fn expect_stop(node: &mut Server) {

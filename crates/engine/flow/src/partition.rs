@@ -217,11 +217,7 @@ impl Partition {
     pub(crate) fn report_outage(&self) {
         let observe = || {
             let state = self.state();
-            Observation {
-                now: self.clock.now(),
-                log_time: state.now(),
-                has_reservations: state.has_reservations(),
-            }
+            Observation { now: self.clock.now(), log_time: state.now(), has_deadlines: state.has_deadlines() }
         };
         let is_left_to_cluster = self.cluster.as_ref().is_some_and(|cluster| cluster.records_outages());
         if !self.stopping.load(Ordering::Acquire) && !is_left_to_cluster {

@@ -37,11 +37,13 @@ mod orders;
 mod outlook;
 mod pace;
 mod parts;
+mod quantities;
 mod recall;
 mod reservations;
 mod retries;
 mod returns;
 mod rounds;
+mod rows;
 mod safeguards;
 mod schedule;
 mod sell_outs;
@@ -49,6 +51,7 @@ mod serving;
 mod stock;
 mod targets;
 mod terms;
+mod upgrade;
 mod validity;
 mod waitlist;
 mod wins;
@@ -56,7 +59,7 @@ mod withdrawals;
 
 use alloc::boxed::Box;
 
-use dibs_model::{CampaignId, CampaignSpec, Command, Timestamp, Verdict};
+use dibs_model::{CampaignId, CampaignSpec, Command, Rule, Timestamp, Verdict};
 
 pub use self::{
     admission::{Admission, Claim},
@@ -69,6 +72,8 @@ pub use self::{
     orders::Till,
     outlook::Left,
     parts::Stop,
+    quantities::Quantities,
+    rows::QuantityEffect,
     schedule::Phase,
     targets::NoTarget,
     wins::LatestClaim,
@@ -98,6 +103,7 @@ use self::{
     serving::Parking,
     stock::Restocks,
     terms::WinTerms,
+    upgrade::OlderRules,
     validity::Ends,
     withdrawals::Withdrawals,
 };
@@ -109,7 +115,7 @@ use crate::{
 /// State of one campaign.
 pub struct Campaign {
     definition: Definition,
-    /// Stock at creation plus restocks. Invariant: `live() <= stock`.
+    /// See [`Campaign::stock`]. Invariant: `live() <= stock`.
     stock: u64,
     codes: ImportedCodes,
     schedule: Schedule,
@@ -134,6 +140,9 @@ pub struct Campaign {
     waitlist: Queue,
     parking: Parking,
     restocks: Restocks,
+    quantities: Quantities,
+    /// `None` once the campaign [is upgraded](Campaign::is_upgraded).
+    older_rules: Option<OlderRules>,
     history: History,
     requests: Requests,
     /// Digests of accepted commands, by idempotency key.
@@ -170,6 +179,8 @@ encode_fields!(Campaign {
     waitlist,
     parking,
     restocks,
+    quantities,
+    older_rules,
     history,
     requests,
     digests,
@@ -191,7 +202,7 @@ impl Campaign {
         seed: u64,
     ) -> Campaign {
         let mut campaign = Campaign {
-            stock: spec.stock,
+            stock: spec.total().max(1),
             definition: Definition::new(id, spec, context.offset),
             codes: ImportedCodes::new(code_numbers),
             schedule: Schedule::default(),
@@ -213,6 +224,8 @@ impl Campaign {
             waitlist: Queue::default(),
             parking: Parking::default(),
             restocks: Restocks::default(),
+            quantities: Quantities::default(),
+            older_rules: Some(OlderRules::default()),
             history: History::default(),
             requests: Requests::default(),
             digests: Requests::default(),
@@ -224,6 +237,9 @@ impl Campaign {
         };
 
         campaign.recount();
+        if campaign.spec().has(Rule::BeginsUpgraded) {
+            campaign.upgrade();
+        }
         campaign.open_with_create(context.now);
         campaign.record_change(context, ChangeKind::Create);
         campaign
@@ -300,7 +316,7 @@ impl Campaign {
             }
             Command::Restock { units, key, per } => self.restock(context, *units, per, key, emit),
             Command::Codes { imported } => self.report_codes(context, *imported, emit),
-            Command::BindCodes => self.bind_codes(),
+            Command::Upgrade => self.upgrade(),
             Command::RemoveCodes { from, to } => self.remove_codes(context, *from, *to),
             Command::Change { change, key } => self.change(context, change, key, emit),
             Command::Pause { key } => self.set_phase(context, Switch::Pause, key, emit),
@@ -329,6 +345,11 @@ impl Campaign {
                 unreachable!("the state applies it")
             }
         }
+    }
+
+    /// Whether an outage could take time from customers: that to confirm a reservation, or to enter a draw.
+    pub(crate) fn has_deadlines(&self) -> bool {
+        self.reserved() > 0 || self.has_draw_to_come()
     }
 
     /// The first time at which `open`, `end`, `close`, `expire`, `remind`, `sweep` or `dequeue` has something

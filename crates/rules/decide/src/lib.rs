@@ -33,7 +33,8 @@ mod winners;
 
 pub use campaign::{
     Admission, Campaign, CampaignChange, Cancellation, ChangeKind, ChangeRejection, Claim, Drawn, Forecast,
-    Futility, Granted, LatestClaim, Left, Mutability, NoTarget, Obstacle, Phase, Stop, Till, Units,
+    Futility, Granted, LatestClaim, Left, Mutability, NoTarget, Obstacle, Phase, Quantities, QuantityEffect,
+    Stop, Till, Units,
 };
 pub use code_numbers::CodeNumbers;
 pub use event::{Event, Redemption};

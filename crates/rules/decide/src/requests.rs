@@ -9,7 +9,7 @@ use alloc::{
 };
 use core::fmt::Display;
 
-use dibs_model::{Command, Rank, limits::REQUEST_KEYS};
+use dibs_model::{Command, Rank, SpecChange, limits::REQUEST_KEYS};
 
 use crate::encoding::{Encoded, Reader, encode_bytes, encode_fields};
 
@@ -86,14 +86,15 @@ impl<'c> Request<'c> {
     }
 
     /// Checksum of the command's JSON, which is a stable format.
-    /// It omits the sender and the rules of a grant, so that a retry still matches an attempt from an older
-    /// release, which recorded neither.
+    /// It omits the sender, and the rules of a grant or a change, so that a retry still matches an attempt
+    /// from an older release, which recorded neither.
     pub(crate) fn digest(&self) -> u32 {
         let mut command = self.command.clone();
         match &mut command {
             Command::Cancel { by, .. } => *by = None,
             Command::UnredeemFor { sender, .. } => *sender = None,
             Command::Grant { grant, .. } => grant.counts_from_opening = false,
+            Command::Change { change, .. } => *change = SpecChange::new(change.values().clone()),
             _ => {}
         }
         crc32c::crc32c(&command.to_json())

@@ -63,8 +63,8 @@ pub struct State {
     pub(crate) is_checkout_in_shop: bool,
     /// Campaigns with coupons that the shop's table has yet to withdraw.
     withdrawing: BTreeSet<CampaignIndex>,
-    /// Campaigns with open reservations.
-    reserving: BTreeSet<CampaignIndex>,
+    /// Campaigns that [have deadlines](Campaign::has_deadlines).
+    with_deadlines: BTreeSet<CampaignIndex>,
     /// Start and end of the latest gap between records that is long enough to be an outage. An `outage`
     /// command consumes it.
     pub(crate) silence: Option<(Timestamp, Timestamp)>,
@@ -91,7 +91,7 @@ impl State {
             restores: VecDeque::new(),
             is_checkout_in_shop: false,
             withdrawing: BTreeSet::new(),
-            reserving: BTreeSet::new(),
+            with_deadlines: BTreeSet::new(),
             silence: None,
             seed,
         }
@@ -170,7 +170,7 @@ impl State {
         move_key(&mut self.due, index, due_at, campaign.due_at());
         move_key(&mut self.touched, index, touched_at, campaign.touched_at());
         set_member(&mut self.withdrawing, index, campaign.is_withdrawing());
-        set_member(&mut self.reserving, index, campaign.reserved() > 0);
+        set_member(&mut self.with_deadlines, index, campaign.has_deadlines());
         set_member(&mut self.with_intake, index, campaign.spec().intake.is_some());
 
         if campaign.is_deleted() {
@@ -192,14 +192,19 @@ impl State {
         }
     }
 
-    /// Extends open reservations by the length of an outage. Only the time without records counts, because a
-    /// record proves a running node. A second report of the same outage has no effect.
+    /// Extends open reservations by the length of an outage, and postpones a draw that it has covered. Only
+    /// the time without records counts, because a record proves a running node. A second report of the same
+    /// outage has no effect.
     fn give_time_back(&mut self, since: Timestamp) {
         let outage = self.silence.map(|(from, to)| (from.max(since), to));
         let Some((from, to)) = outage.filter(|(from, to)| to.0 - from.0 >= MIN_OUTAGE_MS) else { return };
         self.silence = None;
-        for index in self.reserving.clone() {
-            self.update(index, |campaign| campaign.postpone_deadlines(from, to));
+        let now = self.now;
+        for index in self.with_deadlines.clone() {
+            self.update(index, |campaign| {
+                campaign.postpone_deadlines(from, to);
+                campaign.postpone_draw(from, now);
+            });
         }
     }
 
@@ -250,7 +255,7 @@ impl State {
         move_key(&mut self.undrawn, index, Timestamp::NEVER, campaign.undrawn_from());
         self.touched.insert((campaign.touched_at(), index));
         set_member(&mut self.withdrawing, index, campaign.is_withdrawing());
-        set_member(&mut self.reserving, index, campaign.reserved() > 0);
+        set_member(&mut self.with_deadlines, index, campaign.has_deadlines());
         set_member(&mut self.with_intake, index, campaign.spec().intake.is_some());
 
         self.campaigns.push(Listing::new(campaign));
@@ -308,9 +313,9 @@ impl State {
         self.is_checkout_in_shop
     }
 
-    /// Whether any campaign has an open reservation.
-    pub fn has_reservations(&self) -> bool {
-        !self.reserving.is_empty()
+    /// Whether any campaign has an open reservation or a draw to come, so that an outage must be recorded.
+    pub fn has_deadlines(&self) -> bool {
+        !self.with_deadlines.is_empty()
     }
 
     /// Number of campaigns, without deleted drafts.

@@ -15,8 +15,8 @@ pub struct Summary {
     pub timeline: u32,
     /// Whether the campaign waits after a restore, or keeps units for missing wins.
     pub misses_wins: bool,
-    /// See [`Campaign::has_unbound_codes`].
-    pub has_unbound_codes: bool,
+    /// See [`Campaign::needs_upgrade`].
+    pub needs_upgrade: bool,
     /// Number of issued coupons, including cancelled ones.
     pub coupons: u64,
     /// See [`Campaign::started_at`].
@@ -53,7 +53,7 @@ impl Campaign {
             wins: self.win_count(),
             timeline: self.timeline(),
             misses_wins: self.awaits_settlement() || self.withheld() > 0,
-            has_unbound_codes: self.has_unbound_codes(),
+            needs_upgrade: self.needs_upgrade(),
             coupons: self.issued(),
             started_at: self.started_at(),
             touched_at,

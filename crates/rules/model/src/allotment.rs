@@ -94,7 +94,7 @@ pub struct ParamsError {
 /// [combination](Limit::combination).
 pub type CounterId = (u8, u32, u32);
 
-/// How far a change of a quantity goes, such as that of one store on one day.
+/// How far a `resize` goes, such as that of one store on one day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reach {
@@ -348,6 +348,33 @@ impl Allotment {
         let counters =
             raised.iter().map(|(index, limit)| (*index, limit.period(round), limit.combination(combination)));
         Ok(counters.collect())
+    }
+
+    /// The counters of a row in a round: that of each limit without a person that counts by exactly its
+    /// values, and by the round unless that is 0.
+    pub fn counters_of_row(&self, values: &Keys, round: u32) -> Result<Vec<CounterId>, String> {
+        let mut combination = 0;
+        for (name, value) in values.iter() {
+            let axis = self.axes.iter().find(|axis| axis.name() == name);
+            combination +=
+                axis.ok_or_else(|| format!("the campaign has no key {name:?}"))?.part(Some(value))?;
+        }
+
+        let is_of_row = |(_, limit): &(u8, &Limit)| {
+            !limit.is_personal()
+                && limit.per().len() == values.len() + usize::from(round > 0)
+                && (round == 0 || limit.is_per_round())
+                && values.names().all(|name| self.counts_by(limit, name, round))
+        };
+        let limits = (0..).zip(&self.limits).filter(is_of_row);
+        let counters = Vec::from_iter(limits.map(|(index, limit)| (index, limit.period(round), combination)));
+        if counters.is_empty() {
+            return Err(
+                "this row has no quantity of its own. Name exactly the keys of a limit without a person"
+                    .into(),
+            );
+        }
+        Ok(counters)
     }
 
     /// Those of [`Allotment::counters_of`] that lie within a reach.

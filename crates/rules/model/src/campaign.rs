@@ -2,6 +2,7 @@
 //!
 //! Each [`Setting`] is defined once, in `settings.rs`. The log, the API and the command line read that table.
 
+mod calendar;
 mod change;
 mod check;
 mod commitment;
@@ -10,8 +11,10 @@ mod fields;
 mod info;
 mod intake;
 mod settings;
+mod supply;
 mod times;
 
+pub use calendar::When;
 pub use change::SpecChange;
 pub use commitment::Commitment;
 pub use fields::{CodeSource, UnusedCoupons, Validity};

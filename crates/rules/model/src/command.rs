@@ -170,9 +170,14 @@ pub enum Command<'a> {
         /// Number of distinct codes in the list, at most [`STOCK`](crate::limits::STOCK).
         imported: u64,
     },
-    /// Binds each unit of a campaign to its imported code. From this record on, a win that has had a code
-    /// keeps its unit when it is cancelled or expires.
-    BindCodes,
+    /// Makes an older campaign follow rules 12 from this record on:
+    ///
+    /// - A win that has had an imported code keeps its unit when it is cancelled or expires.
+    /// - A row keeps its own quantity through every `change`, and does not open with 0.
+    /// - A draw that a pause or an outage has kept everybody from gets its time for entries again.
+    ///
+    /// A `change` or a `set_quantity` that states those rules does the same.
+    Upgrade,
     /// Removes imported codes that no win has. Codes are numbered by their place in the list, from 1. Also
     /// works before the campaign is created.
     RemoveCodes {
@@ -259,8 +264,8 @@ pub enum Command<'a> {
     },
 }
 
-/// The rules version that adds `leave`, `bind_codes`, cancellations for abuse, and validity that counts from
-/// the opening. Only a record that states it has one of these meanings.
+/// The rules version that adds `leave`, `upgrade`, `set_quantity`, cancellations for abuse, and validity that
+/// counts from the opening. Only a record that states it has one of these meanings.
 const RULES_12: u32 = 12;
 
 impl<'a> Command<'a> {
@@ -270,8 +275,9 @@ impl<'a> Command<'a> {
             Command::Create(spec) => Some(spec.rules),
             Command::Brake { brake, .. } => brake.stated_rules(),
             Command::Leave { .. }
-            | Command::BindCodes
+            | Command::Upgrade
             | Command::Cancel { by: Some(Canceller::StaffForAbuse), .. } => Some(RULES_12),
+            Command::Change { change, .. } => change.upgrades().then_some(RULES_12),
             Command::Grant { grant, .. } => grant.counts_from_opening.then_some(RULES_12),
             Command::Recover(win) => win.counts_from_opening.then_some(RULES_12),
             _ => None,
@@ -411,7 +417,7 @@ command_kinds! {
     UnredeemFor = "unredeem_for",
     Restock = "restock",
     Codes = "codes",
-    BindCodes = "bind_codes",
+    Upgrade = "upgrade",
     RemoveCodes = "remove_codes",
     Change = "change",
     Pause = "pause",

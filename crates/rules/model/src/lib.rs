@@ -26,7 +26,7 @@ pub use allotment::Allotment;
 pub use beacon::{Beacon, Round};
 pub use campaign::{
     CampaignSpec, CodeSource, IntakeFormat, IntakeTopic, Opening, Setting, SpecChange, UnusedCoupons,
-    Validity,
+    Validity, When,
 };
 pub use command::{
     Brake, Canceller, Command, CommandKind, Grant, GrantReason, LostRanks, LostWin, Malformed,
@@ -35,7 +35,7 @@ pub use ids::{CampaignId, IdError, IdempotencyKey, KeyName, Offset, Partition, R
 pub use keys::{Keys, Text};
 pub use params::{ClaimParams, Terms};
 pub use pattern::{Pattern, PatternError};
-pub use rules::{RECORD_RULES, RULES, Rule};
+pub use rules::{RULES, Rule};
 pub use salt::Salt;
 pub use spec_error::SpecError;
 pub use verdict::{Counter, Shortage, Verdict};

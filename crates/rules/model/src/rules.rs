@@ -2,11 +2,10 @@
 
 /// Newest version of the rules that `decide` applies. A campaign keeps the version of its `create`, so an old
 /// log always gives the same verdicts. A `create` without a version means version 1.
-pub const RULES: u32 = 10;
-
-/// Highest rules version that a record can state. What the versions above [`RULES`] add works in every
-/// campaign, so no `create` states them. See [`Command::stated_rules`](crate::Command::stated_rules).
-pub const RECORD_RULES: u32 = 12;
+///
+/// What versions 11 and 12 add also reaches older campaigns, through a record that
+/// [states](crate::Command::stated_rules) that version.
+pub const RULES: u32 = 12;
 
 /// A behaviour that only campaigns with newer rules have. docs/decisions/README.md lists the reasons under
 /// "Rules".
@@ -86,6 +85,8 @@ pub enum Rule {
     ReversibleChanges,
     /// A campaign that is extended after its end opens again with an `open`.
     ReopeningIsRecorded,
+    /// The campaign begins as if it had an [`upgrade`](crate::Command::Upgrade), and needs no `stock`.
+    BeginsUpgraded,
 }
 
 impl Rule {
@@ -118,6 +119,7 @@ impl Rule {
             | Rule::ReservationEndsWithCoupon
             | Rule::ReversibleChanges
             | Rule::ReopeningIsRecorded => 10,
+            Rule::BeginsUpgraded => 12,
         }
     }
 }

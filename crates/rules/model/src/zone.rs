@@ -3,6 +3,8 @@
 
 use alloc::{boxed::Box, format, string::String, sync::Arc, vec::Vec};
 
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
+
 use crate::{Timestamp, ids::DAY_MS};
 
 const MINUTE_MS: i64 = 60_000;
@@ -29,7 +31,8 @@ impl Zone {
         text.split(' ').next().unwrap_or_default()
     }
 
-    pub(crate) fn parse(text: &str) -> Option<Zone> {
+    /// Reads the text of a zone.
+    pub fn parse(text: &str) -> Option<Zone> {
         let offset = |word: &str| {
             let (from, minutes) = word.split_once(':')?;
             let minutes = minutes.parse::<i64>().ok().filter(|minutes| (-1_440..=1_440).contains(minutes))?;
@@ -40,7 +43,8 @@ impl Zone {
         is_valid.then(|| Zone { text: text.into(), offsets: offsets.into() })
     }
 
-    pub(crate) fn text(&self) -> &str {
+    /// The text that [`Zone::parse`] reads.
+    pub fn text(&self) -> &str {
         &self.text
     }
 
@@ -49,10 +53,19 @@ impl Zone {
         Zone::name_in(&self.text)
     }
 
+    /// What the local clocks show at a time, in ms since their 1970-01-01 00:00.
+    pub(crate) fn local_ms(&self, at: Timestamp) -> i64 {
+        at.0.saturating_add(self.offsets[self.index_at(at)].1)
+    }
+
+    fn index_at(&self, at: Timestamp) -> usize {
+        self.offsets.partition_point(|(since, _)| *since <= at).saturating_sub(1)
+    }
+
     /// The end of so many local days, of which the day of `from` is the first.
     pub fn end_of_days(&self, from: Timestamp, days: u32) -> Timestamp {
-        let current = self.offsets.partition_point(|(since, _)| *since <= from).saturating_sub(1);
-        let day = from.0.saturating_add(self.offsets[current].1).div_euclid(DAY_MS);
+        let current = self.index_at(from);
+        let day = self.local_ms(from).div_euclid(DAY_MS);
         let midnight = (day + i64::from(days)).saturating_mul(DAY_MS);
         let mut end = Timestamp(midnight.saturating_sub(self.offsets[current].1));
         for (since, offset) in &self.offsets[current + 1..] {
@@ -63,5 +76,18 @@ impl Zone {
             end = Timestamp(midnight.saturating_sub(*offset)).max(*since);
         }
         end
+    }
+}
+
+impl Serialize for Zone {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_str(&self.text)
+    }
+}
+
+impl<'de> Deserialize<'de> for Zone {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Zone, D::Error> {
+        Zone::parse(&String::deserialize(from)?)
+            .ok_or_else(|| Error::custom("expected a zone with its offsets"))
     }
 }

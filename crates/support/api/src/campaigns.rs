@@ -39,8 +39,10 @@ pub struct Campaign {
     pub id: String,
     /// Whether a claim could win now.
     pub state: CampaignState,
-    /// Number of coupons, including restocks.
+    /// Most coupons in all, including restocks.
     pub stock: u64,
+    /// True if the definition has no `stock`, so that the number above is the sum of the rows.
+    pub stock_is_sum: Option<bool>,
     /// Current wins, including queued and unconfirmed ones.
     pub won: u64,
     /// Wins that are not confirmed yet.
@@ -53,7 +55,7 @@ pub struct Campaign {
     pub remaining: u64,
     /// Won, used and left, as the console shows them. Only for staff, and on the Live screen.
     pub counts: Option<Counts>,
-    /// Only for staff, after a restock, a reduction or a grant has changed a limit.
+    /// Only for staff, if a row has its own quantity. Of the writes, only those of settings return it.
     pub adjusted: Option<AdjustedLimits>,
     /// Coupons written to the ledger.
     pub issued: u64,
@@ -320,11 +322,12 @@ names! {
     /// Why a change is rejected. `older_rules`: an earlier release has created the campaign. `granted`,
     /// `claimed`, `wins_may_be_missing`: such wins depend on the setting. `only_more`: it can only grow, or
     /// be turned on. `taken`: existing wins would exceed it. `no_effect`: customers would notice nothing.
-    /// `expires_first`: coupons expire before the new end. Later versions can add values.
+    /// `expires_first`: coupons expire before the new end. `shut_row`: a row with 0 would lose its limit.
+    /// Later versions can add values.
     ChangeObstacle {
         Closed = "closed", DrawPending = "draw_pending", OlderRules = "older_rules", Granted = "granted", Claimed = "claimed",
         WinsMayBeMissing = "wins_may_be_missing", OnlyMore = "only_more", Taken = "taken", StockLimit = "stock_limit",
-        NoEffect = "no_effect", ExpiresFirst = "expires_first",
+        NoEffect = "no_effect", ExpiresFirst = "expires_first", ShutRow = "shut_row",
     }
 }
 
@@ -335,7 +338,7 @@ pub struct Applied {
     pub id: String,
     /// What became of the campaign.
     pub result: ApplyResult,
-    /// The settings that differ.
+    /// The settings that this call changes. The plan names those that stay different from the definition.
     pub changes: Vec<Difference>,
     /// Whether this call opens the campaign.
     pub opens_now: bool,
@@ -343,8 +346,7 @@ pub struct Applied {
     pub ends_now: bool,
     /// Whether it is a draft afterwards.
     pub draft: bool,
-    /// The total that can be won, if it differs from the requested `stock`. `apply` keeps the total while
-    /// `stock` stays the same.
+    /// The total that can be won, if it differs from the requested `stock`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total_stock: Option<u64>,
 }

@@ -131,6 +131,8 @@ pub struct CampaignChange {
     pub units: Option<u64>,
     /// For `restock`, `reduce` and a part: the keys that it has named.
     pub per: Option<BTreeMap<String, String>>,
+    /// If `per` names a round: its start at the time of this change.
+    pub round_starts_at: Option<Time>,
     /// For `codes`: number of imported codes after this change.
     pub imported: Option<u64>,
     /// For `remove_codes`: number of removed codes after this change.
@@ -171,6 +173,7 @@ impl CampaignChange {
             signature,
             units: None,
             per: None,
+            round_starts_at: None,
             imported: None,
             removed: None,
             rank: None,

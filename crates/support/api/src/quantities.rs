@@ -14,7 +14,7 @@ use crate::{Time, findings::Hazard};
 #[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Counts {
-    /// What the limits offer, with restocks and reductions. For a whole campaign, it is at most the stock.
+    /// What the limits offer, or its own quantity. For a whole campaign, it is at most the stock.
     /// Absent for a round or a value that has no limit of its own.
     pub quantity: Option<u64>,
     /// Units of the coupons that are not cancelled. Expired coupons count, even if they have returned to the
@@ -80,7 +80,8 @@ pub struct QuantityRow {
     pub unclaimed: Option<u64>,
     /// The `per` with which `restock` and `reduce` change its quantity. Absent if they cannot.
     pub per: Option<BTreeMap<String, String>>,
-    /// Whether `quantity` can be set. The request names the row by its `round` and `value`.
+    /// Whether it has a number of its own that is less than the sum of its parts. The route `quantity` sets
+    /// that number, and names the row by its `round` and `value`.
     #[serde(default)]
     pub can_change: bool,
 }
@@ -106,9 +107,14 @@ pub struct NewQuantity {
     /// Including the units that are taken. A round or a value with 0 does not open.
     #[schemars(range(max = limits::STOCK))]
     pub quantity: u64,
-    /// The row's round, value or both, such as `{"round":3,"store":"gangnam"}`. Leave it out for the total.
+    /// The row's value, its round, or both, such as `{"store":"gangnam"}` or `{"round":3}`. Without it and
+    /// without `date`, the request sets the stock.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub per: BTreeMap<String, Value>,
+    /// In place of `round`, for daily rounds: a local day such as `2027-05-05`, which means each of its
+    /// rounds, or the start of one round, such as `2027-05-05T14:00`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub date: Option<String>,
     /// Hazards that this write may introduce.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accept: Vec<Hazard>,
@@ -153,29 +159,30 @@ pub struct ChangeWarning {
     /// Whether a person should confirm the write first, because it is hard to undo.
     pub needs_confirmation: bool,
     /// `round_keeps_quantity`: the units that can still be won in the open round.
-    /// `reservations_keep_deadlines`: the reserved units.
+    /// `reservations_keep_deadlines`: the reserved units. `stock_holds_back`: the sum of the rows.
+    /// `rows_keep_quantities`: the number of those rows.
     pub units: Option<u64>,
 }
 
 names! {
     /// `first_round_skipped`: the first round that was still to come would be in the past.
     /// `round_keeps_quantity`: new limits apply only after the open round or period.
-    /// `file_will_undo`: the campaign is deployed with `apply`, which will set the changed settings back.
-    /// `undoes_change`: `apply` sets back a setting that has changed, but not in the file.
+    /// `stock_holds_back`: the rows add up to more than the stock.
+    /// `rows_keep_quantities`: new limits leave the rows with their own quantity as they are.
     WarningKind {
         OpensNow = "opens_now", EndsNow = "ends_now", FirstRoundSkipped = "first_round_skipped",
         RoundKeepsQuantity = "round_keeps_quantity", ReservationsKeepDeadlines = "reservations_keep_deadlines",
-        FileWillUndo = "file_will_undo", UndoesChange = "undoes_change",
+        StockHoldsBack = "stock_holds_back", RowsKeepQuantities = "rows_keep_quantities",
     }
 }
 
-/// The limits of a campaign after its restocks, reductions and grants.
+/// The limits of a campaign with the own quantities of its rows.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct AdjustedLimits {
     /// In the form of the setting `limits`. Rounds that are over keep the numbers of the definition.
     pub limits: Value,
     /// The same without what holds for one round or period only.
     pub lasting_limits: Value,
-    /// The stock without what was added to one round or period, or taken from it.
+    /// The stock, but at most the sum of the rows under `lasting_limits`.
     pub lasting_stock: u64,
 }

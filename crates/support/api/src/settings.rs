@@ -75,13 +75,7 @@ impl<const PLACE: u8> Settings<PLACE> {
     }
 
     fn is_required(setting: Setting) -> bool {
-        let default = &setting.info().default;
-        match PLACE {
-            IN_ANSWER => matches!(default, Fallback::Required | Fallback::Stated(_)),
-            // The id stands in for a title.
-            IN_CREATION => *default == Fallback::Required && setting != Setting::Title,
-            _ => false,
-        }
+        PLACE == IN_ANSWER && matches!(setting.info().default, Fallback::Required | Fallback::Stated(_))
     }
 }
 
@@ -124,7 +118,7 @@ impl<const PLACE: u8> JsonSchema for Settings<PLACE> {
             schema.insert("additionalProperties".into(), false.into());
             schema.insert(
                 "description".into(),
-                "`null` removes a deadline or the pace, and keeps every other setting.".into(),
+                "`null` removes a deadline, the pace or the stock, and keeps every other setting.".into(),
             );
         }
         schema
@@ -271,6 +265,7 @@ fn schema_of(setting: Setting, generator: &mut SchemaGenerator) -> Value {
         (Kind::Flag, _) => json!({ "type": "boolean" }),
         (Kind::U32(min, max), _) => json!({ "type": "integer", "minimum": min, "maximum": max }),
         (Kind::U64(min, max), _) => json!({ "type": "integer", "minimum": min, "maximum": max }),
+        (Kind::Budget(max), _) => json!({ "type": "integer", "minimum": 1, "maximum": max }),
         (Kind::Rate(max), _) => json!({ "type": "integer", "minimum": 0, "maximum": max }),
         (Kind::Time | Kind::End, _) => generator.subschema_for::<Time>().into(),
         (Kind::Text(bytes), Setting::Title) => text(1, bytes, schema::ONE_LINE),

@@ -24,15 +24,15 @@ pub struct StatementValue {
     /// choices, and otherwise upper bounds. `restocked`, `redemptions`: their number. `limit_unreachable`:
     /// the maximum of the stricter setting.
     pub units: Option<u64>,
-    /// `units`, `stock_unreachable`: the stock without restocks. `stock_below_limits`, `stock_differs`: the
-    /// total, with restocks and reductions.
+    /// `units`, `stock_unreachable`: the stock without restocks. Absent if there is none.
+    /// `stock_below_limits`: the stock with restocks and reductions.
     pub stock: Option<u64>,
     /// `units`, `stock_below_limits`: the sum of all rounds and values, with their restocks and reductions.
     /// Absent if the limits give no sum.
     pub limits_total: Option<u64>,
     /// `limit`, `limit_unreachable`: the keys of the limit.
     pub per: Option<Vec<String>>,
-    /// `adjusted`: the value of each key of a limit whose maximum a restock or a reduction has changed.
+    /// `adjusted`: the value of each key of a row that has its own quantity.
     pub keys: Option<BTreeMap<String, String>>,
     /// `limit`, `limit_unreachable`: its maximum. Absent if that differs by value. `adjusted`: the new
     /// maximum.
@@ -41,7 +41,7 @@ pub struct StatementValue {
     pub counts_wins: Option<bool>,
     /// `limit_unreachable`: the stricter setting, which is `stock`, `per_user_limit` or `limits`.
     /// `end_passed`: the setting with the end. `not_enforced`: the setting that a checkout in the shop's
-    /// table ignores.
+    /// table ignores. `differs_from_file`: the setting that differs.
     pub field: Option<String>,
     /// `audience`: the facts in `require`.
     pub facts: Option<Vec<String>>,

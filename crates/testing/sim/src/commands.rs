@@ -2,7 +2,7 @@
 
 use dibs_model::{
     Brake, CampaignSpec, Canceller, ClaimParams, Command, CommandKind, Grant, GrantReason, Keys, LostRanks,
-    LostWin, RULES, Rule, Setting, SpecChange, Timestamp,
+    LostWin, RULES, Rule, Setting, SpecChange, Timestamp, When,
     allotment::Reach,
     campaign::{SettingValues, Value},
     limits::MAX_CLOCK_SKEW_MS,
@@ -176,7 +176,7 @@ fn weight(kind: CommandKind) -> usize {
         | CommandKind::Settle => 4,
         CommandKind::Expire | CommandKind::RemoveCodes => 3,
         // Each start of a node appends it for the campaigns that lack it, so a run has both rules.
-        CommandKind::BindCodes => 0,
+        CommandKind::Upgrade => 0,
         CommandKind::Create
         | CommandKind::Claim
         | CommandKind::Leave
@@ -234,7 +234,7 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
         }
         // A node that is behind reports fewer codes. Imports report the true number.
         CommandKind::Codes => Command::Codes { imported: 0 },
-        CommandKind::BindCodes => Command::BindCodes,
+        CommandKind::Upgrade => Command::Upgrade,
         CommandKind::RemoveCodes => Command::RemoveCodes { from: rank, to: rank + random.u32(..3) },
         CommandKind::Change => Command::Change { change: random_change(random), key },
         CommandKind::Pause => Command::Pause { key },
@@ -277,7 +277,7 @@ fn random_brake(random: &mut Rng) -> Brake {
         random,
         &[None, Some(("store", "a")), Some(("store", "a")), Some(("round", "2"))],
     ));
-    match random.u32(..12) {
+    match random.u32(..14) {
         0 => Brake::Recall { reason: "a wrong price".into() },
         1 => Brake::StopRedemptions,
         2 | 3 => Brake::ResumeRedemptions,
@@ -286,6 +286,11 @@ fn random_brake(random: &mut Rng) -> Brake {
         9 => Brake::ClosePart { per },
         10 if !per.is_empty() => {
             Brake::Resize { difference: pick(random, &[-2, -1, 1]), per, reach: Reach::Row }
+        }
+        11 | 12 => {
+            let when = per.get("round").map(|_| When::Number(2));
+            let per = if when.is_some() { Keys::new() } else { per };
+            Brake::SetQuantity { quantity: random.u64(..8), per, when, zone: None }
         }
         _ => Brake::Reduce { units: 1, per },
     }

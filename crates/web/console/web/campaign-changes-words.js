@@ -88,7 +88,7 @@ export const PAGE_FIELDS = {
 };
 
 /**
- * @typedef {Record<'none' | 'unlimited' | 'on' | 'off' | 'others' | 'through' | 'tooLarge' | 'oldImage' | 'newImage', string>
+ * @typedef {Record<'none' | 'unlimited' | 'on' | 'off' | 'others' | 'through' | 'tooLarge' | 'sumOfRows' | 'oldImage' | 'newImage', string>
  *   & Record<'added' | 'removed' | 'order' | 'opensOn' | 'limit' | 'from' | 'only' | 'between', (...parts: string[]) => string>
  *   & Record<'quantity' | 'dailyQuantity' | 'perDay', (text: string) => string>
  *   & Record<'unused' | 'languages', Record<string, string>> & { round: (n: number, time: string) => string }} Words
@@ -102,6 +102,7 @@ const ko = {
   off: '끔',
   others: '그 외',
   through: ' ~ ',
+  sumOfRows: '각 줄의 합계',
   tooLarge: '변경됨 (내용이 길어 값은 기록하지 않음)',
   oldImage: '이전 이미지',
   newImage: '새 이미지',
@@ -129,6 +130,7 @@ const en = {
   off: 'off',
   others: 'all others',
   through: ' – ',
+  sumOfRows: 'the sum of the rows',
   tooLarge: 'changed (too long to keep in the history)',
   oldImage: 'previous image',
   newImage: 'new image',

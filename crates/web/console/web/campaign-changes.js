@@ -21,7 +21,8 @@ const isShortened = ({ from, to }) => isOmitted(from) || isOmitted(to);
 
 /** An event with the old or the new values of a change. @param {any} campaign @param {Difference[]} changes @param {'from' | 'to'} side */
 export function withValues(campaign, changes, side) {
-  const known = changes.filter((change) => !isOmitted(change[side]));
+  // An event without a stock still shows a total.
+  const known = changes.filter((change) => !isOmitted(change[side]) && (change.field !== 'stock' || change[side]));
   return { ...campaign, ...Object.fromEntries(known.map((change) => [change.field, change[side] ?? undefined])) };
 }
 
@@ -56,6 +57,7 @@ function valueLine(name, change) {
   if (field.endsWith('_seconds')) return line(name, change, (seconds) => seconds && spanWords(seconds));
   if (field.endsWith('_days')) return line(name, change, (days) => days && spanWords(days * 86_400));
   if (field.endsWith('_zone')) return line(name, change, (zone) => zoneWords(zone) ?? zone);
+  if (field === 'stock') return line(name, change, plain, t.sumOfRows);
   if (field === 'pace_per_minute') return line(name, change, paceText, t.unlimited);
   if (field === 'unused_coupons') return line(name, change, (rule) => t.unused[rule], t.unused.keep);
   if (['per_user_limit', 'max_redemptions'].includes(field))

@@ -16,7 +16,7 @@ const ko = {
   coupon: (user, code) => (code ? `${code} (${user})` : `${user}의 당첨`),
   reason: (text) => `사유: ${text}`,
   preview: '메신저에 보이는 설명 변경',
-  withoutRestocks: '한도는 따로 추가하거나 줄인 수량을 반영하지 않은 값입니다.',
+  withoutRestocks: '수량을 따로 정한 날짜나 항목은 이 한도에 들어 있지 않습니다.',
   changes: {
     create: '생성',
     change: '변경',
@@ -68,7 +68,7 @@ const en = {
   coupon: (user, code) => (code ? `${code} (${user})` : `${user}’s win`),
   reason: (text) => `Reason: ${text}`,
   preview: 'Link preview text changed',
-  withoutRestocks: 'These limits exclude separate restocks and reductions.',
+  withoutRestocks: 'These limits exclude the rows with a quantity of their own.',
   changes: {
     create: 'Created',
     change: 'Settings changed',

@@ -103,13 +103,15 @@ function whatWords(entry, { campaign, page }) {
   const quantity = quantityOf(entry);
   if (quantity) {
     const numbers = `${count(quantity.from)} → ${count(quantity.to)}`;
-    return [t.changes.quantity, partName(campaign, page, per), numbers].filter(Boolean).join(' · ');
+    return [t.changes.quantity, partName(campaign, page, per, entry.round_starts_at), numbers]
+      .filter(Boolean)
+      .join(' · ');
   }
 
   const amount = units ?? imported ?? removed;
   const parts = [
     t.changes[coupons.length > 1 ? 'replace' : change] ?? change,
-    partName(campaign, page, per),
+    partName(campaign, page, per, entry.round_starts_at),
     amount !== undefined && count(amount),
     outcome === 'unknown' && t.unknown,
   ];

@@ -27,8 +27,10 @@ const ko = {
     round_keeps_quantity: ({ units, isDaily }) =>
       `${isDaily ? '오늘' : '이번 회차'} 수량은 바뀌지 ${units ? `않아 ${count(units)}장이 더 나갈 수 있습니다` : '않습니다'}. 이 수량은 이벤트 화면의 표에서 변경해 주세요.`,
     reservations_keep_deadlines: ({ units }) => `결제를 기다리는 ${count(units)}장의 결제 기한은 바뀌지 않습니다.`,
-    file_will_undo: () =>
-      '파일로 배포하는 이벤트입니다. 다음 배포 때 전체 수량만 남고 나머지 변경은 되돌아가므로, 개발자에게 파일도 고쳐 달라고 요청해 주세요.',
+    stock_holds_back: ({ units }) =>
+      `각 줄의 수량을 더하면 ${count(units)}장이지만, 전체 수량이 이보다 적어 모두 나가지는 않습니다.`,
+    rows_keep_quantities: ({ units }) =>
+      `수량을 따로 정한 ${count(units)}곳은 바뀌지 않습니다. 이 수량은 이벤트 화면의 표에서 변경해 주세요.`,
   },
 };
 
@@ -56,8 +58,9 @@ const en = {
       `${isDaily ? 'Today' : 'The current round'} keeps its quantity${units ? `, so ${count(units)} more can be won` : ''}. You can change it in the table of the overview.`,
     reservations_keep_deadlines: ({ units }) =>
       `The time to pay stays the same for ${count(units)} reserved ${units === 1 ? 'coupon' : 'coupons'}.`,
-    file_will_undo: () =>
-      'This event is deployed from a file, and the next deployment undoes this change, except for the total. Ask your developer to change the file too.',
+    stock_holds_back: ({ units }) => `The rows add up to ${count(units)}, but the total quantity allows fewer.`,
+    rows_keep_quantities: ({ units }) =>
+      `Rows with a quantity of their own (${count(units)}) keep it. You can change them in the table of the overview.`,
   },
 };
 

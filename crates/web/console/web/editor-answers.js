@@ -9,6 +9,7 @@ import {
   PAGE_TEXTS,
   PAGE_VALUES,
   PERIOD_DAYS,
+  isDivided,
   sumOfShares,
   timeTargets,
   valuesText,
@@ -240,7 +241,7 @@ export function answersOf(campaign, page, keepsKeys = false) {
     kind: kindOf(campaign),
     id: campaign.id,
     title: campaign.title,
-    stock: !keepsKeys && campaign.stock === sumOfShares(frame) ? '' : text(campaign.stock),
+    stock: campaign.stock_is_sum && isDivided(frame) ? '' : text(campaign.stock),
     max_quantity: text(campaign.max_quantity ?? 1),
     entry: span(campaign.draw?.seconds),
     draw_beacon: campaign.draw_beacon,
@@ -283,6 +284,8 @@ export function newAnswers(kind, latest, storeName) {
 // Moves all dates by whole weeks, until the first one is in the future.
 export function copiedAnswers(campaign, page) {
   const answers = answersOf(campaign, { ...page, description: undefined, url: undefined });
+  // A copy usually gets other dates, so its total follows them.
+  if (campaign.stock === sumOfShares(answers)) answers.stock = '';
   const rows = timeTargets(answers).map(({ times }) => times);
   const ofValues = rows.flatMap((row) => TIME_FIELDS.map((name) => parseTime(row[name])));
   const dates = [...ofValues, !answers.atOnce && answers.start, ...MOMENTS.map((name) => answers[name])]

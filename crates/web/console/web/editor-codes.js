@@ -2,7 +2,6 @@
 import { DOUBTS, previewCodes, reuseWords, UsedElsewhere, usedElsewhere } from './code-file.js';
 import { problemText } from './common-words.js';
 import { Compound, Upload } from './editor-controls.js';
-import { definitionOf } from './editor-definition.js';
 import { count, html, Icon, Select } from './html.js';
 
 const LISTED = 5;
@@ -91,7 +90,7 @@ function File(t, { name, query, found, problem, sheets, columns }) {
 }
 
 export const missingCodes = (work) =>
-  work.answers.codes === 'file' ? Math.max(0, definitionOf(work.answers).stock - work.codeCount) : 0;
+  work.answers.codes === 'file' ? Math.max(0, work.preliminary.stock - work.codeCount) : 0;
 
 // Whether the server would refuse the file, because another event uses its codes.
 export const reusesCodes = ({ newFile: file, answers }) =>

@@ -291,7 +291,7 @@ export function definitionOf(answers) {
   return {
     id: idOf(answers),
     title: answers.title.trim() || answers.benefit.trim(),
-    stock: answers.stock === '' && isDivided(answers) ? sumOfShares(answers) : Number(answers.stock),
+    stock: answers.stock === '' && isDivided(answers) ? null : Number(answers.stock),
     ...schedule,
     rounds: { ...schedule.rounds, ...withoutEmpty({ periods }) },
     choices: Object.fromEntries(answers.choices.map((one) => [choiceKey(one), namedValues(one).map(valueKey)])),
@@ -404,6 +404,7 @@ export function offerOf(answers) {
     offer[field] = lines.map((line, i) => (textOf(origins[i], lang) === line ? origins[i] : edited(origins[i], line)));
   }
   if (answers.urlPrefix) offer.url ??= answers.urlPrefix + idOf(answers);
-  if (!gapOf(answers)) offer.description ??= description(stated(definitionOf(answers)), offer);
+  if (!gapOf(answers))
+    offer.description ??= description({ stock: sumOfShares(answers), ...stated(definitionOf(answers)) }, offer);
   return offer;
 }

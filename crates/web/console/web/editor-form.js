@@ -251,7 +251,7 @@ function Quantities(form) {
     Options(form, 'choose', { chosen }),
     first && [Choices(form), ChoiceTimes(form)],
     Stock(form),
-    hasOwnRounds(answers) && html`<p class="hint">${t.keepsOwnRounds[roundWord(answers)]}</p>`,
+    (hasOwnRounds(answers) || form.work.campaign?.adjusted) && html`<p class="hint">${t.keepsOwnQuantities}</p>`,
     hasRounds(answers) && changesAhead(form, 'share') && NextRound(form),
     Person,
     answers.pace_per_minute === '0' && Warning(t.holdsAll),

@@ -1,6 +1,5 @@
 // The limits that the editor sends for an event that has opened.
 /** @import { Limit, Rules } from './rules-limits.js' */
-/** @import { Restock } from './editor-total.js' */
 import { choiceKey, definitionOf, hasRounds } from './editor-definition.js';
 import { hasKeys, limitsAfter, numbersOf, withNumber, withoutValues } from './rules-limits.js';
 import { isSame } from './rules.js';
@@ -28,20 +27,8 @@ function inStoredForm(stored, shown, edited) {
   return [...kept, ...after];
 }
 
-/**
- * The form's numbers include the restocks, which the server adds to `max` again.
- * @param {Limit} limit @param {Rules} campaign @param {Restock[]} restocks
- */
-const withoutRestocks = (limit, campaign, restocks) =>
-  restocks
-    .filter(({ keys, isLasting }) => isLasting && hasKeys(limit, Object.keys(keys)))
-    .reduce((result, { keys, units }) => {
-      const [typed] = numbersOf(limit, campaign, keys);
-      return typed === undefined ? result : withNumber(result, campaign, keys, typed - units);
-    }, limit);
-
-/** The limits of the values that are stored and stay. @param {any} answers @param {Rules} campaign @param {any} saved @param {Restock[]} restocks */
-function keptLimits(answers, campaign, saved, restocks) {
+/** The limits of the values that are stored and stay. @param {any} answers @param {Rules} campaign @param {any} saved */
+function keptLimits(answers, campaign, saved) {
   const wanted = definitionOf(answers).choices;
   const lists = Object.entries(campaign.choices ?? {}).map(([key, values]) => {
     const [all, staying] = [values.map(String), new Set(wanted[key])];
@@ -52,10 +39,8 @@ function keptLimits(answers, campaign, saved, restocks) {
     const kept = new Set(lists.find(({ key }) => key === choiceKey(choice))?.kept);
     return { ...choice, values: choice.values.filter(({ key, name }) => kept.has(key ?? name.trim())) };
   };
-  const [shown, edited] = [saved, answers].map((form) =>
-    definitionOf({ ...form, choices: form.choices.map(narrow) }).limits.map((limit) =>
-      withoutRestocks(limit, campaign, restocks),
-    ),
+  const [shown, edited] = [saved, answers].map(
+    (form) => definitionOf({ ...form, choices: form.choices.map(narrow) }).limits,
   );
   return inStoredForm(campaign.limits ?? [], shown, edited).map((limit) =>
     lists.reduce((result, { key, removed }) => withoutValues(result, campaign, key, removed), limit),
@@ -64,15 +49,15 @@ function keptLimits(answers, campaign, saved, restocks) {
 
 /**
  * Names each new value in `max`. Otherwise it would get the `"*"` of the running round, which the form does not show.
- * @param {any} answers @param {Rules} campaign as it is stored @param {any} saved the answers that describe it @param {Restock[]} restocks
+ * @param {any} answers @param {Rules} campaign as it is stored @param {any} saved the answers that describe it
  */
-export function correctedLimits(answers, campaign, saved, restocks) {
+export function correctedLimits(answers, campaign, saved) {
   /** @type {Choice[]} */
   const choices = answers.choices;
   /** @type {(choice: Choice, value: Value) => boolean} */
   const isStored = (choice, { key, name }) =>
     Boolean(campaign.choices?.[choiceKey(choice)]?.map(String).includes(key ?? name.trim()));
-  const limits = keptLimits(answers, campaign, saved, restocks);
+  const limits = keptLimits(answers, campaign, saved);
   const ahead = limitsAfter({ ...campaign, limits });
   const share = limits.findIndex((limit) =>
     hasKeys(limit, [...choices.map(choiceKey), ...(hasRounds(answers) ? ['round'] : [])]),

@@ -1,6 +1,5 @@
 // The event that is being edited, and how it gets to the server. Each step is safe to repeat.
 /** @import { Campaign, Schemas } from './api-types.js' */
-/** @import { Restock } from './editor-total.js' */
 /** @import { Hazards } from './hazards.js' */
 import { adoptRevision, api, campaignPath, Problem, randomKey, revisionOf } from './api.js';
 import { differences, withValues } from './campaign-changes.js';
@@ -19,10 +18,9 @@ import {
 } from './editor-definition.js';
 import { correctedLimits } from './editor-limits.js';
 import { isCommitted } from './editor-locks.js';
-import { sumOf } from './editor-total.js';
 import { acceptingSender, dryRun } from './hazards.js';
 import { readPlan } from './plan.js';
-import { adjusted, numbersOf } from './rules-limits.js';
+import { adjusted } from './rules-limits.js';
 import { description, isSame } from './rules.js';
 
 const COUPON_SETTINGS = ['valid_from', 'valid_until', 'valid_days', 'max_redemptions'];
@@ -37,6 +35,9 @@ export const refusal = (field, name = 'invalid', more = {}) => new Problem(422, 
 const isUnanswered = ({ status }) => status === 0 || status >= 500;
 /** @type {(fields: string[], a: Record<string, unknown>, b: Record<string, unknown>) => boolean} */
 const differsIn = (fields, a, b) => fields.some((field) => !isSame(a[field], b[field]));
+
+/** @param {Schemas['CampaignPlan'] | undefined} plan */
+const unitsOf = (plan) => plan?.terms.find(({ kind }) => kind === 'units')?.value.units;
 
 /** Points a rejection of the page to its question. The page has a `title` of its own. @param {Problem} problem */
 function pageProblem(problem) {
@@ -75,8 +76,6 @@ export class Work {
   versions;
   // Coupons that customers have, as of the latest check.
   won = 0;
-  /** The form's limits include the lasting ones. @type {Restock[]} */
-  restocks = [];
   // Whether the page is in the language of the console, because nobody has chosen one.
   followsLanguage = false;
   /** The validity of a new event, until somebody chooses one. @type {string | undefined} */
@@ -166,22 +165,24 @@ export class Work {
     return this.answers.stock === '' && isDivided(this.answers);
   }
 
+  // Only the server knows past rounds, and the rows that have their own quantity.
+  get #hasSumOnServer() {
+    return this.#followsSum && (this.#isCommitted || Boolean(this.campaign?.adjusted));
+  }
+
   // The total that an empty field stands for.
   get sum() {
-    if (this.#isCommitted) return this.#sum ?? this.campaign?.stock;
-    const isKept = this.campaign && this.#followsSum && !('stock' in this.changes || 'limits' in this.changes);
-    return isKept ? this.campaign?.stock : sumOfShares(this.answers);
+    return this.#hasSumOnServer ? (this.#sum ?? this.campaign?.stock) : sumOfShares(this.answers);
   }
 
   // Returns whether there is a new sum to show. Saving reports a rejection.
   async refreshSum() {
-    if (!this.#isCommitted || !this.#followsSum) return false;
     const definition = definitionOf(this.answers);
-    if (!differsIn(SUM_SETTINGS, definition, this.#summed)) return false;
+    if (!this.#hasSumOnServer || !differsIn(SUM_SETTINGS, definition, this.#summed)) return false;
     this.#summed = definition;
     try {
-      const { stock } = await this.#changesToSend();
-      if (this.#summed === definition) this.#sum = stock;
+      const plan = await readPlan(/** @type {Campaign} */ (this.campaign), await this.#changesToSend());
+      if (this.#summed === definition) this.#sum = unitsOf(plan);
       return this.#summed === definition;
     } catch (problem) {
       if (!(problem instanceof Problem)) throw problem;
@@ -267,7 +268,7 @@ export class Work {
     const answer = await dryRun(path, body).catch((problem) => {
       if (this.isPublished && Object.keys(body).length) throw problem;
     });
-    if (this.#followsSum) this.#sum = 'stock' in body ? body.stock : undefined;
+    if (this.#followsSum) this.#sum = unitsOf(answer?.plan);
     this.outline = answer?.plan;
     this.trialChanges = answer?.trial.changes ?? [];
 
@@ -278,6 +279,7 @@ export class Work {
 
     const after = {
       ...withValues(this.campaign, this.trialChanges, 'to'),
+      ...(this.#followsSum && { stock: this.sum }),
       daily_schedule: answer?.daily_schedule,
       adjusted: this.changePreview?.adjusted,
     };
@@ -393,18 +395,10 @@ export class Work {
 
   async #changesToSend() {
     const [definition, { changes }] = [definitionOf(this.answers), this];
-    // The saved definition lacks the past rounds and their restocks.
-    if (!this.#followsSum && definition.stock !== this.campaign?.stock) changes.stock = definition.stock;
     if (this.#isCommitted && this.#savedForm && ('limits' in changes || 'choices' in changes)) {
       const stored = /** @type {any} */ (this.campaign);
-      const limits = correctedLimits(this.answers, stored, this.#savedForm, this.restocks);
-      const isNegative = limits.some((limit) => numbersOf(limit, stored).some((most) => most < 0));
-      if (isNegative && this.restocks.length) throw refusal('limits', 'below_restock');
-      changes.limits = limits;
+      changes.limits = correctedLimits(this.answers, stored, this.#savedForm);
       if (isSame(changes.limits, stored.limits ?? [])) delete changes.limits;
-    } else if (this.restocks.length && !this.#isCommitted && ('limits' in changes || 'stock' in changes)) {
-      // The form's numbers include the restocks. Only a new stock replaces these, so both go together.
-      Object.assign(changes, { limits: definition.limits, stock: definition.stock });
     }
     // The server would derive this one from the others. After the first win, it keeps it.
     const isDerived = 'limits' in changes || 'max_quantity' in changes;
@@ -422,17 +416,7 @@ export class Work {
     if (this.answers.repeat === 'daily' && ('rounds' in changes || 'closes_at' in changes)) {
       changes.closes_at = (await this.#planSchedule()).closes_at ?? null;
     }
-    return this.#isCommitted && this.#followsSum ? this.#withSum(changes) : changes;
-  }
-
-  /** @param {Record<string, any>} changes @returns {Promise<Record<string, any>>} */
-  async #withSum(changes) {
-    const others = { ...changes };
-    delete others.stock;
-    const campaign = /** @type {Campaign} */ (this.campaign);
-    const stock = sumOf(await readPlan(campaign, others));
-    if (stock === undefined) throw refusal('stock', 'no_sum');
-    return stock === campaign.stock ? others : { ...others, stock };
+    return changes;
   }
 
   async #change() {
@@ -444,7 +428,6 @@ export class Work {
       if (Object.keys(changes).length) {
         this.campaign = await send(`${this.#path}/change`, { body: changes, key, unchangedSince });
       }
-      if ('stock' in changes && !this.#isCommitted) this.restocks = [];
       this.#savedDefinition = definition;
       this.#savedForm = form;
     });
@@ -453,7 +436,7 @@ export class Work {
   async #savePage() {
     const offer = offerOf(this.answers);
     // The server has rewritten the rules, and only a description of its form is known as generated later.
-    if ((this.#isCommitted || this.restocks.length) && !this.answers.description.trim()) {
+    if ((this.#isCommitted || this.campaign?.adjusted) && !this.answers.description.trim()) {
       offer.description = description(this.campaign, offer);
     }
     const changes = difference(this.#savedOffer, offer);

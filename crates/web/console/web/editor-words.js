@@ -108,10 +108,7 @@ const ko = {
     extra: '이 목록에서 쓰지 않는 열입니다. 값을 지워 주세요.',
   },
   apply: '적용',
-  keepsOwnRounds: {
-    day: '수량을 따로 정한 날은 그 수량을 유지합니다. 이벤트 화면의 표에서 바꿀 수 있습니다.',
-    round: '수량을 따로 정한 회차는 그 수량을 유지합니다. 이벤트 화면의 표에서 바꿀 수 있습니다.',
-  },
+  keepsOwnQuantities: '수량을 따로 정한 날짜나 항목은 그 수량을 유지합니다. 이벤트 화면의 표에서 바꿀 수 있습니다.',
   nested: 'API로 정한 조합별 수량이 있습니다. 그대로 유지합니다.',
   upload: { picture: '이미지 올리기', logo: '로고 올리기' },
   replace: { picture: '이미지 바꾸기', logo: '로고 바꾸기' },
@@ -236,8 +233,6 @@ const ko = {
     created_earlier: '앞서 누른 저장이 이미 처리되어 ID를 그때의 값으로 되돌렸습니다. 확인하고 다시 눌러 주세요.',
     too_late: '이미 고객에게 적용된 조건이라 이렇게 바꿀 수 없습니다. 원래 값으로 되돌려 주세요.',
     codes_first: '번호가 새 전체 수량보다 적습니다. 번호 파일만 먼저 올려 저장한 뒤 수량을 늘려 주세요.',
-    no_sum: '회차나 항목별 수량으로 합계를 낼 수 없습니다. 전체 수량을 입력해 주세요.',
-    below_restock: '나중에 추가한 수량보다 적게 줄이려면 이벤트 화면의 표에서 수량을 변경해 주세요.',
     admin_key_required: '로그인이 만료되었습니다. 새 탭에서 로그인한 뒤 여기서 다시 눌러 주세요.',
   },
   taken: (n) => `고객이 이미 ${n}장을 받았거나 신청했습니다. ${n}장 이상으로 입력해 주세요.`,
@@ -252,6 +247,7 @@ const ko = {
     older_rules: '이전 버전에서 만든 이벤트라서 바꿀 수 없습니다. 원래 값으로 되돌리거나 이벤트를 복사해 주세요.',
     granted: '직접 발급한 쿠폰에 적용된 조건이라 바꿀 수 없습니다. 원래 값으로 되돌려 주세요.',
     wins_may_be_missing: '백업 복구 때 빠진 당첨이 있을 수 있어 바꿀 수 없습니다. 원래 값으로 되돌려 주세요.',
+    shut_row: '수량이 0장인 날짜나 항목이 다시 열리게 됩니다. 이벤트 화면의 표에서 그 줄에 수량을 먼저 정해 주세요.',
     stock_limit: '이 번호 형식으로는 그만큼 발급할 수 없습니다. 수량을 줄여 주세요.',
     'claimed.choices':
       '고객이 신청한 항목은 삭제할 수 없습니다. 최신 내용을 불러와 되돌리고, 신청을 막으려면 긴급 조치에서 그 항목을 종료해 주세요.',
@@ -356,10 +352,7 @@ const en = {
     extra: 'This list has no such column. Clear the cell.',
   },
   apply: 'Apply',
-  keepsOwnRounds: {
-    day: 'Days with a quantity of their own keep it. Change it in the table of the overview.',
-    round: 'Rounds with a quantity of their own keep it. Change it in the table of the overview.',
-  },
+  keepsOwnQuantities: 'Days and options with a quantity of their own keep it. Change it in the table of the overview.',
   nested: 'This limit has quantities per combination from the API. They stay as they are.',
   upload: { picture: 'Upload a picture', logo: 'Upload a logo' },
   replace: { picture: 'Replace the picture', logo: 'Replace the logo' },
@@ -485,8 +478,6 @@ const en = {
     too_late: 'Customers rely on this, so it cannot change in this way. Put the old value back.',
     codes_first:
       'There are fewer codes than the new total. Upload and save more codes first, and then raise the quantity.',
-    no_sum: 'These rounds and options have no sum. Enter a total.',
-    below_restock: 'To go below the amount that was restocked, change the quantity in the table of the overview.',
     admin_key_required: 'You are no longer signed in. Sign in in a new tab, and press again here.',
   },
   taken: (n) => `Existing claims already take ${n}. Enter at least ${n}.`,
@@ -502,6 +493,7 @@ const en = {
       'An earlier release created this event, so this cannot change. Put the old value back, or copy the event.',
     granted: 'Coupons that staff have granted depend on this. Put the old value back.',
     wins_may_be_missing: 'A restore may have lost wins that depend on this. Put the old value back.',
+    shut_row: 'A day or an option with 0 coupons would open. First give it a quantity in the table of the overview.',
     stock_limit: 'The format of the codes does not allow this many coupons. Lower the quantity.',
     'claimed.choices':
       'An option with claims cannot be removed. Load the latest version to get it back. To stop its claims, end it with the emergency controls.',

@@ -24,11 +24,9 @@ import { explain, finish, saveDraft } from './editor-publish.js';
 import { planDraft, refusal, Work } from './editor-save.js';
 import { Kinds, loadEvents, offeredKinds, Past } from './editor-start.js';
 import { listText, parseTable, tableText } from './editor-table.js';
-import { restocksOf, sumOf } from './editor-total.js';
 import { Editor, jump, reflect } from './editor-view.js';
 import { words } from './editor-words.js';
 import { html } from './html.js';
-import { readPlan } from './plan.js';
 import { lasting, limitsAfter } from './rules-limits.js';
 import { addDays, daysBetween } from './rules-rounds.js';
 import { canOperate, mount } from './ui.js';
@@ -73,14 +71,7 @@ async function loadStored(id, isCopy) {
   const path = campaignPath(id);
   const [campaign, page] = await Promise.all([api(path), api(`${path}/page`)]);
   if (isCopy) return startWork(copiedAnswers(await readForCopy(campaign), page));
-  const plan = campaign.limits && (await readPlan(campaign));
-  const restocks = restocksOf(/** @type {Rules} */ (campaign), plan);
-  const answers = answersOf(campaign, page, isCommitted(campaign.can_change));
-  // The form alone cannot recognise a sum that includes past rounds or their restocks.
-  const hasPast = isCommitted(campaign.can_change) || (restocks.length > 0 && sumOfShares(answers) > 0);
-  const canFollow = isDivided(answers) && campaign.can_change?.stock === 'freely';
-  if (hasPast && canFollow && campaign.stock === sumOf(plan)) answers.stock = '';
-  const work = Object.assign(await startWork(answers, campaign), { restocks });
+  const work = await startWork(answersOf(campaign, page, isCommitted(campaign.can_change)), campaign);
   if (campaign.imported_codes) work.storedCodes = await optional(`${path}/codes?limit=1`);
   return work;
 }

@@ -188,7 +188,7 @@ const ko = {
       `전체 수량 ${count(stock)}장이 ${unit === 'day' ? '날짜별' : '회차·항목별'} 수량의 합계 ${count(sum)}장보다 적습니다.`,
     '일부는 정한 수량보다 적게 나갑니다.',
   ],
-  stock_differs: [({ stock }) => `앞서 조정한 수량이 유지되어 전체 수량은 ${count(stock)}장입니다.`, ''],
+  differs_from_file: [({ field }) => `${field} 설정이 파일과 다릅니다. 파일에서 고치지 않은 설정은 그대로 둡니다.`, ''],
   limit_unreachable: [
     (value) =>
       `‘${koLimit(value)}’ 한도는 효과가 없습니다. ${FIELDS[value.field ?? '']}(${count(value.units)})에 먼저 걸립니다.`,

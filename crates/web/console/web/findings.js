@@ -8,11 +8,13 @@ import { html, Icon } from './html.js';
 /** @typedef {Schemas['Finding']} Finding */
 
 /** `cause` is the server's message, where the words lack it. @param {Finding} finding @param {Unit} [unit] */
-export function wordsOf({ kind, message, fix, value }, unit) {
+export function wordsOf({ kind, message, fix, value, accepted }, unit) {
   if (document.documentElement.lang !== 'ko') {
-    return { what: value.at ? message.replace(value.at, timeWords(value.at)) : message, fix, cause: undefined };
+    const what = value.at ? message.replace(value.at, timeWords(value.at)) : message;
+    return { what, fix: accepted ? 'This was accepted.' : fix, cause: undefined };
   }
   const { forDevelopers, ...words } = koreanWords(kind, value, unit);
+  if (accepted) return { what: words.what, fix: '확인하고 허용한 항목입니다.', cause: undefined };
   return { ...words, cause: forDevelopers ? `${message} ${fix}` : undefined };
 }
 
@@ -26,7 +28,7 @@ export function findingText(finding, unit) {
 export function FindingLine(finding) {
   const { what, fix } = wordsOf(finding);
   const isKorean = document.documentElement.lang === 'ko';
-  const Original = html`<br><small class="soft" lang="en">${finding.message} ${finding.fix}</small>`;
+  const Original = html`<br><small class="soft" lang="en">${finding.message} ${!finding.accepted && finding.fix}</small>`;
   return html`
     <li class="${finding.severity === 'critical' && 'bad'}">
       ${Icon('alert')}<code>${finding.kind}</code>

@@ -129,8 +129,8 @@ const en = {
     limit: (value) => `At most ${enLimit(value)}.`,
     adjusted: ({ keys = {}, max, count: more }, unit) =>
       more
-        ? `Restocks and reductions have changed ${count(more)} more quantities.`
-        : `After restocks and reductions, ${named(keys, (n) => `${unit} ${n}`)} can have ${counted(max, 'coupon')}.`,
+        ? `${count(more)} more rows have their own quantity.`
+        : `The row of ${named(keys, (n) => `${unit} ${n}`)} has its own quantity of ${counted(max, 'coupon')}.`,
     audience: ({ facts = [] }) =>
       facts.length
         ? `Only customers who meet the conditions on ${facts.join(', ')} can take part.`

@@ -30,8 +30,14 @@ export function roundNames(campaign) {
   };
 }
 
-/** `3월 2일 · 판교점`. @param {Campaign} campaign @param {Schemas['EventPage'] | undefined} page @param {Record<string, string>} per */
-export const partName = (campaign, page, per) =>
-  Object.entries(per)
-    .map(([key, value]) => (key === 'round' ? roundNames(campaign)(value) : nameOf(page, value)))
+/**
+ * `3월 2일 · 판교점`.
+ * @param {Campaign} campaign @param {Schemas['EventPage'] | undefined} page @param {Record<string, string>} per
+ * @param {string} [start] the start of the round, if its number may since have gone to another day
+ */
+export function partName(campaign, page, per, start) {
+  const roundName = start && countsInDays(campaign) ? () => day(Date.parse(start)) : roundNames(campaign);
+  return Object.entries(per)
+    .map(([key, value]) => (key === 'round' ? roundName(value) : nameOf(page, value)))
     .join(' · ');
+}

@@ -150,7 +150,7 @@ export function limitsAfter(rules, rounds = begunRounds(rules)) {
 /** @typedef {{ adjusted?: Schemas['AdjustedLimits'] }} Adjustable */
 
 /**
- * The event with its limits after restocks, reductions and grants. Its definition has the numbers from before them.
+ * The event with the own quantities of its rows in its limits. Its definition has the numbers without them.
  * @template {Adjustable} T @param {T} campaign @returns {T}
  */
 export const adjusted = (campaign) =>

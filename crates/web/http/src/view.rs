@@ -118,6 +118,7 @@ fn described(
         id: campaign.id().to_string(),
         state: campaign_state(phase),
         stock: campaign.stock(),
+        stock_is_sum: spec.stock.is_none().then_some(true),
         won: campaign.live(),
         held: campaign.reserved(),
         queued: campaign.is_paced().then(|| campaign.queued()),

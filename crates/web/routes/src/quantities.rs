@@ -1,12 +1,12 @@
 //! Quantity, won, used and left. Every view of staff takes these numbers from here (docs/decisions/0058).
 //!
 //! `row` defines them for a round or a value, and `table` selects the rows. `preview` compares them before
-//! and after a command, `setting` chooses the command for a new quantity, and `sheet` writes them for Excel.
+//! and after a command, and `sheet` writes them for Excel.
 
 mod adjusted;
+pub(crate) mod dates;
 pub(crate) mod preview;
 pub(crate) mod row;
-pub(crate) mod setting;
 pub(crate) mod sheet;
 pub(crate) mod table;
 
@@ -24,14 +24,18 @@ use crate::{
 impl RouteState {
     /// A campaign as it is now. Staff also get its counts and its adjusted limits.
     pub(crate) fn show_campaign(&self, id: &str, detail: Detail) -> Result<api::Campaign, Problem> {
+        let mut shown = self.show_without_rows(id, detail)?;
+        if detail.audience == Audience::Staff && !detail.is_lean {
+            shown.adjusted = self.read_campaign(id, adjusted::limits)?;
+        }
+        Ok(shown)
+    }
+
+    /// The same without the adjusted limits, which grow with each row that gets its own quantity.
+    pub(crate) fn show_without_rows(&self, id: &str, detail: Detail) -> Result<api::Campaign, Problem> {
         let mut shown = view::campaign(self, id, detail)?;
         if detail.audience == Audience::Staff {
-            self.read_campaign(id, |campaign, now| {
-                shown.counts = Some(self.counts(campaign, now));
-                if !detail.is_lean {
-                    shown.adjusted = adjusted::limits(campaign, now);
-                }
-            })?;
+            shown.counts = Some(self.read_campaign(id, |campaign, now| self.counts(campaign, now))?);
             if let Some(recall) = &mut shown.recall {
                 recall.not_found = self.latest_unreachable(id);
             }

@@ -7,7 +7,7 @@ use clap::{
 use dibs_api::settings::{IN_CHANGE, IN_CREATION, Settings};
 use dibs_model::{
     Setting, Timestamp,
-    campaign::{Fallback, Kind, Value},
+    campaign::{Kind, Value},
 };
 use serde_json::{Value as Json, json};
 
@@ -76,7 +76,8 @@ fn option(setting: Setting) -> Arg {
             .hide_default_value(true),
         Kind::U32(..) => arg.value_name(unit).value_parser(value_parser!(u32)),
         Kind::U64(..) => arg.value_name(unit).value_parser(value_parser!(u64)),
-        Kind::Rate(_) => arg.value_name(unit).value_parser(parse_rate),
+        Kind::Rate(_) => arg.value_name(unit).value_parser(number_or("unlimited")),
+        Kind::Budget(_) => arg.value_name(unit).value_parser(number_or("none")),
         Kind::Time | Kind::End => arg.value_name("TIME"),
         Kind::Text(_) => arg.value_name(last_word),
         Kind::Object | Kind::Json => {
@@ -89,17 +90,19 @@ fn option(setting: Setting) -> Arg {
     }
 }
 
-fn parse_rate(text: &str) -> Result<Json, &'static str> {
-    match text {
-        "unlimited" => Ok(Json::Null),
-        _ => text.parse::<u32>().map(Json::from).map_err(|_| "expected a whole number, or unlimited"),
+/// Reads a number, or the word that stands for `null`.
+fn number_or(word: &'static str) -> impl Fn(&str) -> Result<Json, String> + Clone {
+    move |text| match text.parse::<u64>() {
+        Ok(number) => Ok(number.into()),
+        Err(_) if text == word => Ok(Json::Null),
+        Err(_) => Err(format!("expected a whole number, or {word}")),
     }
 }
 
 fn change_option(setting: Setting) -> Arg {
     let info = setting.info();
     let effect = match (setting, info.kind) {
-        (Setting::Stock, _) => ". Replaces earlier restocks",
+        (Setting::Stock, _) => ". Replaces earlier restocks, and none removes it",
         (Setting::Note | Setting::IntakeFilter, _) => ". \"\" removes it",
         (_, Kind::Labels) => ". Replaces all labels, and \"\" removes them",
         _ => "",
@@ -151,13 +154,12 @@ fn create_option(setting: Setting) -> Arg {
         (Setting::PacePerMinute, _) => with_default(arg, "unlimited"),
         (Setting::RemindDays, _) => with_default(arg, "3"),
         (Setting::PerUserLimit, _) => with_default(arg, "one claim"),
-        // The help text of this setting already names its default.
-        (Setting::ValidFrom, _) => arg,
+        // The help text of these settings already names their default.
+        (Setting::Stock | Setting::ValidFrom, _) => arg,
         (Setting::CodePattern, _) => arg.conflicts_with(Setting::ImportedCodes.name()),
         _ if setting.is_of_intake() && setting != Setting::IntakeTopic => {
             arg.requires(Setting::IntakeTopic.name())
         }
-        (_, Fallback::Required) => arg.required(true),
         (_, default) => match default.value() {
             Some(Value::Number(number)) => with_default(arg, &number.to_string()),
             Some(_) if info.kind == Kind::End => with_default(arg, "never"),
@@ -179,7 +181,7 @@ fn field(matches: &ArgMatches, setting: Setting) -> Option<Json> {
         Kind::End if text()? == "never" => Json::Null,
         // The default of `create`. With the present time, a retry would describe another campaign.
         Kind::Time | Kind::End | Kind::Text(_) | Kind::OneOf(_) => json!(text()?),
-        Kind::Rate(_) | Kind::Object | Kind::Json => matches.get_one::<Json>(name)?.clone(),
+        Kind::Rate(_) | Kind::Budget(_) | Kind::Object | Kind::Json => matches.get_one::<Json>(name)?.clone(),
         // `--label ""` removes all.
         Kind::Labels => {
             matches.get_many::<String>(name)?.filter(|label| !label.is_empty()).cloned().collect()

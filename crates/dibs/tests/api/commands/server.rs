@@ -88,6 +88,9 @@ fn manage_a_campaign(shell: &Shell, at: &str) {
     shell.expect(&format!("campaign delete typo {at}"), "Deleted the draft typo");
     shell.expect(&format!("campaign list {at}"), "summer");
     shell.expect(&format!("campaign changes summer {at}"), "restock 3");
+    let stores = r#"--choices {"store":["a","b"]} --limits [{"per":["store"],"max":5}]"#;
+    shell.expect(&format!("campaign create stores {stores} {at}"), "stores");
+    shell.expect(&format!("campaign quantity stores 2 --per store=a {at}"), "0 of 7 won");
 }
 
 fn use_a_coupon(shell: &Shell, api: &Api<'_>, at: &str) {

@@ -175,7 +175,7 @@ fn a_write_has_the_findings_of_its_own_change() {
     let file = json!({"id": "c", "stock": 5});
     post(&server, "c/apply", &file);
     post(&server, "c/restock", &json!({"units": 1}));
-    see_in(&post(&server, "c/apply", &file), Kind::StockDiffers).ends_in(&post(
+    see_in(&post(&server, "c/apply", &file), Kind::DiffersFromFile).ends_in(&post(
         &server,
         "c/apply",
         &json!({"id": "c", "stock": 6}),

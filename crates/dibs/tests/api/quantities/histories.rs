@@ -192,22 +192,16 @@ impl History {
         let is_accepted = self.write("quantity", &json!({"quantity": quantity, "per": per}));
 
         let taken = row["won"].as_u64().unwrap();
-        if row["can_change"] == false {
-            return assert!(!is_accepted, "{row}");
-        }
         if !is_accepted {
-            // Only a reduction can fail, if the row or the stock lacks free units.
-            let is_short = quantity < taken
-                || self.event.get("")["stock"].as_u64() <= Some(self.won + row["quantity"].as_u64().unwrap());
-            return assert!(quantity < row["quantity"].as_u64().unwrap() && is_short, "{row}");
+            // A row cannot fall below its wins, or rise above the sum of its parts.
+            let may_exceed_parts = quantity > row["quantity"].as_u64().unwrap_or(0) && row["value"].is_null();
+            return assert!(row["can_change"] == false || quantity < taken || may_exceed_parts, "{row}");
         }
 
         let mut expected = quantities_of(&before);
         expected[index] = quantity.into();
         assert_eq!(quantities_of(&self.event.table(query)), expected);
-        if before["rows_share_units"] == true && query.is_empty() && self.won == 0 && self.moment == 0 {
-            assert_eq!(self.event.get("")["stock"], stock, "a shared stock stays");
-        }
+        assert_eq!(self.event.get("")["stock"], stock, "no row moves the stock");
 
         if self.is_as_in_file() {
             self.apply(self.file["stock"].clone());

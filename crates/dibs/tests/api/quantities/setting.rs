@@ -3,7 +3,10 @@
 use serde_json::{Value, json};
 
 use super::{Event, daily, time, two_stores};
-use crate::support::http::Response;
+use crate::support::{
+    http::Response,
+    server::{Server, run_dibs},
+};
 
 fn days(stock: u64, count: u64) -> Value {
     json!({"stock": stock, "rounds": daily(count), "choices": {"store": ["a"]}, "waitlist": 5,
@@ -15,10 +18,18 @@ impl Event {
         self.post("quantity", &json!({"per": per, "quantity": quantity}))
     }
 
-    /// Whether 0.6.0 would stop at a record of its log.
-    fn has_newer_record(&self) -> bool {
-        let segment = self.server.folder().join("dibs.claims-0/00000000000000000000.log");
-        String::from_utf8_lossy(&std::fs::read(segment).unwrap()).contains(r#""rules":11"#)
+    fn set_date(&self, date: &str, quantity: u64) -> Response {
+        self.post("quantity", &json!({"date": date, "quantity": quantity}))
+    }
+
+    fn warnings(&self, action: &str, body: &Value) -> Value {
+        let trial = self.post(&format!("{action}?dry_run=true"), body).expect_status(200);
+        trial["preview"]["warnings"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|warning| warning["kind"].clone())
+            .collect()
     }
 }
 
@@ -87,25 +98,109 @@ fn a_day_without_coupons_does_not_open() {
 }
 
 #[test]
-fn the_usual_changes_keep_the_way_back_to_the_last_release() {
-    let plain = Event::create(json!({"stock": 500, "opens_at": time(1, 11)}));
-    plain.set(json!({}), 50).expect_status(200);
-    plain.advance_to(1, 11);
-    plain.set(json!({}), 70).expect_status(200);
-    assert_eq!(plain.set(json!({}), 60).expect_status(200)["stock"], 60);
-    let last = plain.get("/changes")["changes"].as_array().unwrap().last().unwrap().clone();
+fn the_total_is_the_stock_before_and_after_the_opening() {
+    let event = Event::create(json!({"stock": 500, "opens_at": time(1, 11)}));
+    event.set(json!({}), 50).expect_status(200);
+    event.advance_to(1, 11);
+    event.set(json!({}), 70).expect_status(200);
+    assert_eq!(event.set(json!({}), 60).expect_status(200)["stock"], 60);
+    let last = event.get("/changes")["changes"].as_array().unwrap().last().unwrap().clone();
     assert_eq!(last["changes"], json!([{"field": "quantity", "from": 70, "to": 60}]));
-    assert!(!plain.has_newer_record());
+    assert_eq!(event.post("change", &json!({"stock": null})).expect_status(422)["field"], "stock");
+}
 
-    let daily = Event::create(days(30, 3));
-    daily.set(json!({"round": 2}), 12).expect_status(200);
-    daily.advance_to(1, 11);
-    daily.set(json!({"round": 1}), 3).expect_status(200);
-    assert_eq!(daily.column("", "quantity"), json!([3, 12, 10, 25]));
-    assert!(!daily.has_newer_record());
+#[test]
+fn a_stock_holds_rows_back_until_it_is_removed() {
+    let mut event = Event::create(days(30, 3));
+    let raise = json!({"date": "2060-03-02", "quantity": 15});
+    assert_eq!(event.warnings("quantity", &raise), json!(["stock_holds_back"]));
+    event.post("quantity", &raise).expect_status(200);
+    assert_eq!(event.column("", "quantity"), json!([10, 15, 10, 30]));
 
-    daily.set(json!({"round": 3}), 0).expect_status(200);
-    assert!(daily.has_newer_record());
+    let campaign = event.post("change", &json!({"stock": null, "rounds": daily(4)})).expect_status(200);
+    assert_eq!((&campaign["stock"], &campaign["stock_is_sum"]), (&json!(45), &json!(true)));
+    event.advance_to(1, 11);
+    for action in ["restock", "reduce"] {
+        assert_eq!(event.post(action, &json!({"units": 1})).expect_status(422)["field"], "per");
+    }
+    event.post("reduce", &json!({"units": 1, "per": {"round": 3}})).expect_status(200);
+
+    // The stop saves a snapshot.
+    event.server.stop();
+    event.server = Server::start_in(event.server.folder(), &["--test-clock"]);
+    let limits = json!({"limits": [{"per": ["round"], "max": 20}]});
+    assert_eq!(event.warnings("change", &limits), json!(["rows_keep_quantities"]));
+    assert_eq!(event.post("change", &limits).expect_status(200)["stock"], 64);
+}
+
+#[test]
+fn a_quantity_belongs_to_its_date_and_to_its_time_if_the_day_has_several() {
+    let at =
+        |times: &[&str]| json!({"daily": times, "zone": "America/New_York", "from": "2060-03-13", "days": 3});
+    let event =
+        Event::create(json!({"rounds": at(&["10:00", "21:00"]), "limits": [{"per": ["round"], "max": 10}]}));
+    // The clocks change on the 14th.
+    event.set_date("2060-03-14", 0).expect_status(200);
+    event.set_date("2060-03-15T21:00", 4).expect_status(200);
+
+    for (times, quantities) in [
+        (&["08:00", "10:00", "21:00"][..], json!([10, 10, 10, 0, 0, 0, 10, 10, 4, 54])),
+        (&["11:00"], json!([10, 0, 10, 20])),
+        (&["21:00", "22:00"], json!([10, 10, 0, 0, 4, 10, 34])),
+    ] {
+        event.post("change", &json!({"rounds": at(times)})).expect_status(200);
+        assert_eq!(event.column("", "quantity"), quantities);
+    }
+
+    for wrong in ["2060-03-16", "2060-03-15T12:00", "2060-03-15T21:00:00Z", "15.3.2060"] {
+        event.set_date(wrong, 1).expect_status(422);
+    }
+    event
+        .post("change", &json!({"rounds": {"every_seconds": 86_400, "count": 3}, "closes_at": null}))
+        .expect_status(200);
+    assert_eq!(event.set_date("2060-03-14", 1).expect_status(422)["field"], "date");
+    assert_eq!(event.column("", "quantity"), json!([10, 0, 10, 20]));
+}
+
+#[test]
+fn a_day_with_0_and_a_closed_day_survive_other_limits_and_another_first_day() {
+    let event = Event::create(two_stores(40, json!([{"per": ["round"], "max": 10}])));
+    event.set_date("2060-03-03", 0).expect_status(200);
+    event.post("parts/close", &json!({"per": {"round": 4}})).expect_status(200);
+
+    let per_store = json!({"per": ["round", "store"], "max": 5});
+    assert_eq!(
+        event.post("change", &json!({"limits": [per_store]})).expect_status(409)["obstacle"],
+        "shut_row"
+    );
+
+    let mut rounds = daily(4);
+    rounds["from"] = "2060-03-02".into();
+    let change = json!({"rounds": rounds, "limits": [per_store, {"per": ["round"], "max": 8}]});
+    let preview = event.post("change?dry_run=true", &change).expect_status(200)["preview"].take();
+    let removed = preview["rounds"].as_array().unwrap().iter().filter(|row| row["after"].is_null());
+    assert_eq!(
+        Value::from_iter(removed.map(|row| row["before"]["opens_at"].clone())),
+        json!(["2060-03-01T11:00:00.000Z"])
+    );
+
+    event.post("change", &change).expect_status(200);
+    assert_eq!(event.column("", "quantity"), json!([8, 0, 0, 8, 16]));
+}
+
+#[test]
+fn the_command_line_sets_a_quantity_by_its_date() {
+    let event = Event::create(two_stores(40, json!([{"per": ["round", "store"], "max": 5}])));
+    let set = |more: &[&str]| {
+        let url = event.server.url();
+        run_dibs(&[&["campaign", "quantity", "e", "0", "--date", "2060-03-02", "--url", &url], more].concat())
+            .status
+            .code()
+    };
+    assert_eq!(set(&[]), Some(1));
+    assert_eq!(set(&["--per", "store=b", "--dry-run"]), Some(0));
+    assert_eq!(set(&["--per", "store=a"]), Some(0));
+    assert_eq!(event.column("round=2&rows=values", "quantity"), json!([0, 5, 5]));
 }
 
 #[test]
@@ -116,8 +211,8 @@ fn a_store_that_shares_its_day_moves_neither_the_day_nor_the_stock() {
 
     assert_eq!(event.column("value=a", "quantity"), json!([5, 1, 5, 5, 16]));
     assert_eq!(event.column("", "quantity"), json!([6, 6, 6, 6, 24]));
-    assert_eq!(event.column("", "can_change"), json!([false, false, false, false, false]));
-    event.set(json!({"round": 2}), 3).expect_status(409);
+    assert_eq!(event.column("", "can_change"), json!([true, false, true, true, false]));
+    event.set(json!({"round": 2}), 7).expect_status(409);
 }
 
 #[test]
@@ -132,5 +227,5 @@ fn concurrent_requests_never_add_up() {
             });
         }
     });
-    assert_eq!(event.column("", "quantity"), json!([10, 15, 10, 35]));
+    assert_eq!(event.column("", "quantity"), json!([10, 15, 10, 30]));
 }

@@ -274,11 +274,11 @@ impl Follower {
             return;
         }
 
-        let may_have_reservations = flow.partitions().iter().any(|partition| {
+        let may_have_deadlines = flow.partitions().iter().any(|partition| {
             let state = partition.state();
-            state.has_reservations() || state.next_offset() < partition.log().log_end_offset()
+            state.has_deadlines() || state.next_offset() < partition.log().log_end_offset()
         });
-        if may_have_reservations {
+        if may_have_deadlines {
             self.in_flight = Some(InFlight::new(BlockBuilder::of_new_batches(), Vec::new(), worked_ms));
         } else {
             self.vitals.lock().worked_ms = self.now_ms;

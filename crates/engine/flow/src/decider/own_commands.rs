@@ -21,9 +21,9 @@ pub(super) struct OwnCommands {
     checked_at: Timestamp,
     last_due: Option<SentCommand>,
     checkout_sent_at: Option<Instant>,
-    /// The campaigns that lacked their `bind_codes` at the start, and still do.
-    unbound: Vec<CampaignId>,
-    binding_sent_at: Option<Instant>,
+    /// The campaigns that needed an `upgrade` at the start, and still do.
+    outdated: Vec<CampaignId>,
+    upgrade_sent_at: Option<Instant>,
     probe_sent_at: Option<Instant>,
 }
 
@@ -39,8 +39,8 @@ impl OwnCommands {
             checked_at: Timestamp(i64::MIN),
             last_due: None,
             checkout_sent_at: None,
-            unbound: Vec::new(),
-            binding_sent_at: None,
+            outdated: Vec::new(),
+            upgrade_sent_at: None,
             probe_sent_at: None,
         }
     }
@@ -59,7 +59,7 @@ impl OwnCommands {
 
         self.checked_at = now;
         self.declare_checkout(partition);
-        self.bind_codes(partition);
+        self.upgrade_campaigns(partition);
 
         let state = partition.state();
         for (id, command) in due_commands(&state, now, partition.issuance.next_offset()) {
@@ -100,29 +100,25 @@ impl OwnCommands {
     pub(super) fn send_first(&mut self, partition: &Partition) {
         self.declare_checkout(partition);
 
-        // A new campaign gets its `bind_codes` from `Flow::announce_codes`.
-        self.unbound = {
+        self.outdated = {
             let state = partition.state();
-            let unbound = state.campaigns().iter().filter(|campaign| campaign.summary().has_unbound_codes);
-            unbound.map(|campaign| campaign.id().clone()).collect()
+            let outdated = state.campaigns().iter().filter(|campaign| campaign.summary().needs_upgrade);
+            outdated.map(|campaign| campaign.id().clone()).collect()
         };
-        self.bind_codes(partition);
+        self.upgrade_campaigns(partition);
     }
 
-    fn bind_codes(&mut self, partition: &Partition) {
-        if self.unbound.is_empty() || is_recent(self.binding_sent_at) {
+    fn upgrade_campaigns(&mut self, partition: &Partition) {
+        if self.outdated.is_empty() || is_recent(self.upgrade_sent_at) {
             return;
         }
 
-        self.binding_sent_at = Some(Instant::now());
-        self.unbound.retain(|id| {
-            partition
-                .state()
-                .listing(id.as_str())
-                .is_some_and(|campaign| campaign.summary().has_unbound_codes)
+        self.upgrade_sent_at = Some(Instant::now());
+        self.outdated.retain(|id| {
+            partition.state().listing(id.as_str()).is_some_and(|campaign| campaign.summary().needs_upgrade)
         });
-        for id in &self.unbound {
-            let _ = partition.append_queue().send(id.as_str(), &Command::BindCodes);
+        for id in &self.outdated {
+            let _ = partition.append_queue().send(id.as_str(), &Command::Upgrade);
         }
     }
 

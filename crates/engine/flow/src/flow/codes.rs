@@ -117,10 +117,9 @@ impl Flow {
             partition.command(campaign.as_str(), &Command::Codes { imported }, actor).await?;
         }
 
-        let is_unbound =
-            partition.state().campaign(campaign.as_str()).is_some_and(Campaign::has_unbound_codes);
-        if is_unbound {
-            partition.command(campaign.as_str(), &Command::BindCodes, actor).await?;
+        let is_outdated = partition.state().campaign(campaign.as_str()).is_some_and(Campaign::needs_upgrade);
+        if is_outdated {
+            partition.command(campaign.as_str(), &Command::Upgrade, actor).await?;
         }
         Ok(())
     }

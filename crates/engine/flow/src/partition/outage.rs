@@ -29,7 +29,7 @@ pub(crate) struct Observation {
     pub(crate) now: Timestamp,
     /// Time of the last decided record.
     pub(crate) log_time: Timestamp,
-    pub(crate) has_reservations: bool,
+    pub(crate) has_deadlines: bool,
 }
 
 impl OutageWatch {
@@ -59,7 +59,7 @@ impl OutageWatch {
             return;
         }
 
-        let Observation { now, log_time, has_reservations } = observe();
+        let Observation { now, log_time, has_deadlines } = observe();
         let since = *uptime.down_since.get_or_insert(Timestamp(now.0 - stalled_for.as_millis() as i64));
         let needs_no_command = match uptime.report.as_mut().map(Waiter::try_recv) {
             // The command is still in flight.
@@ -68,7 +68,7 @@ impl OutageWatch {
                 let seconds = (now.0 - since.0) / 1_000;
                 tracing::info!(
                     seconds,
-                    "the log has recorded an outage. Open reservations get its time back"
+                    "the log has recorded an outage. Open reservations and draws get its time back"
                 );
                 true
             }
@@ -78,7 +78,7 @@ impl OutageWatch {
             None => now.0 - since.max(log_time).0 < MIN_OUTAGE_MS && stalled_for < STALL,
         };
 
-        if needs_no_command || !has_reservations {
+        if needs_no_command || !has_deadlines {
             *uptime = Uptime { worked_at: Instant::now(), down_since: None, report: None };
         } else {
             let mut append_queue = append_queue.lock().expect("no panic while locked");

@@ -1,6 +1,6 @@
 //! Recognises the records of a newer Dibs. A reader that skipped one could sell the same coupon again.
 //!
-//! Such a record starts with `{"type":"…","rules":N`, where N is above [`RECORD_RULES`], and has the
+//! Such a record starts with `{"type":"…","rules":N`, where N is above [`RULES`], and has the
 //! [`OWN_RECORD`] header. Both are a format, because released programs look for them.
 
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use dibs_log::{
     batch::Header,
     records::{Entry, RecordError, RecordReader},
 };
-use dibs_model::{Command, Offset, RECORD_RULES};
+use dibs_model::{Command, Offset, RULES};
 
 use super::topics::{CLAIMS_TOPIC, places};
 
@@ -52,9 +52,9 @@ pub(crate) fn is_reserved(entry: &Entry<'_>) -> bool {
 /// Fails for a record of a newer Dibs, with a message for the operator.
 pub fn check_record_version(entry: &Entry<'_>) -> Result<(), String> {
     match entry.value.and_then(stated_rules) {
-        Some(rules) if rules > RECORD_RULES && is_own(entry) => Err(format!(
+        Some(rules) if rules > RULES && is_own(entry) => Err(format!(
             "a newer Dibs has written this record with rules version {rules}, and this program knows only up to \
-             {RECORD_RULES}. Upgrade Dibs"
+             {RULES}. Upgrade Dibs"
         )),
         _ => Ok(()),
     }

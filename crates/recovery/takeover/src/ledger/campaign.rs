@@ -149,10 +149,12 @@ impl LostEnd<'_> {
             commands.push(Command::SetAside(LostRanks { to, wait: true }));
         }
 
-        if added > 0 {
+        // Without a stock, a higher total comes from rows that the ledger does not have.
+        let is_restocked = added > 0 && campaign.spec().stock.is_some();
+        if is_restocked {
             commands.push(Command::restock(added, self.key()));
         }
-        if added > 0 && !campaign.spec().allotment.limits().is_empty() {
+        if is_restocked && !campaign.spec().allotment.limits().is_empty() {
             tracing::warn!(id = %rows.campaign.id, added, "a lost restock is back in the stock. If it had --per, those limits stay lower. Do not repeat it: that adds its stock twice");
         }
 
@@ -293,6 +295,7 @@ fn was_changed(copied: &Campaign, row: &dibs_ledger::Campaign) -> bool {
     let was_published = spec.draft && row.state != CampaignState::Paused;
     (&spec.title, spec.opens_at, spec.closes_at) != (&row.title, row.opens_at, row.closes_at)
         || row.stock < copied.stock()
+        || (spec.stock.is_none() && row.stock > copied.stock())
         || was_published
         || !has_same_terms(row, &campaign_row(copied, row.partition))
 }

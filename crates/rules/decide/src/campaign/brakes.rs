@@ -1,6 +1,8 @@
 //! Emergency controls for a running campaign. `brake` is a separate command, so it works under every rules
 //! version.
 
+use alloc::string::ToString;
+
 use dibs_model::{Brake, Keys, Timestamp, Verdict, allotment::Reach};
 
 use super::{Campaign, futility::Futility, history::ChangeKind, parts::Stop, schedule::Switch};
@@ -22,6 +24,9 @@ impl Campaign {
             Brake::ResumePart { per } => self.check_stop(per, None, now).map(drop),
             Brake::ClosePart { per } => self.check_stop(per, Some(Stop::Closed), now).map(drop),
             Brake::Reduce { units, per } => self.check_reduction(*units, per, now),
+            Brake::SetQuantity { quantity, per, when, zone } => {
+                self.check_quantity(*quantity, per, &self.rounds_to_set(*when, zone.as_ref(), now)?).map(drop)
+            }
             Brake::Resize { difference, per, reach } => {
                 self.check_adjustment(*difference, per, *reach, now).map(drop)
             }
@@ -42,6 +47,7 @@ impl Campaign {
 
         // `per` names the part of the campaign that the history records. It is empty for the whole campaign.
         let no_keys = &Keys::new();
+        let row;
         let (is_changed, kind, per) = match brake {
             Brake::StopRedemptions => (self.stop_redemptions(true), ChangeKind::StopRedemptions, no_keys),
             Brake::ResumeRedemptions => {
@@ -55,12 +61,21 @@ impl Campaign {
             Brake::PausePart { per } => {
                 (self.set_stop(per, Some(Stop::Paused), now), ChangeKind::PausePart, per)
             }
-            Brake::ResumePart { per } => (self.set_stop(per, None, now), ChangeKind::ResumePart, per),
+            Brake::ResumePart { per } => (self.resume_part(per, now), ChangeKind::ResumePart, per),
             Brake::ClosePart { per } => {
                 (self.set_stop(per, Some(Stop::Closed), now), ChangeKind::ClosePart, per)
             }
             Brake::Reduce { units, per } => {
                 (true, self.adjust_quantity(-(*units as i64), per, Reach::Stock, now), per)
+            }
+            Brake::SetQuantity { quantity, per, when, zone } => {
+                let rounds = self.rounds_to_set(*when, zone.as_ref(), now).expect("it was checked");
+                let effect = self.check_quantity(*quantity, per, &rounds).expect("it was checked");
+                let kind = self.set_quantity(*quantity, effect, zone.as_ref(), now);
+
+                let round = when.map(|_| rounds[0].to_string());
+                row = per.iter().chain(round.as_deref().map(|round| ("round", round))).collect();
+                (kind.is_some(), kind.unwrap_or(ChangeKind::Change), &row)
             }
             Brake::Resize { difference, per, reach } => {
                 self.mark_resized();

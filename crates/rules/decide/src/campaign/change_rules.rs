@@ -2,10 +2,10 @@
 //! ask here.
 
 use dibs_model::{
-    CampaignSpec, CodeSource, Rule, Setting, SpecChange, Timestamp, Verdict, campaign::Changes,
+    CampaignSpec, CodeSource, Rule, Setting, SpecChange, Timestamp, Verdict, campaign::Changes, limits::STOCK,
 };
 
-use super::Campaign;
+use super::{Campaign, quantities::Quantities};
 
 /// Why a setting cannot get a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,6 +30,8 @@ pub enum Obstacle {
     Taken(u64),
     /// There are not enough ranks or safe codes for the stock.
     StockLimit,
+    /// A row with the quantity 0 would lose its limit, and so would open.
+    ShutRow,
 }
 
 impl Obstacle {
@@ -136,11 +138,26 @@ impl Campaign {
             .apply(self.spec())
             .map_err(|error| (Obstacle::Invalid, Setting::parse(error.field()).unwrap_or(Setting::Title)))?;
 
+        if changed.stock.is_none() && !self.is_upgraded_by(change) {
+            return Err((Obstacle::Invalid, Setting::Stock));
+        }
+
+        let moved = self.quantities_after(change, &changed);
         let rejection = self
             .restricted_setting(change, &changed, now)
-            .or_else(|| self.exceeded_limit(change, &changed, now))
-            .or_else(|| self.stock_obstacle(change, &changed, now));
+            .or_else(|| self.opened_row(change, &changed))
+            .or_else(|| self.exceeded_limit(change, &changed, moved.as_ref(), now))
+            .or_else(|| self.stock_obstacle(change, &changed, moved.as_ref(), now));
         rejection.map_or(Ok(changed), Err)
+    }
+
+    fn opened_row(&self, change: &SpecChange, changed: &CampaignSpec) -> Option<ChangeRejection> {
+        if !change.has(Setting::Limits) || !self.is_upgraded_by(change) {
+            return None;
+        }
+        let renamed = self.renamed_quantities(change.zone());
+        let opens = renamed.as_ref().unwrap_or(&self.quantities).would_open_row(self.spec(), changed);
+        opens.then_some((Obstacle::ShutRow, Setting::Limits))
     }
 
     /// Finds a setting that the state of the campaign forbids to change in this way, and the obstacle.
@@ -171,7 +188,7 @@ impl Campaign {
 
         // The new definition must also keep what customers rely on (see `commitment`). Changing one setting
         // can break a promise about another setting. The rejection then names the setting in the request.
-        let by_promise = self.broken_promise(changed, now).map(|broken| {
+        let by_promise = self.broken_promise(change, changed, now).map(|broken| {
             let mut differing = change.values().keys().copied().filter(differs);
             let cause = if change.has(broken) {
                 broken
@@ -198,14 +215,16 @@ impl Campaign {
         &self,
         change: &SpecChange,
         changed: &CampaignSpec,
+        moved: Option<&Quantities>,
         now: Timestamp,
     ) -> Option<ChangeRejection> {
-        if !change.has(Setting::Stock) {
-            // A new code pattern must have enough codes for the current stock. The check of the definition
-            // did not include the restocks.
-            let lacks_codes = changed.codes != self.spec().codes
-                && matches!(&changed.codes, CodeSource::Pattern(pattern) if pattern.check_stock(self.stock).is_err());
-            return lacks_codes.then_some((Obstacle::StockLimit, Setting::CodePattern));
+        let stock = self.stock_after(change, changed, moved);
+        // The check of the definition did not include restocks and own quantities.
+        let lacks_codes =
+            matches!(&changed.codes, CodeSource::Pattern(pattern) if pattern.check_stock(stock).is_err());
+        if changed.stock.is_some() && !change.has(Setting::Stock) {
+            let has_new_pattern = changed.codes != self.spec().codes;
+            return (has_new_pattern && lacks_codes).then_some((Obstacle::StockLimit, Setting::CodePattern));
         }
 
         // The stock cannot fall below the units of live and spent wins. A running campaign also needs the
@@ -213,13 +232,13 @@ impl Campaign {
         let is_running = self.is_committed(now);
         let withheld = if is_running { self.withheld() } else { 0 };
         let used_units = self.stock.min(self.live() + self.spent_units() + withheld);
-        let is_restock = is_running && changed.stock > self.stock;
+        let is_restock = is_running && stock > self.stock;
 
-        let obstacle = if changed.stock < used_units {
+        let obstacle = if stock < used_units {
             Obstacle::Taken(used_units)
         } else if is_restock && now >= changed.ends_at() {
             Obstacle::Closed
-        } else if is_restock && !self.has_ranks_for(changed.stock) {
+        } else if lacks_codes || stock > STOCK || is_restock && !self.has_ranks_for(stock) {
             Obstacle::StockLimit
         } else {
             return None;

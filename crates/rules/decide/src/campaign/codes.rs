@@ -22,7 +22,7 @@ pub(super) struct ImportedCodes {
     /// See [`Campaign::codes_removed_early`].
     removed_early: u32,
     numbers: CodeNumbers,
-    /// Whether the log has the `bind_codes` of this campaign. Before it, no unit is spent.
+    /// Whether the campaign is upgraded. Until then, no unit is spent.
     is_bound: bool,
     /// The released wins that keep their units.
     spent: BTreeSet<Rank>,
@@ -65,21 +65,11 @@ impl Campaign {
         self.codes.numbers.given() + unconfirmed + self.pending_replacements()
     }
 
-    /// Whether Dibs must append a `bind_codes`.
-    pub fn has_unbound_codes(&self) -> bool {
-        self.spec().codes == CodeSource::Imported
-            && !self.codes.is_bound
-            && !self.is_closed()
-            && !self.is_deleted()
-    }
-
-    /// Applies `bind_codes`. Units that have returned before it are spent too, as far as they lack a code.
-    pub(super) fn bind_codes(&mut self) -> Verdict {
-        if self.spec().codes != CodeSource::Imported {
-            return Verdict::Conflict;
-        }
-        if core::mem::replace(&mut self.codes.is_bound, true) {
-            return Verdict::Done;
+    /// Binds each unit to its imported code. Units that have returned before are spent too, as far as they
+    /// lack a code.
+    pub(super) fn bind_codes(&mut self) {
+        if core::mem::replace(&mut self.codes.is_bound, true) || self.spec().codes != CodeSource::Imported {
+            return;
         }
 
         let usable = self.codes.reported.saturating_sub(self.codes.numbers.removed());
@@ -95,7 +85,6 @@ impl Campaign {
                 self.count(rank);
             }
         }
-        Verdict::Done
     }
 
     /// Lets a released win keep its units, if it has had an imported code. The win must not be counted.

@@ -1,6 +1,6 @@
 //! What customers rely on (docs/decisions/0054).
 
-use dibs_model::{CampaignSpec, Rule, Setting, Timestamp, campaign::Commitment};
+use dibs_model::{CampaignSpec, Rule, Setting, SpecChange, Timestamp, campaign::Commitment};
 
 use super::Campaign;
 
@@ -61,9 +61,14 @@ impl Campaign {
     /// Returns the setting in which the `changed` definition breaks something that customers rely on, or
     /// `None` if it breaks nothing.
     ///
-    /// This adds to [`Commitment::broken_by`]: a round that was stopped, restocked or reduced must also keep
-    /// its number.
-    pub(super) fn broken_promise(&self, changed: &CampaignSpec, now: Timestamp) -> Option<Setting> {
+    /// This adds to [`Commitment::broken_by`]: a round that was stopped must also keep its number. So must
+    /// one with its own quantity, unless that belongs to a date.
+    pub(super) fn broken_promise(
+        &self,
+        change: &SpecChange,
+        changed: &CampaignSpec,
+        now: Timestamp,
+    ) -> Option<Setting> {
         let spec = self.spec();
         let rounds = self.committed_rounds(now);
 
@@ -85,7 +90,9 @@ impl Campaign {
 
         // Round 0 stands for all rounds, so it has no number to keep.
         let stopped_rounds = self.stopped_parts().map(|(part, _)| part.round);
-        let mut adjusted_rounds = stopped_rounds.chain(self.restocked_rounds(rounds));
+        let has_dates = change.zone().or(self.quantities.zone()).is_some();
+        let mut adjusted_rounds =
+            stopped_rounds.chain(self.restocked_rounds(rounds).take_while(|_| !has_dates));
         if adjusted_rounds.any(|round| round > 0 && !spec.keeps_round(changed, round)) {
             return Some(Setting::Rounds);
         }

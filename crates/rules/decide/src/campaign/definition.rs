@@ -38,25 +38,29 @@ fn max_rank(spec: &CampaignSpec) -> Rank {
     }
 }
 
-/// A definition is stored as its `create`, so the snapshot has every setting that the log has.
+/// A definition is stored as its `create`, so the snapshot has every setting that the log has. The stock is
+/// apart, because a `create` of older rules cannot lack it.
 impl Encoded for Definition {
     fn encode_into(&self, out: &mut Vec<u8>) {
         self.id.encode_into(out);
         for spec in [Some(&self.spec), self.first_spec.as_ref()] {
-            encode_bytes(out, &spec.map_or(Vec::new(), |spec| Command::Create(spec.clone()).to_json()));
+            let create =
+                spec.map(|spec| Command::Create(CampaignSpec { stock: Some(1), ..(**spec).clone() }.into()));
+            encode_bytes(out, &create.map_or(Vec::new(), |create| create.to_json()));
+            spec.and_then(|spec| spec.stock).encode_into(out);
         }
         self.created.encode_into(out);
     }
 
     fn read(from: &mut Reader<'_>) -> Option<Definition> {
-        let decode = |create| match Command::decode(create) {
-            Ok(Command::Create(spec)) => Some(spec),
+        let decode = |(create, stock)| match Command::decode(create) {
+            Ok(Command::Create(spec)) => Some(Box::new(CampaignSpec { stock, ..*spec })),
             _ => None,
         };
         let id = from.read()?;
-        let spec = decode(from.bytes()?)?;
-        let first_spec = match from.bytes()? {
-            [] => None,
+        let spec = decode((from.bytes()?, from.read()?))?;
+        let first_spec = match (from.bytes()?, from.read()?) {
+            ([], _) => None,
             create => Some(decode(create)?),
         };
         Some(Definition { first_spec, ..Definition::new(id, spec, from.read()?) })
@@ -74,16 +78,18 @@ impl Campaign {
         &self.definition.spec
     }
 
+    /// The definition of its `create`.
+    pub fn first_spec(&self) -> &CampaignSpec {
+        self.definition.first_spec.as_ref().unwrap_or(&self.definition.spec)
+    }
+
     /// Offset of the `create`.
     pub fn created(&self) -> Offset {
         self.definition.created
     }
 
     pub(super) fn is_created_as(&self, spec: &CampaignSpec) -> bool {
-        [Some(self.spec()), self.definition.first_spec.as_deref()]
-            .into_iter()
-            .flatten()
-            .any(|own| own.is_same_campaign(spec))
+        self.spec().is_same_campaign(spec) || self.first_spec().is_same_campaign(spec)
     }
 
     /// Applies a `change`. One that leaves all settings as they are has no history entry and no event.
@@ -104,15 +110,31 @@ impl Campaign {
         };
         self.requests.operators.insert(Action::Change, "", key, NO_RANK);
 
-        let stock = if change.has(Setting::Stock) { spec.stock } else { self.stock };
-        if spec == *self.spec() && stock == self.stock {
-            return Verdict::Done;
+        let moved = self.quantities_after(change, &spec);
+        let stock = self.stock_after(change, &spec, moved.as_ref());
+        let is_unchanged = spec == *self.spec() && stock == self.stock;
+        self.adopt_quantities(moved);
+        if !is_unchanged {
+            self.replace_definition(context, spec, (stock, change.has(Setting::Stock)), emit);
         }
+        if change.upgrades() {
+            self.upgrade();
+        }
+        Verdict::Done
+    }
 
+    fn replace_definition(
+        &mut self,
+        context: Context<'_>,
+        spec: CampaignSpec,
+        (stock, is_named): (u64, bool),
+        emit: &mut impl FnMut(Event),
+    ) {
         let was_committed = self.is_committed(context.now);
         let draw_before = self.draw_schedule();
-        if change.has(Setting::Stock) {
-            self.set_stock(stock, context.now);
+        self.set_stock(stock, context.now);
+        if is_named {
+            self.drop_differences(context.now);
         }
         self.replace_spec(spec, was_committed, context.now);
         self.record_change(context, ChangeKind::Change);
@@ -124,11 +146,13 @@ impl Campaign {
                 self.forget_draws();
             }
         }
+        if self.reopens_after(context.now).is_some() {
+            self.follow_pause(context.now);
+        }
         if self.spec().has(Rule::CouponsAreUsable) {
             // Units that were released after the old `valid_until` are still free.
             self.serve_waitlist(context, emit);
         }
-        Verdict::Done
     }
 
     /// Sets a new definition, and updates the state that derives from the changed settings.
@@ -169,15 +193,15 @@ impl Campaign {
 
     /// A new allotment numbers its combinations differently. It has all values that customers rely on.
     fn move_to_new_combinations(&mut self, before: &CampaignSpec, is_committed: bool) {
-        self.move_parts(&before.allotment);
+        // Once customers rely on the campaign, a stopped round keeps its number.
+        let zone = self.quantities.zone().filter(|_| !is_committed).cloned();
+        self.move_parts(before, zone.as_ref());
+        self.move_differences(&before.allotment, is_committed);
         if is_committed {
-            self.renumber_restocks(&before.allotment);
             self.renumber_sell_outs(&before.allotment);
             self.renumber_shares(&before.allotment);
             self.renumber_waitlist(&before.allotment);
             self.renumber_entries(&before.allotment);
-        } else {
-            self.move_restocks();
         }
     }
 }

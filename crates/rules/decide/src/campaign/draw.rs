@@ -39,7 +39,7 @@ pub(super) struct Draws {
     /// Earlier wins that returned their units after the entry list was fixed. The draw does not give out
     /// these units.
     returned: Vec<Rank>,
-    /// When the entries of a round began, if it had to wait for the draw of an earlier one.
+    /// When the entries of a round begin, if an earlier draw, a pause or an outage has delayed them.
     late_starts: BTreeMap<u32, Timestamp>,
 }
 
@@ -100,7 +100,7 @@ impl Campaign {
     pub fn draw_end_of(&self, round: u32) -> Option<Timestamp> {
         let late =
             self.draws.late_starts.get(&round).map(|start| start.plus_seconds(self.spec().draw_seconds));
-        late.or_else(|| self.spec().draw_end(round))
+        late.max(self.spec().draw_end(round))
     }
 
     /// The round of the beacon that is the seed of a round's draw.
@@ -385,22 +385,74 @@ impl Campaign {
         self.start_held_round(context.now);
     }
 
-    /// Gives a round that this draw has delayed its full entry period, or closes the round if that no longer
-    /// fits. A shorter period would favour the fastest users.
     fn start_held_round(&mut self, now: Timestamp) {
+        let round = self.spec().round_at(now);
+        if round > self.draw_number() {
+            self.start_late(round, now);
+        }
+    }
+
+    /// Whether entries for a draw are still to be taken, now or in a later round.
+    pub(super) fn has_draw_to_come(&self) -> bool {
+        if self.spec().draw_seconds == 0 || self.is_closed() || self.has_ended() {
+            return false;
+        }
+        self.spec().round_start(self.draw_number() + 1) != Timestamp::NEVER || self.is_draw_unused()
+    }
+
+    /// Whether the current draw has no entry, and no claim has won since it began.
+    fn is_draw_unused(&self) -> bool {
+        let mut wins =
+            (self.draws.result.earlier_wins + 1..=self.win_count()).filter_map(|nth| self.winners.nth(nth));
+        self.draws.entries.is_empty() && wins.all(|win| self.granted(win.rank).is_some())
+    }
+
+    /// Follows a pause that ends now, or whose scheduled end is new.
+    pub(super) fn follow_pause(&mut self, now: Timestamp) {
+        self.draws.late_starts.retain(|_, start| *start <= now);
+        self.postpone_draw(self.paused_at(), self.after_pause(now));
+    }
+
+    /// Lets the entries of a draw begin at `to`, if nobody has entered it and nobody could from `from` on.
+    /// Otherwise the fastest would win.
+    pub(crate) fn postpone_draw(&mut self, from: Timestamp, to: Timestamp) {
         let spec = self.spec();
-        let round = spec.round_at(now);
-        let end = spec.round_end(round).min(spec.closes_at);
-        if round <= self.draw_number() || now >= end {
+        let round = spec.round_at(to);
+        let is_missed = self.draw_end_of(round).is_some_and(|deadline| from < deadline && deadline <= to);
+        if !is_missed || !self.is_upgraded() || spec.draft || self.is_closed() || spec.is_before_round(to) {
             return;
         }
 
-        let entry_deadline = now.plus_seconds(spec.draw_seconds);
+        if round == self.draw_number() {
+            if !self.is_draw_unused() || to >= spec.closes_at {
+                return;
+            }
+            // The seed of the empty list is public, so the new entries need another.
+            self.draws.result = Drawn { earlier_wins: self.win_count(), ..Drawn::default() };
+            self.draws.is_drawing = false;
+        }
+        self.start_late(round, to);
+        self.reset_outlook();
+    }
+
+    /// Gives a round its full time for entries from `start` on, or closes it if that no longer fits. A
+    /// shorter time would favour the fastest users. A campaign without rounds takes entries until its end.
+    fn start_late(&mut self, round: u32, start: Timestamp) {
+        let spec = self.spec();
+        let end = spec.round_end(round).min(spec.closes_at);
+        if start >= end {
+            return;
+        }
+
+        let entry_deadline = start.plus_seconds(spec.draw_seconds);
         let ends_with_round = spec.valid_for_round || spec.hold_for_round;
-        if entry_deadline <= end && (!ends_with_round || spec.beacon().round_after(entry_deadline).at < end) {
-            self.draws.late_starts.insert(round, now);
+        let fits =
+            entry_deadline <= end && (!ends_with_round || spec.beacon().round_after(entry_deadline).at < end);
+        if fits || round == 0 {
+            let late_start = self.draws.late_starts.entry(round).or_insert(start);
+            *late_start = start.max(*late_start);
         } else {
-            self.close_round(round, now);
+            self.close_round(round, start);
         }
     }
 

@@ -16,7 +16,7 @@ use core::{iter::successors, ops::RangeInclusive};
 
 use dibs_model::{
     Timestamp,
-    allotment::{CounterId, Limit, Part, Times},
+    allotment::{Limit, Part, Times},
 };
 
 pub use self::sum::Units;
@@ -76,7 +76,7 @@ impl Campaign {
 
         for (index, limit) in self.shared_limits() {
             let mut special = limit.named_periods();
-            special.extend(self.restocked_periods(index));
+            special.extend(self.quantities.periods(index));
             special.insert(limit.period(self.last_round_with_wins()));
 
             let edges = special.into_iter().flat_map(|period| [period, period + 1]);
@@ -125,37 +125,17 @@ impl Forecast<'_> {
         (quantity < u64::MAX).then_some(quantity)
     }
 
-    /// What the limits offer in all, if the stock were endless. `None` if there is no limit without a person,
-    /// or if there are too many counters to add up.
-    pub fn quantity_of_limits(&self) -> Option<u64> {
-        let limits = self.campaign.shared_limits().collect();
-        let region = Region::new(Part::default(), self.rounds.clone());
-        let quantity = Sum::new(self, Measure::Quantity, limits).total(region, u64::MAX).count;
-        (quantity < u64::MAX).then_some(quantity)
-    }
+    /// What the rows within a part add up to, whatever its own quantity is. For the whole campaign, that is
+    /// the stock. `None` if no narrower limit divides it, or if there are too many counters to add up.
+    pub fn sum_of_rows(&self, part: Part) -> Option<u64> {
+        let own_keys = usize::from(part.round > 0) + usize::from(part.value.is_some());
+        let is_narrower =
+            |limit: &Limit| counts_by(limit, part) && (own_keys == 0 || limit.per().len() > own_keys);
+        let limits = self.campaign.shared_limits().filter(|(_, limit)| is_narrower(limit)).collect();
 
-    /// Whether a part shares the stock or a wider limit with other parts, which together offer more than it
-    /// allows. `counters` are those that a restock of the part raises.
-    ///
-    /// Example: seven days offer 100 units each, and the stock is 300.
-    pub fn shares_units(&self, part: Part, counters: &[CounterId]) -> bool {
-        let campaign = self.campaign;
-        let own_limits =
-            || Vec::from_iter(campaign.shared_limits().filter(|(_, limit)| counts_by(limit, part)));
-        let exceeds = |wider: Part, rounds, max: u64| {
-            let mut sum = Sum::new(self, Measure::Quantity, own_limits());
-            sum.total(Region::new(wider, rounds), max + 1).count > max
-        };
-
-        let exceeds_limit = |counter @ (index, period, _): CounterId| {
-            let limit = &campaign.spec().allotment.limits()[usize::from(index)];
-            let wider = Part { round: 0, value: part.value.filter(|_| limit.axes().next().is_some()) };
-            let first = limit.first_round(period).unwrap_or(0).max(*self.rounds.start());
-            let last = limit.next_round(first).map_or(u32::MAX, |next| next - 1).min(*self.rounds.end());
-            exceeds(wider, first..=last, campaign.max_of(counter))
-        };
-        counters.iter().copied().any(exceeds_limit)
-            || exceeds(Part::default(), self.rounds.clone(), campaign.stock())
+        let region = Region::new(part, self.rounds.clone());
+        let sum = Sum::new(self, Measure::Quantity, limits).total(region, u64::MAX).count;
+        (sum < u64::MAX).then_some(sum)
     }
 
     /// Whether a restock that names this part raises every limit that its claims meet.

@@ -25,6 +25,10 @@ pub enum Futility {
     NotBegun,
     /// At most this many units can be taken out.
     OnlyLeft(u64),
+    /// The quantity must stay at least this, because these units are taken.
+    Taken(u64),
+    /// There are not enough ranks or safe codes for the stock.
+    StockLimit,
 }
 
 impl Futility {
@@ -33,6 +37,7 @@ impl Futility {
             Futility::Ended => Verdict::Closed,
             Futility::Recalled => Verdict::Recalled,
             Futility::DrawPending => Verdict::DrawPending,
+            Futility::StockLimit => Verdict::StockLimit,
             Futility::Keys(_) => Verdict::InvalidWish,
             _ => Verdict::Conflict,
         }

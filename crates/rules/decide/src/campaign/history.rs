@@ -28,6 +28,8 @@ pub struct CampaignChange {
     pub actor: Box<str>,
     /// The keys that a restock or an emergency control has named.
     pub per: Keys,
+    /// The start of the round that they have named. A later change can give its number to another round.
+    pub round_start: Option<Timestamp>,
 }
 
 /// Type of a campaign change.
@@ -134,7 +136,7 @@ pub(super) struct History {
 }
 
 encode_fields!(History { actors, changes, revision });
-encode_fields!(CampaignChange { offset, at, kind, actor, per });
+encode_fields!(CampaignChange { offset, at, kind, actor, per, round_start });
 
 /// A type number and an amount, which is 0 if the type has none.
 impl Encoded for ChangeKind {
@@ -236,12 +238,16 @@ impl Campaign {
         if self.history.changes.len() == CHANGES {
             self.history.changes.pop_front();
         }
+        let round = per.get("round").and_then(|round| round.parse().ok());
+        let round_start =
+            round.map(|round| self.spec().round_start(round)).filter(|at| *at != Timestamp::NEVER);
         self.history.changes.push_back(CampaignChange {
             offset: context.offset,
             at: context.now,
             kind,
             actor: context.actor.into(),
             per,
+            round_start,
         });
     }
 

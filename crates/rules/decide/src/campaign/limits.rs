@@ -175,7 +175,7 @@ impl Campaign {
             let (index, period, combination) = counter;
             let may_fit_later = limit.max(period, combination) >= quantity
                 || !limit.is_constant_from(period)
-                || self.last_restocked_period(index) > period;
+                || self.quantities.periods(index).next_back() > Some(period);
             if !may_fit_later {
                 return None;
             }
@@ -184,23 +184,22 @@ impl Campaign {
         Some(next)
     }
 
-    /// Whether these values have no units in a round. Until the first `resize`, the definition must say so
-    /// too, because a reduction to 0 sells a round out.
+    /// Whether these values have no units in a round.
     pub(super) fn has_zero_limit(&self, round: u32, combination: u32, fixed: u32) -> bool {
         self.fixed_counters(round, combination, fixed).any(|(limit, counter @ (_, period, combination))| {
-            (self.was_resized() || limit.max(period, combination) == 0) && self.max_of(counter) == 0
+            (self.shuts_empty_rows() || limit.max(period, combination) == 0) && self.max_of(counter) == 0
         })
     }
 
-    /// Whether a limit gives a whole round no units, since a `resize`. Nobody waits for it, or in it.
+    /// Whether a limit gives a whole round no units. Nobody waits for it, or in it.
     pub fn is_round_empty(&self, round: u32) -> bool {
-        self.was_resized() && self.shared_limits().any(|limit| self.capacity_of(limit, round) == 0)
+        self.shuts_empty_rows() && self.shared_limits().any(|limit| self.capacity_of(limit, round) == 0)
     }
 
     /// The maximums of all counters of a limit in a round.
-    fn capacity_of(&self, (index, limit): (u8, &Limit), round: u32) -> u64 {
+    pub(super) fn capacity_of(&self, (index, limit): (u8, &Limit), round: u32) -> u64 {
         let period = limit.period(round);
-        limit.capacity(period).saturating_add_signed(self.restocked_in(index, period))
+        limit.capacity(period).saturating_add_signed(self.quantities.added_to(index, period))
     }
 
     fn fixed_counters(
@@ -214,17 +213,18 @@ impl Campaign {
             .map(move |(index, limit)| (limit, (index, limit.period(round), limit.combination(combination))))
     }
 
-    /// The maximum of a counter, with restocks and reductions.
-    pub fn max_of(&self, counter @ (index, period, combination): CounterId) -> u64 {
-        let limit = &self.spec().allotment.limits()[usize::from(index)];
-        u64::from(limit.max(period, combination)).saturating_add_signed(self.restocked_for(counter))
+    /// The maximum of a counter: its own quantity, or else that of its limit.
+    pub fn max_of(&self, counter: CounterId) -> u64 {
+        self.quantities.of(self.spec(), counter)
     }
 
     /// Remaining units of a counter that all users share.
-    pub(super) fn left_in(&self, counter @ (index, period, combination): CounterId) -> u64 {
-        self.max_of(counter).saturating_sub(
-            self.counters.tallies[usize::from(index)].used(period, (combination, NOBODY)).into(),
-        )
+    pub(super) fn left_in(&self, counter: CounterId) -> u64 {
+        self.max_of(counter).saturating_sub(self.used_in(counter))
+    }
+
+    pub(super) fn used_in(&self, (index, period, combination): CounterId) -> u64 {
+        self.counters.tallies[usize::from(index)].used(period, (combination, NOBODY)).into()
     }
 
     /// Number of units that a combination can still get in a round. Only limits whose axes are all known

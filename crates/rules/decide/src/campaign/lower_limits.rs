@@ -10,6 +10,7 @@ use dibs_model::{CampaignSpec, Rule, Setting, SpecChange, Timestamp, allotment::
 use super::{
     Campaign,
     change_rules::{ChangeRejection, Obstacle},
+    quantities::{Quantities, limit_of},
     terms::Share,
 };
 use crate::{
@@ -42,10 +43,12 @@ impl Usage {
 
 impl Campaign {
     /// The first limit that the existing wins would exceed. `changed` must keep the keys of all limits.
+    /// `moved` is what [`Campaign::quantities_after`] has returned.
     pub(super) fn exceeded_limit(
         &self,
         change: &SpecChange,
         changed: &CampaignSpec,
+        moved: Option<&Quantities>,
         now: Timestamp,
     ) -> Option<ChangeRejection> {
         if !self.is_committed(now) {
@@ -59,7 +62,7 @@ impl Campaign {
         let limits = self.spec().allotment.limits().len();
         self.exceeded_quantity(changed)
             .or_else(|| self.exceeded_per_user(changed))
-            .or_else(|| (0..limits).find_map(|index| self.exceeded_counter(changed, index)))
+            .or_else(|| (0..limits).find_map(|index| self.exceeded_counter(changed, moved, index)))
     }
 
     fn exceeded_by_grants(&self, changed: &CampaignSpec) -> Option<ChangeRejection> {
@@ -118,7 +121,12 @@ impl Campaign {
 
     /// Checks that the existing wins fit every counter of the limit with this index, under the `changed`
     /// definition. Returns the rejection with the highest usage, or `None` if all fit.
-    fn exceeded_counter(&self, changed: &CampaignSpec, index: usize) -> Option<ChangeRejection> {
+    fn exceeded_counter(
+        &self,
+        changed: &CampaignSpec,
+        moved: Option<&Quantities>,
+        index: usize,
+    ) -> Option<ChangeRejection> {
         let limit = &self.spec().allotment.limits()[index];
         // The change can also make cancelled wins count towards a personal limit.
         let counts_more = limit.is_personal() && self.begins_to_count_cancelled(changed);
@@ -133,7 +141,7 @@ impl Campaign {
             let Some(share) = self.share(&win) else { continue };
             let counter = (limit.period(share.round), limit.combination(share.combination));
             let [old_max, new_max] =
-                *maxes.entry(counter).or_insert_with(|| self.old_and_new_max(changed, index, share));
+                *maxes.entry(counter).or_insert_with(|| self.old_and_new_max(changed, moved, index, share));
 
             // Only a counter that becomes stricter can forbid the change. A released win can still count in a
             // personal limit.
@@ -152,8 +160,14 @@ impl Campaign {
         usages.iter().filter_map(|((counter, ..), usage)| usage.check(Setting::Limits, maxes[counter])).max()
     }
 
-    /// The maximum of a win's counter in a limit, before and after the change. Both include the restocks.
-    fn old_and_new_max(&self, changed: &CampaignSpec, index: usize, share: Share) -> [u64; 2] {
+    /// The maximum of a win's counter in a limit, before and after the change. Both include own quantities.
+    fn old_and_new_max(
+        &self,
+        changed: &CampaignSpec,
+        moved: Option<&Quantities>,
+        index: usize,
+        share: Share,
+    ) -> [u64; 2] {
         let old = &self.spec().allotment;
         let limit = &old.limits()[index];
         let period = limit.period(share.round);
@@ -162,9 +176,11 @@ impl Campaign {
         let new = &changed.allotment;
         let renumbered = new.combination_from(old, share.combination).expect("a value with wins stays");
 
-        let restocked = self.restocked_for((index as u8, period, combination));
-        [limit.max(period, combination), new.limits()[index].max(period, renumbered)]
-            .map(|max| u64::from(max).saturating_add_signed(restocked))
+        let counter = (index as u8, period, combination);
+        let new_counter = (index as u8, period, new.limits()[index].combination(renumbered));
+        let difference =
+            moved.map_or(self.quantities.difference(counter), |moved| moved.difference(new_counter));
+        [self.max_of(counter), limit_of(changed, new_counter).saturating_add_signed(difference.unwrap_or(0))]
     }
 
     /// The persons of a win in the facts that a limit names. `None` if it lacks one, as a grant does.

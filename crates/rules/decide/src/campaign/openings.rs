@@ -47,7 +47,7 @@ impl Campaign {
 
     /// Like [`Campaign::is_round_empty`], for one combination.
     pub(super) fn is_combination_empty(&self, round: u32, combination: u32) -> bool {
-        self.was_resized() && self.has_zero_limit(round, combination, ALL_AXES)
+        self.shuts_empty_rows() && self.has_zero_limit(round, combination, ALL_AXES)
     }
 
     /// The start of the first round after this one that is not [empty](Campaign::is_round_empty).

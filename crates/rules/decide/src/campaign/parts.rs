@@ -3,7 +3,8 @@
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
 
 use dibs_model::{
-    Allotment, Counter, Keys, Shortage, Timestamp, Verdict, allotment::Part, limits::STOPPED_PARTS,
+    Allotment, CampaignSpec, Counter, Keys, Shortage, Timestamp, Verdict, Zone, allotment::Part,
+    limits::STOPPED_PARTS,
 };
 
 use super::{Campaign, futility::Futility};
@@ -74,6 +75,11 @@ impl Campaign {
     /// The times at which staff added or ended a part.
     pub(super) fn times_of_parts(&self) -> impl Iterator<Item = Timestamp> {
         self.parts.added_at.values().chain(self.parts.ended_at.values()).copied()
+    }
+
+    /// Whether staff have ever added or ended a part, or one is paused.
+    pub(super) fn has_parts(&self) -> bool {
+        self.has_stops() || self.times_of_parts().next().is_some()
     }
 
     pub(super) fn has_stops(&self) -> bool {
@@ -242,6 +248,15 @@ impl Campaign {
         stop != before
     }
 
+    /// Returns whether the part was paused. The pause of a round has begun before its draw did.
+    pub(super) fn resume_part(&mut self, per: &Keys, now: Timestamp) -> bool {
+        let was_paused = self.set_stop(per, None, now);
+        if was_paused && self.part(per, now) == Ok(Part { round: self.spec().round_at(now), value: None }) {
+            self.postpone_draw(Timestamp(0), now);
+        }
+        was_paused
+    }
+
     /// Ends a round that nobody waits for.
     pub(super) fn close_round(&mut self, round: u32, now: Timestamp) {
         let part = Part { round, value: None };
@@ -249,12 +264,21 @@ impl Campaign {
         self.parts.ended_at.insert(part, now);
     }
 
-    /// Renumbers the parts for a new allotment, and drops those that no longer exist.
-    pub(super) fn move_parts(&mut self, before: &Allotment) {
-        let after = &self.definition.spec.allotment;
-        renumber(&mut self.parts.stops, before, after);
-        renumber(&mut self.parts.added_at, before, after);
-        renumber(&mut self.parts.ended_at, before, after);
+    /// Renumbers the parts for a new allotment, and drops those that no longer exist. With a `zone`, a round
+    /// keeps its date and its place in that day.
+    pub(super) fn move_parts(&mut self, before: &CampaignSpec, zone: Option<&Zone>) {
+        let after = &self.definition.spec;
+        let moved = |mut part: Part| {
+            if part.round > 0 && zone.is_some() {
+                let date = before.when(part.round, zone).date();
+                let earlier_that_day = part.round.checked_sub(before.rounds_at(date, zone).start)?;
+                part.round = after.rounds_at(date, zone).nth(earlier_that_day as usize)?;
+            }
+            after.allotment.part(&before.allotment.keys_of_part(part), 1).ok()
+        };
+        renumber(&mut self.parts.stops, moved);
+        renumber(&mut self.parts.added_at, moved);
+        renumber(&mut self.parts.ended_at, moved);
     }
 
     /// Records the values that a change has added to the existing choices.
@@ -270,10 +294,7 @@ impl Campaign {
     }
 }
 
-fn renumber<T>(parts: &mut BTreeMap<Part, T>, before: &Allotment, after: &Allotment) {
-    for (part, value) in core::mem::take(parts) {
-        if let Ok(moved) = after.part(&before.keys_of_part(part), 1) {
-            parts.insert(moved, value);
-        }
-    }
+fn renumber<T>(parts: &mut BTreeMap<Part, T>, moved: impl Fn(Part) -> Option<Part>) {
+    *parts =
+        core::mem::take(parts).into_iter().filter_map(|(part, value)| Some((moved(part)?, value))).collect();
 }

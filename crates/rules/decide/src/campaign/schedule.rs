@@ -54,6 +54,8 @@ pub(super) struct Schedule {
     reopens_at: Option<Timestamp>,
     /// See [`Campaign::extended_at`].
     extended_at: Option<Timestamp>,
+    /// When the latest pause began.
+    paused_at: Option<Timestamp>,
 }
 
 /// A `pause`, a `resume` with its time, or a `close`.
@@ -64,7 +66,7 @@ pub(super) enum Switch {
     Close,
 }
 
-encode_fields!(Schedule { paused, closed, opened, ended, deleted, reopens_at, extended_at });
+encode_fields!(Schedule { paused, closed, opened, ended, deleted, reopens_at, extended_at, paused_at });
 
 impl Schedule {
     /// Pauses, resumes or closes. Returns how the history calls that.
@@ -151,6 +153,10 @@ impl Campaign {
     /// The scheduled end of a pause, if it is still to come.
     pub fn reopens_after(&self, now: Timestamp) -> Option<Timestamp> {
         self.reopens_at().filter(|at| now < *at)
+    }
+
+    pub(super) fn paused_at(&self) -> Timestamp {
+        self.schedule.paused_at.unwrap_or(Timestamp::NEVER)
     }
 
     /// When a change last reopened the campaign after its end. Requests from before that time must not win.
@@ -338,9 +344,17 @@ impl Campaign {
         }
 
         let before = self.schedule;
+        let was_paused = self.is_paused_by_staff(context.now);
         let change = self.schedule.apply(switch, context.now);
         if self.schedule == before {
             return Verdict::Done;
+        }
+
+        if !was_paused {
+            self.schedule.paused_at = Some(context.now);
+        }
+        if matches!(switch, Switch::Resume(_)) {
+            self.follow_pause(context.now);
         }
 
         if self.schedule.closed {

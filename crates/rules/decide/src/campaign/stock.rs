@@ -1,65 +1,28 @@
 //! The stock, restocks and reductions.
 
-use alloc::{
-    boxed::Box,
-    collections::{BTreeMap, VecDeque},
-    string::{String, ToString},
-    vec::Vec,
-};
+use alloc::{boxed::Box, collections::VecDeque, string::String, vec::Vec};
 
 use dibs_model::{
-    Allotment, CodeSource, Keys, Rule, Timestamp, Verdict,
+    CodeSource, Keys, Rule, Timestamp, Verdict,
     allotment::{CounterId, Demand, Limit, Reach},
     limits::{RESTOCK_KEYS, STOCK},
 };
 
-use super::{Campaign, futility::Futility, history::ChangeKind};
-use crate::{
-    encoding::{Encoded, Reader, encode_fields},
-    event::Event,
-    record::Context,
-};
+use super::{Campaign, futility::Futility, history::ChangeKind, rows::NO_STOCK};
+use crate::{encoding::encode_fields, event::Event, record::Context};
 
 #[derive(Default)]
 pub(super) struct Restocks {
     /// Idempotency keys of the latest restocks, each with the stock that it led to.
     latest: VecDeque<(Box<str>, u64)>,
-    /// Units that restocks have added to the counters of limits, by limit and period, and then by
-    /// combination.
-    of_counters: BTreeMap<(u8, u32), Added>,
-    /// Units of the restocks and reductions before the first win, by their round and keys. A new allotment
-    /// numbers its counters differently.
-    planned: BTreeMap<((u32, Keys), Reach), i64>,
-    /// The part of `of_counters` that has left the stock as it was, by limit.
-    beside_stock: BTreeMap<u8, i64>,
-    /// See [`Campaign::was_resized`].
-    was_resized: bool,
     /// See [`Campaign::stock_lowered_at`].
     lowered_at: Option<Timestamp>,
 }
 
-#[derive(Default)]
-struct Added {
-    by_combination: BTreeMap<u32, i64>,
-    /// Their effect on the sum of the maximums. A reduction takes at most the maximum of its counter.
-    total: i64,
-}
-
-encode_fields!(Restocks { latest, of_counters, planned, beside_stock, was_resized, lowered_at });
-encode_fields!(Added { by_combination, total });
-
-impl Encoded for Reach {
-    fn encode_into(&self, out: &mut Vec<u8>) {
-        (*self == Reach::Row).encode_into(out);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Option<Reach> {
-        Some(if from.read()? { Reach::Row } else { Reach::Stock })
-    }
-}
+encode_fields!(Restocks { latest, lowered_at });
 
 impl Campaign {
-    /// Stock at creation plus restocks.
+    /// Its `stock` after restocks and reductions. Without one, the sum of its rows.
     pub fn stock(&self) -> u64 {
         self.stock
     }
@@ -74,6 +37,11 @@ impl Campaign {
             .saturating_sub(self.live() + self.spent_units())
             .saturating_sub(self.withheld())
             .min(self.unused_ranks())
+    }
+
+    /// The units that are not free: those of live and spent wins, and the withheld ones.
+    pub(super) fn used_units(&self) -> u64 {
+        self.stock.min(self.live() + self.spent_units() + self.withheld())
     }
 
     /// Number of ranks that are left for new wins.
@@ -102,7 +70,14 @@ impl Campaign {
     /// The counters that a restock at this time would raise. Without a round in `per`, it is meant for the
     /// open or the next one.
     pub fn counters_to_restock(&self, per: &Keys, now: Timestamp) -> Result<Vec<CounterId>, String> {
-        self.spec().allotment.counters_of(per, self.spec().round_to_claim(now))
+        self.counters_within(Reach::Stock, per, now)
+    }
+
+    fn counters_within(&self, reach: Reach, per: &Keys, now: Timestamp) -> Result<Vec<CounterId>, String> {
+        if per.is_empty() && self.spec().stock.is_none() {
+            return Err(NO_STOCK.into());
+        }
+        self.spec().allotment.counters_within(reach, per, self.spec().round_to_claim(now))
     }
 
     /// Finds a limit that makes a restock of the `raised` counters useless, because no added unit could be
@@ -131,88 +106,22 @@ impl Campaign {
         true
     }
 
-    /// The counters that restocks and reductions have changed, each with the difference.
-    pub fn adjusted_counters(&self) -> impl Iterator<Item = (CounterId, i64)> {
-        self.restocks.of_counters.iter().flat_map(|((limit, period), added)| {
-            let changed = added.by_combination.iter().filter(|(_, units)| **units != 0);
-            changed.map(|(combination, units)| ((*limit, *period, *combination), *units))
-        })
-    }
-
-    /// By how much the stock has changed together with the counters of a limit.
-    pub fn stock_moved_with(&self, limit: u8) -> i64 {
-        let counters = self.adjusted_counters().filter(|((own, ..), _)| *own == limit);
-        let all: i64 = counters.map(|(_, units)| units).sum();
-        all - self.restocks.beside_stock.get(&limit).copied().unwrap_or(0)
-    }
-
-    /// The round, the keys, the reach and the units of the restocks and reductions before the first win.
-    pub fn planned_restocks(&self) -> impl Iterator<Item = (u32, Keys, Reach, i64)> {
-        let planned = self.restocks.planned.iter();
-        planned.map(|(((round, per), reach), units)| (*round, per.clone(), *reach, *units))
-    }
-
-    /// Whether the log has a `resize` of this campaign. Older releases stop there, so the rules may differ
-    /// from then on.
-    pub(super) fn was_resized(&self) -> bool {
-        self.restocks.was_resized
-    }
-
-    /// Units that restocks have added to a counter, less those that were taken out.
-    pub(super) fn restocked_for(&self, (limit, period, combination): CounterId) -> i64 {
-        self.restocks
-            .of_counters
-            .get(&(limit, period))
-            .and_then(|added| added.by_combination.get(&combination))
-            .copied()
-            .unwrap_or(0)
-    }
-
-    /// Units that restocks have added to all counters of a limit in one period.
-    pub(super) fn restocked_in(&self, limit: u8, period: u32) -> i64 {
-        self.restocks.of_counters.get(&(limit, period)).map_or(0, |added| added.total)
-    }
-
-    /// The last period of a limit that a restock or a reduction has named, or 0.
-    pub(super) fn last_restocked_period(&self, limit: u8) -> u32 {
-        self.restocked_periods(limit).next_back().unwrap_or(0)
-    }
-
-    /// The periods of a limit that a restock or a reduction has named, in order.
-    pub(super) fn restocked_periods(&self, limit: u8) -> impl DoubleEndedIterator<Item = u32> {
-        self.restocks.of_counters.range((limit, 0)..=(limit, u32::MAX)).map(|((_, period), _)| *period)
-    }
-
-    /// The first round of each later period that a restock or a reduction has named.
+    /// The first round of each later period in which a row has its own quantity.
     pub(super) fn restocked_rounds(&self, after: u32) -> impl Iterator<Item = u32> {
         self.shared_limits().flat_map(move |(index, limit)| {
-            let last = self.last_restocked_period(index);
-            let rounds = core::iter::successors(limit.next_round(after), |round| limit.next_round(*round));
-            rounds
-                .take_while(move |round| limit.period(*round) <= last)
-                .filter(move |round| self.restocks.of_counters.contains_key(&(index, limit.period(*round))))
+            let periods = self.quantities.periods(index).filter(move |period| *period > limit.period(after));
+            periods.filter_map(|period| limit.first_round(period))
         })
     }
 
-    /// Whether a new total leaves the restocks and reductions of single counters in place. Before the first
-    /// win, it replaces them.
-    pub fn keeps_adjusted_counters(&self, now: Timestamp) -> bool {
-        self.is_committed(now) || self.do_grants_need_restocks()
-    }
-
-    /// Sets the total of a `change`.
     pub(super) fn set_stock(&mut self, stock: u64, now: Timestamp) {
-        if !self.keeps_adjusted_counters(now) {
-            self.restocks.of_counters.clear();
-            self.restocks.beside_stock.clear();
-            self.restocks.planned.clear();
-        } else if stock < self.stock {
+        if stock < self.stock && (self.is_committed(now) || self.do_grants_need_restocks()) {
             self.restocks.lowered_at = Some(now);
         }
         self.stock = stock;
     }
 
-    /// When a `change` last took free units from a running campaign.
+    /// When a new stock last took free units from a running campaign.
     pub(super) fn stock_lowered_at(&self) -> Option<Timestamp> {
         self.restocks.lowered_at
     }
@@ -220,54 +129,6 @@ impl Campaign {
     /// Ranks are never reused, so every released unit uses up one more rank.
     pub(super) fn has_ranks_for(&self, stock: u64) -> bool {
         stock + (self.winners.len() - self.winners.live()) <= STOCK
-    }
-
-    /// Applies the planned restocks to a new allotment. A restock whose keys no longer exist raises only the
-    /// stock.
-    pub(super) fn move_restocks(&mut self) {
-        self.restocks.of_counters.clear();
-        self.restocks.beside_stock.clear();
-        for (((round, per), reach), units) in self.restocks.planned.clone() {
-            let counters = self.spec().allotment.counters_within(reach, &per, round).unwrap_or_default();
-            self.move_counters(counters, reach, units);
-        }
-    }
-
-    /// Gives the counters their new combinations, after a change that keeps the limits and their values.
-    pub(super) fn renumber_restocks(&mut self, before: &Allotment) {
-        let allotment = &self.definition.spec.allotment;
-        for ((index, period), added) in &mut self.restocks.of_counters {
-            let limit = &allotment.limits()[usize::from(*index)];
-            let moved = |(combination, units): (&u32, &i64)| {
-                Some((allotment.combination_with(before, *combination, limit.axes())?, *units))
-            };
-            added.by_combination = added.by_combination.iter().filter_map(moved).collect();
-            added.total = added
-                .by_combination
-                .iter()
-                .map(|(combination, units)| effect(limit, (*period, *combination), *units))
-                .sum();
-        }
-    }
-
-    /// Finds a counter whose reductions exceed its maximum in a new allotment. Returns its keys and the
-    /// reduced units.
-    pub fn overdrawn_by(&self, new: &Allotment) -> Option<(Keys, u64)> {
-        let before = &self.spec().allotment;
-        self.adjusted_counters().find_map(|((index, period, combination), units)| {
-            let old = &before.limits()[usize::from(index)];
-            let limit = new.limits().get(usize::from(index))?;
-            let moved = new.combination_with(before, combination, old.axes())?;
-            if old.per() != limit.per() || effect(limit, (period, moved), units) == units {
-                return None;
-            }
-
-            let value = |key: &String| match before.axes().iter().find(|axis| axis.name() == key) {
-                Some(axis) => axis.value_in(combination).to_string(),
-                None => period.to_string(),
-            };
-            Some((old.per().iter().map(|key| (key, value(key))).collect(), units.unsigned_abs()))
-        })
     }
 
     /// Checks a reduction. Before the opening, the definition changes instead.
@@ -290,8 +151,7 @@ impl Campaign {
         reach: Reach,
         now: Timestamp,
     ) -> Result<Vec<CounterId>, Futility> {
-        let round = self.spec().round_to_claim(now);
-        let counters = self.spec().allotment.counters_within(reach, per, round).map_err(Futility::Keys)?;
+        let counters = self.counters_within(reach, per, now).map_err(Futility::Keys)?;
 
         let left_in_stock = match reach {
             Reach::Row => u64::MAX,
@@ -314,37 +174,14 @@ impl Campaign {
         now: Timestamp,
     ) -> ChangeKind {
         let counters = self.check_adjustment(difference, per, reach, now).expect("it was checked");
-        self.move_counters(counters, reach, difference);
-        self.record_planned_restock(per, reach, difference, now);
+        self.plan_difference(per, reach, difference, now);
 
-        match reach {
-            Reach::Row => ChangeKind::Change,
-            Reach::Stock => {
-                self.stock -= difference.unsigned_abs();
-                ChangeKind::Reduce { units: difference.unsigned_abs() }
-            }
-        }
-    }
-
-    pub(super) fn mark_resized(&mut self) {
-        self.restocks.was_resized = true;
-    }
-
-    /// Records a restock or a reduction before the first win, so that a new allotment can apply it again.
-    fn record_planned_restock(&mut self, per: &Keys, reach: Reach, units: i64, now: Timestamp) {
-        if !per.is_empty() && !self.is_committed(now) {
-            let round = self.spec().round_to_claim(now);
-            *self.restocks.planned.entry(((round, per.clone()), reach)).or_default() += units;
-        }
-    }
-
-    fn move_counters(&mut self, counters: Vec<CounterId>, reach: Reach, units: i64) {
-        if reach == Reach::Row {
-            for (limit, ..) in &counters {
-                *self.restocks.beside_stock.entry(*limit).or_default() += units;
-            }
-        }
-        self.raise(counters, units);
+        let (to_stock, kind) = match reach {
+            Reach::Row => (0, ChangeKind::Change),
+            Reach::Stock => (difference, ChangeKind::Reduce { units: difference.unsigned_abs() }),
+        };
+        self.add_units(counters, difference, to_stock);
+        kind
     }
 
     /// Raises the stock and each limit without a person by exactly what one win takes.
@@ -352,28 +189,8 @@ impl Campaign {
         let counter = |(index, limit): (u8, &Limit)| {
             (index, limit.period(round), limit.combination(demand.combination))
         };
-        self.raise(self.shared_limits().map(counter).collect(), demand.quantity.into());
-        self.stock += u64::from(demand.quantity);
-    }
-
-    /// Whether discarding the units that were added to limits could oversell one.
-    ///
-    /// Example: store A has a limit of 10, and an 11th grant has raised it to 11.
-    /// Without that unit, store A would have 11 coupons and a limit of 10.
-    pub(super) fn do_grants_need_restocks(&self) -> bool {
-        self.grant_count() > 0 && self.adjusted_counters().next().is_some()
-    }
-
-    fn raise(&mut self, counters: Vec<CounterId>, units: i64) {
-        for (index, period, combination) in counters {
-            let limit = &self.definition.spec.allotment.limits()[usize::from(index)];
-            let Added { by_combination, total } =
-                self.restocks.of_counters.entry((index, period)).or_default();
-            let added = by_combination.entry(combination).or_default();
-            *total += effect(limit, (period, combination), *added + units)
-                - effect(limit, (period, combination), *added);
-            *added += units;
-        }
+        let units = demand.quantity.into();
+        self.add_units(self.shared_limits().map(counter).collect(), units, units);
     }
 
     /// Returns the counters that a restock raises, or its refusal.
@@ -416,9 +233,8 @@ impl Campaign {
         };
 
         let per = if counters.is_empty() { Keys::new() } else { per.clone() };
-        self.record_planned_restock(&per, Reach::Stock, units as i64, context.now);
-        self.raise(counters, units as i64);
-        self.stock += units;
+        self.plan_difference(&per, Reach::Stock, units as i64, context.now);
+        self.add_units(counters, units as i64, units as i64);
         self.remember_restock_key(key);
 
         self.record_change_per(context, ChangeKind::Restock { units }, per);
@@ -437,11 +253,6 @@ impl Campaign {
             self.restocks.latest.pop_front();
         }
     }
-}
-
-/// By how much these added units change the maximum of a counter.
-fn effect(limit: &Limit, (period, combination): (u32, u32), units: i64) -> i64 {
-    units.max(-i64::from(limit.max(period, combination)))
 }
 
 #[cfg(test)]

@@ -131,6 +131,7 @@ fn history_names_the_api_key_of_every_change() {
             kind,
             actor: "shop".into(),
             per: Default::default(),
+            round_start: None,
         };
         let created = CampaignChange {
             offset: 0,
@@ -138,6 +139,7 @@ fn history_names_the_api_key_of_every_change() {
             kind: ChangeKind::Create,
             actor: "".into(),
             per: Default::default(),
+            round_start: None,
         };
         let expected = [
             created,

@@ -48,7 +48,7 @@ fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
         Command::Create(_)
         | Command::Expire { .. }
         | Command::Codes { .. }
-        | Command::BindCodes
+        | Command::Upgrade
         | Command::RemoveCodes { .. }
         | Command::Open
         | Command::End
@@ -110,7 +110,7 @@ fn compare_states(state: &State, twin: &Twin) {
     assert_eq!(campaign.queued(), queued.len() as u64);
     assert_eq!(campaign.admitted(), queued.first().map_or(campaign.win_count(), |win| win.ordinal - 1));
     assert_eq!(state.with_intake().count(), campaign.spec().intake.iter().count());
-    assert_eq!(state.has_reservations(), !twin.deadlines().is_empty());
+    assert_eq!(state.has_deadlines(), !twin.deadlines().is_empty() || twin.has_draw_to_come());
     assert!(campaign.deadlines().is_sorted_by_key(|(_, at)| at), "a reservation would expire late");
     assert_eq!(
         BTreeSet::from_iter(state.withdrawing().flat_map(Campaign::withdrawals).map(|(rank, _)| rank)),
@@ -198,7 +198,7 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
                     reached.extend(["a blocked order"])
                 }
                 Command::Cancel { .. } if campaign.spent_units() > spent => reached.extend(["a spent unit"]),
-                Command::BindCodes if campaign.spent_units() > spent => {
+                Command::Upgrade if campaign.spent_units() > spent => {
                     reached.extend(["a unit that is spent afterwards"])
                 }
                 Command::Sweep if !events.is_empty() => reached.extend(["a sweep"]),
@@ -242,7 +242,7 @@ fn the_unit_that_was_kept_for_a_reservation_goes_to_the_waitlist() {
         counts_from_opening: false,
     };
     let commands = [
-        Command::Create(Box::new(CampaignSpec { stock: 2, waitlist: 1, ..timing })),
+        Command::Create(Box::new(CampaignSpec { stock: Some(2), waitlist: 1, ..timing })),
         claim("first"),
         Command::Settle { units: 1 },
         claim("second"),

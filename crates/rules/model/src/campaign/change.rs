@@ -5,11 +5,15 @@ use super::{
     info::Value,
     settings::{CampaignSpec, Setting, SettingValues},
 };
-use crate::SpecError;
+use crate::{SpecError, Zone};
 
 /// New values for some settings. The others stay.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SpecChange(SettingValues);
+pub struct SpecChange {
+    values: SettingValues,
+    upgrades: bool,
+    zone: Option<Zone>,
+}
 
 impl SpecChange {
     /// The objects in a `change` record for settings that earlier releases could not change.
@@ -17,17 +21,34 @@ impl SpecChange {
 
     /// Of two values for one setting, the later one counts.
     pub fn new(values: impl IntoIterator<Item = (Setting, Value)>) -> SpecChange {
-        SpecChange(values.into_iter().collect())
+        SpecChange { values: values.into_iter().collect(), ..SpecChange::default() }
+    }
+
+    /// The change as Dibs writes it. It [upgrades](crate::Command::Upgrade) an older campaign, and has the
+    /// zone in which the rounds have their dates.
+    #[must_use]
+    pub fn upgrading(self, zone: Option<Zone>) -> SpecChange {
+        SpecChange { upgrades: true, zone, ..self }
+    }
+
+    /// See [`SpecChange::upgrading`].
+    pub fn upgrades(&self) -> bool {
+        self.upgrades
+    }
+
+    /// See [`SpecChange::upgrading`].
+    pub fn zone(&self) -> Option<&Zone> {
+        self.zone.as_ref()
     }
 
     /// The new values.
     pub fn values(&self) -> &SettingValues {
-        &self.0
+        &self.values
     }
 
     /// Whether it has a new value for this setting.
     pub fn has(&self, setting: Setting) -> bool {
-        self.0.contains_key(&setting)
+        self.values.contains_key(&setting)
     }
 
     /// Returns the changed definition, if it is valid.
@@ -40,11 +61,13 @@ impl SpecChange {
     pub fn apply_unchecked(&self, spec: &CampaignSpec) -> Result<CampaignSpec, SpecError> {
         let mut values = spec.values();
         // A new source of codes replaces the old one.
-        if self.has(Setting::CodePattern) || self.0.get(&Setting::ImportedCodes) == Some(&Value::Flag(true)) {
+        if self.has(Setting::CodePattern)
+            || self.values.get(&Setting::ImportedCodes) == Some(&Value::Flag(true))
+        {
             values.remove(&Setting::CodePattern);
             values.remove(&Setting::ImportedCodes);
         }
-        values.extend(self.0.clone());
+        values.extend(self.values.clone());
         Ok(CampaignSpec { salt: spec.salt, ..CampaignSpec::from_values(spec.rules, values)? })
     }
 }

@@ -42,8 +42,14 @@ impl CampaignSpec {
             return Err(SpecError::Reminder);
         }
 
+        let total = self.total();
+        if total > limits::STOCK {
+            let problem =
+                "is needed, unless limits give the rounds or choices quantities of up to a billion in all";
+            return contradiction("stock", problem);
+        }
         if let CodeSource::Pattern(pattern) = &self.codes {
-            pattern.check_stock(self.stock)?;
+            pattern.check_stock(total)?;
         }
         self.check_allotment()?;
         self.check_local_validity()?;
@@ -268,7 +274,7 @@ fn contradiction(field: &'static str, problem: &'static str) -> Result<(), SpecE
 fn check_value(info: &SettingInfo, value: &Value) -> Result<(), SpecError> {
     let field = info.name;
     match (info.kind, value) {
-        (Kind::Rate(_), _) if *value == Value::UNLIMITED => Ok(()),
+        (Kind::Rate(_) | Kind::Budget(_), _) if *value == Value::UNLIMITED => Ok(()),
         (kind, Value::Number(number)) => {
             kind.range().map_or(Ok(()), |(min, max)| check_range(field, *number, min, max))
         }

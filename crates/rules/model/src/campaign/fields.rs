@@ -36,16 +36,23 @@ plain_field!(u64, Number, Value::Number);
 plain_field!(Timestamp, Time, Value::Time);
 plain_field!(Box<str>, Text, Value::text);
 
-/// A rate. `None` is unlimited.
-impl Field<1> for Option<u32> {
-    fn from_values([value]: [Option<Value>; 1]) -> Result<Option<u32>, SpecError> {
-        optional(value.filter(|value| *value != Value::UNLIMITED))
-    }
+/// Implements [`Field`] for a number whose `None` is unlimited.
+macro_rules! unlimited_field {
+    ($type:ty) => {
+        impl Field<1> for Option<$type> {
+            fn from_values([value]: [Option<Value>; 1]) -> Result<Option<$type>, SpecError> {
+                optional(value.filter(|value| *value != Value::UNLIMITED))
+            }
 
-    fn to_values(&self) -> [Option<Value>; 1] {
-        [Some(self.map_or(Value::UNLIMITED, |rate| Value::Number(rate.into())))]
-    }
+            fn to_values(&self) -> [Option<Value>; 1] {
+                self.map_or([Some(Value::UNLIMITED)], |number| number.to_values())
+            }
+        }
+    };
 }
+
+unlimited_field!(u32);
+unlimited_field!(u64);
 
 /// Reads a setting that has a value.
 pub(super) fn plain<T: Field<1>>(value: Option<Value>) -> Result<T, SpecError> {

@@ -39,6 +39,8 @@ pub enum Kind {
     U64(u64, u64),
     /// A number from 0 to this one, or [`Value::UNLIMITED`].
     Rate(u32),
+    /// A number from 1 to this one, or [`Value::UNLIMITED`].
+    Budget(u64),
     /// A time.
     Time,
     /// A time, or [`Timestamp::NEVER`].
@@ -63,6 +65,7 @@ impl Kind {
             Kind::U32(min, max) => Some((min.into(), max.into())),
             Kind::U64(min, max) => Some((min, max)),
             Kind::Rate(max) => Some((0, max.into())),
+            Kind::Budget(max) => Some((1, max)),
             _ => None,
         }
     }
@@ -71,7 +74,7 @@ impl Kind {
     pub fn null(self) -> Option<Value> {
         match self {
             Kind::End => Some(Value::Time(Timestamp::NEVER)),
-            Kind::Rate(_) => Some(Value::UNLIMITED),
+            Kind::Rate(_) | Kind::Budget(_) => Some(Value::UNLIMITED),
             _ => None,
         }
     }
@@ -87,7 +90,7 @@ impl<'de> DeserializeSeed<'de> for Kind {
             Kind::U32(..) | Kind::Rate(_) => {
                 Option::<u32>::deserialize(from)?.map(|number| Value::Number(number.into()))
             }
-            Kind::U64(..) => Option::deserialize(from)?.map(Value::Number),
+            Kind::U64(..) | Kind::Budget(_) => Option::deserialize(from)?.map(Value::Number),
             Kind::Time | Kind::End => Option::deserialize(from)?.map(|ms| Value::Time(Timestamp(ms))),
             Kind::Json => Option::deserialize(from)?.as_ref().map(Value::json),
             Kind::Text(_) | Kind::OneOf(_) | Kind::Labels | Kind::Object => {
@@ -111,7 +114,7 @@ pub enum Value {
 }
 
 impl Value {
-    /// A [`Kind::Rate`] without a limit.
+    /// A [`Kind::Rate`] or a [`Kind::Budget`] without a limit.
     pub const UNLIMITED: Value = Value::Number(u32::MAX as u64);
 
     /// Makes the value of a setting of [`Kind::Json`]. Fields are sorted, so that a retry describes the same

@@ -90,13 +90,13 @@ settings! {
         }
     }
 
-    /// Number of coupons, without later restocks and reductions.
-    stock: u64 {
+    /// Most coupons in all, without later restocks and reductions. `None` for the sum of the rows.
+    stock: Option<u64> {
         Stock {
             name: "stock",
-            help: "Number of coupons",
-            kind: Kind::U64(1, limits::STOCK),
-            default: Fallback::Required,
+            help: "Most coupons in all. Without it, the total is the sum of the limits of all rounds and choices",
+            kind: Kind::Budget(limits::STOCK),
+            default: Fallback::Implied(Value::UNLIMITED),
             changes: Changes::DownToTaken,
             since: 1,
             audience: Audience::Public,

@@ -25,6 +25,11 @@ impl CampaignSpec {
         last_end.map_or(self.closes_at, |end| end.min(self.closes_at))
     }
 
+    /// Number of rounds, without regard to `closes_at`.
+    pub fn round_count(&self) -> u32 {
+        self.allotment.rounds().map_or(0, |rounds| rounds.count())
+    }
+
     /// The latest round that has begun at this time. 0 before the first one.
     pub fn round_at(&self, now: Timestamp) -> u32 {
         self.scheduled_round_at(now.min(Timestamp(self.closes_at.0.saturating_sub(1))))

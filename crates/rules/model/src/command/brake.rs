@@ -4,7 +4,8 @@ use alloc::boxed::Box;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Keys, allotment::Reach, ids::check_text, limits};
+use super::RULES_12;
+use crate::{Keys, When, Zone, allotment::Reach, ids::check_text, limits};
 
 /// What a `brake` does. Its JSON is a format of the log.
 ///
@@ -43,8 +44,20 @@ pub enum Brake {
         /// As in `restock`.
         per: Keys,
     },
-    /// Changes a quantity as `restock` and `reduce` cannot (docs/decisions/0063). From the first one on, a
-    /// counter that has no units counts like a `max` of 0.
+    /// Gives a row its own quantity, or the campaign a new stock (docs/decisions/0063).
+    SetQuantity {
+        /// Including the units that are taken.
+        quantity: u64,
+        /// The row's values. Without them and without `when`, it is the stock.
+        per: Keys,
+        /// The row's rounds.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        when: Option<When>,
+        /// The zone in which the rounds have their dates.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        zone: Option<Zone>,
+    },
+    /// Changes a quantity by a difference. Only stored logs have it.
     Resize {
         /// Units to add, or to take out if negative. Only [`Reach::Row`] can add units.
         difference: i64,
@@ -61,6 +74,7 @@ impl Brake {
         match self {
             Brake::Recall { reason } => check_text("reason", reason, limits::REASON_BYTES).is_ok(),
             Brake::Reduce { units, .. } => (1..=limits::STOCK).contains(units),
+            Brake::SetQuantity { quantity, .. } => *quantity <= limits::STOCK,
             Brake::Resize { difference, per, reach } => {
                 let fits_reach = match reach {
                     Reach::Row => !per.is_empty(),
@@ -74,6 +88,10 @@ impl Brake {
 
     /// The rules version that its record states. `None` if every release since the brakes knows it.
     pub fn stated_rules(&self) -> Option<u32> {
-        matches!(self, Brake::Resize { .. }).then_some(11)
+        match self {
+            Brake::Resize { .. } => Some(11),
+            Brake::SetQuantity { .. } => Some(RULES_12),
+            _ => None,
+        }
     }
 }

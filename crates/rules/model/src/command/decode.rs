@@ -10,8 +10,8 @@ use serde::{
 
 use super::{Brake, Canceller, Command, CommandKind, Grant, LostWin, RULES_12, canonical};
 use crate::{
-    CampaignSpec, ClaimParams, IdempotencyKey, Keys, Rank, Rule, Salt, Setting, SpecChange, Timestamp,
-    UserId,
+    CampaignSpec, ClaimParams, IdempotencyKey, Keys, Rank, Rule, Salt, Setting, SpecChange, SpecError,
+    Timestamp, UserId, Zone,
     campaign::{SettingValues, Value},
     keys::Text,
     limits,
@@ -74,12 +74,13 @@ impl<'a> Command<'a> {
         let mut json = serde_json::Deserializer::from_slice(value);
         let read = json.deserialize_map(CommandVisitor).and_then(|read| json.end().map(|()| read));
 
-        // Only a definition with an allotment may be longer than other commands.
-        let has_allotment = read.as_ref().is_ok_and(|(raw, settings)| {
-            matches!(&*raw.kind, "create" | "change")
-                && settings.keys().any(|setting| setting.info().since >= Rule::Allotment.since())
+        // Only a definition that has an allotment, or can have its zone, may be longer than other commands.
+        let may_be_long = read.as_ref().is_ok_and(|(raw, settings)| {
+            let has_allotment =
+                settings.keys().any(|setting| setting.info().since >= Rule::Allotment.since());
+            matches!(&*raw.kind, "create" | "change") && (has_allotment || raw.rules == Some(RULES_12))
         });
-        if value.len() > limits::COMMAND_BYTES && !has_allotment {
+        if value.len() > limits::COMMAND_BYTES && !may_be_long {
             return Err(too_large);
         }
 
@@ -193,11 +194,11 @@ impl<'a> RawCommand<'a> {
                 per: self.restock_per.unwrap_or_default(),
             },
             CommandKind::Codes => Command::Codes { imported: self.imported()? },
-            CommandKind::BindCodes if self.rules == Some(RULES_12) => Command::BindCodes,
-            CommandKind::BindCodes => return Err(missing("rules")),
+            CommandKind::Upgrade if self.rules == Some(RULES_12) => Command::Upgrade,
+            CommandKind::Upgrade => return Err(missing("rules")),
             CommandKind::RemoveCodes => self.remove_codes()?,
             // The new definition as a whole is checked when the command is applied.
-            CommandKind::Change => Command::Change { change: change(settings, json)?, key: self.key()? },
+            CommandKind::Change => Command::Change { change: self.change(settings, json)?, key: self.key()? },
             CommandKind::Pause => Command::Pause { key: self.key_or_empty() },
             CommandKind::Resume => Command::Resume { key: self.key_or_empty(), at: reopening(json)? },
             CommandKind::Brake => Command::Brake { brake: brake(json)?, key: self.key()? },
@@ -228,6 +229,18 @@ impl<'a> RawCommand<'a> {
             key: self.key()?,
             sender: sender(json)?,
         })
+    }
+
+    fn change(&self, settings: SettingValues, json: &[u8]) -> Result<SpecChange, Malformed> {
+        #[derive(Deserialize)]
+        struct Dated {
+            rounds_zone: Option<Zone>,
+        }
+        let change = change(settings, json)?;
+        if self.rules != Some(RULES_12) {
+            return Ok(change);
+        }
+        Ok(change.upgrading(read_again::<Dated>(json)?.rounds_zone))
     }
 
     fn counts_from_opening(&self) -> bool {
@@ -310,9 +323,12 @@ impl<'a> RawCommand<'a> {
         if settings.contains_key(&Setting::IntakeTopic) {
             settings.insert(Setting::IntakeFromStart, Value::Flag(self.intake_since_opening != Some(true)));
         }
+        let checked = |spec: CampaignSpec| match spec.stock {
+            None if !spec.has(Rule::BeginsUpgraded) => Err(SpecError::Missing("stock")),
+            _ => spec.check().map(|()| spec),
+        };
         let spec = CampaignSpec::from_values(self.rules.unwrap_or(1), settings);
-        spec.and_then(|spec| spec.check().map(|()| spec))
-            .map_err(|error| Malformed::Field(boxed_message(error)))
+        spec.and_then(checked).map_err(|error| Malformed::Field(boxed_message(error)))
     }
 }
 

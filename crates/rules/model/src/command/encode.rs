@@ -4,7 +4,7 @@ use alloc::{string::ToString, vec::Vec};
 
 use super::{Canceller, Command, CommandKind};
 use crate::{
-    CampaignSpec, ClaimParams, Rank, Setting, SpecChange,
+    CampaignSpec, ClaimParams, Rank, Setting, SpecChange, Zone,
     campaign::{Kind, Value},
     json::write_json_string,
 };
@@ -61,14 +61,16 @@ impl Command<'_> {
             }
             Command::Codes { imported } => object.number("imported", imported),
             Command::RemoveCodes { from, to } => object.number("from", from).number("to", to),
-            Command::Change { change, key } => write_change(object, change).key(key),
+            Command::Change { change, key } => write_change(object, change)
+                .optional_text("rounds_zone", change.zone().map_or("", Zone::text))
+                .key(key),
             Command::Resume { key, at: Some(at) } => object.number("campaign_reopens_at", at.0).key(key),
             Command::Pause { key } | Command::Resume { key, at: None } | Command::Close { key } => {
                 object.key(key)
             }
             Command::Brake { brake, key } => object.fields_of(brake).key(key),
             Command::Open
-            | Command::BindCodes
+            | Command::Upgrade
             | Command::End
             | Command::Remind
             | Command::Sweep

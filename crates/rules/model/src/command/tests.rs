@@ -102,7 +102,7 @@ fn command_json_equals_the_stored_samples() {
         Command::Release { rank: 3 },
         Command::Keep { rank: 3 },
         Command::RedeemFor { rank: 3, by: "web".into(), order: "A-1".into(), sender: Some("".into()) },
-        Command::BindCodes,
+        Command::Upgrade,
     ]
     .map(|c| String::from_utf8(c.to_json()).unwrap());
     assert_eq!(lines.join("\n"), include_str!("../../testdata/commands.jsonl").trim_end());
@@ -180,7 +180,7 @@ fn create_without_rules_version_means_version_1() {
     assert_eq!(rules(r#"{"type":"create","rules":2,"title":"t","stock":1}"#), Ok(2));
     for unknown in [0, 11] {
         let json = alloc::format!(r#"{{"type":"create","rules":{unknown},"title":"t","stock":1}}"#);
-        assert_eq!(rules(&json), Err(alloc::format!("rules is {unknown}, it must be 1 to 10")));
+        assert_eq!(rules(&json), Err(alloc::format!("rules is {unknown}, it must be 1 to 12")));
     }
 }
 
@@ -199,7 +199,13 @@ fn invalid_request_key_is_ignored_only_where_old_logs_may_contain_one() {
 #[test]
 fn the_longest_create_fits_into_a_command() {
     let longest = |kind| match kind {
-        Kind::Flag | Kind::U32(..) | Kind::U64(..) | Kind::Rate(_) | Kind::Time | Kind::End => 20,
+        Kind::Flag
+        | Kind::U32(..)
+        | Kind::U64(..)
+        | Kind::Rate(_)
+        | Kind::Budget(_)
+        | Kind::Time
+        | Kind::End => 20,
         Kind::Text(bytes) => 2 * bytes,
         Kind::OneOf(names) => names.iter().map(|name| name.len()).max().unwrap(),
         Kind::Labels => 2 * limits::LABELS * (limits::LABEL_BYTES + 1),

@@ -200,7 +200,8 @@ kinds! {
             "Remove the cause, and Dibs writes them. `GET /v1/ledger` lists them."
         RevivedRows("revived_rows", Critical)
             "Cancelled coupons are usable again in your coupon table, as after a restore."
-            "`dibs campaign missing-rows {id} --leave-out` cancels those rows again, and inserts none."
+            "`dibs campaign missing-rows {id} --leave-out` cancels those rows again. If the restore has also lost rows, use \
+             --insert instead."
         UsableAfterRecall("usable_after_recall", Critical)
             "Coupons have become usable since the recall, as by a refund or a restore."
             "Repeat the recall."
@@ -211,8 +212,8 @@ kinds! {
             "The rebuild of the ledger has found no row in your coupon table for some coupons."
             "You may have deleted them, or they were never written. Decide with `dibs campaign missing-rows {id}`."
         TableRows("table_rows", Info)
-            "Your coupon table has other rows than Dibs has issued."
-            "`dibs audit` lists the differences."
+            "The rows of your coupon table differ from the coupons that Dibs has issued."
+            "`dibs audit` lists the differences. `dibs campaign missing-rows` can insert the rows that are missing."
         NoRows("no_rows", Info)
             "The campaign has no data, so its coupons get no rows in your coupon table."
             "If they need rows, set `\"data\": {\"FIELD\": VALUE}` (--data)."
@@ -327,9 +328,9 @@ kinds! {
         StockBelowLimits("stock_below_limits", Info)
             "The stock is below the sum of the rounds or choices, so some get less than their limit."
             "To give each its share, raise the stock to that sum."
-        StockDiffers("stock_differs", Info)
-            "The total stays as it is, because the definition's stock has not changed."
-            "To replace the total, edit stock, or set it with change."
+        DiffersFromFile("differs_from_file", Info)
+            "A setting differs from the file, and stays, because the file has not changed it since the previous apply."
+            "Put the campaign's value into the file, or set the file's value with `dibs campaign change {id}`."
         LimitUnreachable("limit_unreachable", Info)
             "A limit has no effect, because another one is always reached first."
             "Change one of them."

@@ -1,4 +1,4 @@
-// The dialog that gives one row of the table, or the total, a new quantity. The server chooses the command.
+// The dialog that gives one row of the table, or the total, a new quantity.
 /** @import { Campaign, Schemas } from '../api-types.js' */
 /** @import { Problem } from '../api.js' */
 /** @import { Row } from '../quantities-texts.js' */
@@ -16,7 +16,6 @@ import { quantityWords } from '../quantities-words.js';
 function explain(campaign, problem, isLower) {
   const t = quantityWords();
   if (problem.name === 'no_effect' && problem.more.field === 'quantity') return isLower ? t.tooFew : t.tooMany;
-  if (isLower && problem.more.field === 'stock') return t.tooFew;
   return problem.name === 'no_effect' ? t.cannotChange : explainRefusal(campaign, problem);
 }
 
@@ -34,12 +33,22 @@ export async function askForQuantity({ campaign, page, row, by = '' }) {
   const body = { quantity: before, per: { round, ...(value !== undefined && { [by]: value }) } };
   // A repeated request has the same key, so it happens once.
   const key = randomKey();
+  const totalKey = randomKey();
   const post = acceptingSender();
+  /** The sum of the rows, if the stock would hold them back. @type {number | undefined} */
+  let sum;
+  /** The event after the row was set. @type {Campaign | undefined} */
+  let changed;
 
   async function predict() {
+    if (body.quantity <= before) sum = undefined;
     if (body.quantity === before) return { texts: [t.enterQuantity(before)] };
 
+    const { quantity } = body;
+    /** @type {{ preview?: Schemas['ChangePreview'] }} */
     const { preview } = await dryRun(path, body);
+    const isRaised = !isTotal && quantity > before && quantity === body.quantity;
+    if (isRaised) sum = preview?.warnings.find(({ kind }) => kind === 'stock_holds_back')?.units;
     const isServed = body.quantity > before && campaign.waitlisted > 0 && !campaign.draw;
     return { texts: [body.quantity === 0 && t.staysShut, isServed && t.waitlistFirst], preview };
   }
@@ -54,14 +63,21 @@ export async function askForQuantity({ campaign, page, row, by = '' }) {
     body: html`
       <p class="quote"><b>${campaign.title}</b>${names.filter(Boolean).join(' · ')}</p>
       ${NumberField('quantity', t.newQuantity, before, isTotal ? 1 : 0)}
-      ${Effects()}`,
-    onInput(form) {
+      ${Effects()}
+      <label class="check" id="raise" hidden><input type="checkbox" name="raisesTotal"><span></span></label>`,
+    async onInput(form) {
       body.quantity = form.quantity.valueAsNumber;
       form.yes.disabled = body.quantity === before;
-      showEffects(form);
+      await showEffects(form);
+
+      const [offer, text] = form.querySelectorAll('#raise, #raise span');
+      offer.toggleAttribute('hidden', !sum);
+      if (sum) text.textContent = t.raiseTotal(sum);
     },
-    async send() {
-      await post(path, { key, body, unchangedSince: campaign });
+    async send(fields) {
+      const total = fields.has('raisesTotal') && sum;
+      changed = await post(path, { key, body, unchangedSince: changed ?? campaign });
+      if (total) await post(path, { key: totalKey, body: { quantity: total }, unchangedSince: changed });
       await updateDescription(campaign);
     },
     explain: explainProblem,

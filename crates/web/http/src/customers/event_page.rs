@@ -351,7 +351,7 @@ fn rules(campaign: &Campaign) -> Value {
         "opens_at": time(spec.opens_at.max(span.opens_at)),
         "closes_at": closes_at,
         "stock": offered_units(campaign),
-        "shares_stock": campaign.forecast(now()).quantity_of_limits().is_some_and(|sum| sum > campaign.stock()),
+        "shares_stock": campaign.forecast(now()).sum_of_rows(Part::default()).is_some_and(|sum| sum > campaign.stock()),
         "daily": daily,
         "has_rounds": spec.allotment.rounds().is_some(),
         "limits": Value::from_iter(limits),

@@ -153,7 +153,7 @@ pub async fn opening(State(app): State<Arc<App>>, Path(id): Path<String>) -> Res
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
         opens_at = campaign.spec().opens_at;
         created = campaign.created();
-        stock = campaign.spec().stock;
+        stock = campaign.spec().total();
         sold_out_at_us = campaign.first_sell_out(dibs_flow::now()).map(|(at, _)| at.0 * 1_000);
     }
 

@@ -1,5 +1,4 @@
-//! The limits of a campaign after its restocks, reductions and grants. Its definition has the numbers from
-//! before them.
+//! The limits of a campaign with the own quantities of its rows. Its definition has the numbers without them.
 
 use dibs_api::quantities::AdjustedLimits;
 use dibs_decide::Campaign;
@@ -26,19 +25,8 @@ pub(super) fn limits(campaign: &Campaign, now: Timestamp) -> Option<AdjustedLimi
     })
 }
 
-/// The stock without the restocks and reductions that have changed only limits that reset.
 fn lasting_stock(campaign: &Campaign) -> u64 {
-    let Some(added_to_rounds) = added_units(campaign, true) else { return campaign.stock() };
-    let added_for_good = added_units(campaign, false).unwrap_or(0);
-    campaign.stock().saturating_add_signed(added_for_good - added_to_rounds)
-}
-
-/// What was added to the limits that reset, or to those that do not. `None` if there is no such limit.
-fn added_units(campaign: &Campaign, resets: bool) -> Option<i64> {
-    let limits = (0..).zip(campaign.spec().allotment.limits());
-    let of_kind = limits.filter(|(_, limit)| !limit.is_personal() && (limit.period(1) > 0) == resets);
-
-    // A restock of one counter also raises the wider ones, so the widest limit has seen each restock once.
-    let (widest, _) = of_kind.min_by_key(|(_, limit)| limit.axes().count())?;
-    Some(campaign.stock_moved_with(widest))
+    let lasting = |limit, period| if period == 0 { campaign.quantities().added_to(limit, 0) } else { 0 };
+    let sum = campaign.spec().sum_of_rows(lasting);
+    if campaign.spec().stock.is_some() { sum.min(campaign.stock()) } else { sum }
 }

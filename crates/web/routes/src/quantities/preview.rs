@@ -8,9 +8,12 @@ use dibs_api::{
     results::{ResultsBy, RowKind},
 };
 use dibs_decide::{Campaign, Phase, Record, State};
-use dibs_model::{CampaignSpec, Command, Keys, Timestamp, allotment::Axis};
+use dibs_model::{
+    CampaignSpec, Command, Keys, Setting, Timestamp, When,
+    allotment::{Axis, CounterId, Part},
+};
 
-use super::{adjusted, table::TableBuilder};
+use super::{adjusted, dates::zone_of_rounds, table::TableBuilder};
 use crate::{RouteState, usage::Uses, wire::problem::Problem};
 
 /// Compares a campaign before and after a command. `per` has the keys that the command names.
@@ -31,11 +34,15 @@ pub(crate) fn compute(
     copy.apply_record(Record::new(copy.next_offset(), now, id.as_bytes(), &record), &mut Vec::new());
     let after = Version::read(copy.at(0), per, &uses, now)?;
 
+    let (old_rounds, new_rounds) = (before.named_rounds(), after.named_rounds());
+    let by_value = |table: &QuantityTable| {
+        Vec::from_iter(table.rows.iter().filter_map(|row| Some((row.value.clone()?, row.clone()))))
+    };
     Ok(ChangePreview {
         warnings: find_warnings(&before, &after, now),
         by: after.by.or(before.by),
-        rounds: changed_rows(before.rounds.rows, after.rounds.rows, |row| row.round),
-        values: changed_rows(before.values.rows, after.values.rows, |row| row.value.clone()),
+        rounds: changed_rows(old_rounds, new_rounds),
+        values: changed_rows(by_value(&before.values), by_value(&after.values)),
         total: RowChange { before: Some(before.values.total), after: Some(after.values.total) },
         adjusted: adjusted::limits(copy.at(0), now),
     })
@@ -56,6 +63,10 @@ struct Version {
     spec: CampaignSpec,
     phase: Phase,
     reserved: u64,
+    stock: u64,
+    sum_of_rows: Option<u64>,
+    /// Number of rows that have their own quantity, and have not ended.
+    own_rows: u64,
     by: Option<String>,
     rounds: QuantityTable,
     values: QuantityTable,
@@ -69,14 +80,32 @@ impl Version {
 
         let rounds = ResultsBy { by: by.clone(), rows: Some(RowKind::Rounds), value, round: None };
         let values = ResultsBy { by: by.clone(), rows: Some(RowKind::Values), ..ResultsBy::default() };
+        let is_ahead = |((limit, period, _), _): &(CounterId, i64)| {
+            *period >= spec.allotment.limits()[usize::from(*limit)].period(spec.round_to_claim(now))
+        };
         Ok(Version {
             spec: spec.clone(),
             phase: campaign.display_phase_at(now),
             reserved: campaign.reserved(),
+            stock: campaign.stock(),
+            sum_of_rows: campaign.forecast(now).sum_of_rows(Part::default()),
+            own_rows: campaign.quantities().differences().filter(is_ahead).count() as u64,
             by,
             rounds: TableBuilder::new(campaign, &rounds, now)?.build(campaign, uses),
             values: TableBuilder::new(campaign, &values, now)?.build(campaign, uses),
         })
+    }
+
+    /// The rows of its rounds, each with its date and its place in that day. Rounds without a zone have their
+    /// number instead of a date.
+    fn named_rounds(&self) -> Vec<((When, u32), QuantityRow)> {
+        let zone = zone_of_rounds(&self.spec);
+        let named = |row: &QuantityRow| {
+            let date = self.spec.when(row.round?, zone.as_ref()).date();
+            let earlier_that_day = row.round?.saturating_sub(self.spec.rounds_at(date, zone.as_ref()).start);
+            Some(((date, earlier_that_day), row.clone()))
+        };
+        self.rounds.rows.iter().filter_map(named).collect()
     }
 
     fn has_passed_first_round(&self, now: Timestamp) -> bool {
@@ -98,19 +127,16 @@ fn shown_axis<'a>(spec: &'a CampaignSpec, per: &Keys) -> Option<&'a Axis> {
     named.or(limited).or(allotment.choices().next())
 }
 
-/// Pairs the rows that have the same key, and keeps those that differ. Removed rows come last.
-fn changed_rows<K: Ord>(
-    before: Vec<QuantityRow>,
-    after: Vec<QuantityRow>,
-    key_of: fn(&QuantityRow) -> Option<K>,
-) -> Vec<RowChange> {
-    let mut earlier = BTreeMap::from_iter(before.into_iter().filter_map(|row| Some((key_of(&row)?, row))));
+/// Pairs the rows that have the same name, and keeps those that differ in more than their number. Removed
+/// rows come last.
+fn changed_rows<K: Ord>(before: Vec<(K, QuantityRow)>, after: Vec<(K, QuantityRow)>) -> Vec<RowChange> {
+    let unnumbered = |row: &QuantityRow| QuantityRow { round: None, per: None, ..row.clone() };
+    let mut earlier = BTreeMap::from_iter(before);
 
     let mut changes = Vec::new();
-    for row in after {
-        let Some(key) = key_of(&row) else { continue };
-        let before = earlier.remove(&key);
-        if before.as_ref() != Some(&row) {
+    for (name, row) in after {
+        let before = earlier.remove(&name);
+        if before.as_ref().map(unnumbered) != Some(unnumbered(&row)) {
             changes.push(RowChange { before, after: Some(row) });
         }
     }
@@ -138,10 +164,12 @@ fn find_warnings(before: &Version, after: &Version, now: Timestamp) -> Vec<Chang
         let left = row.counts.left;
         let at_most = if row.counts.left_is_bound { "at most " } else { "" };
         let text = format!(
-            "The open round keeps its max, and has {at_most}{left} left. Change it with restock or reduce."
+            "The open round keeps its max, and has {at_most}{left} left. To change it, set its quantity."
         );
         warnings.push(about_units(WarningKind::RoundKeepsQuantity, text, left));
     }
+    warnings.extend(rows_keep_quantities(before, after));
+    warnings.extend(stock_holds_back(before, after));
 
     let has_new_deadlines = before.spec.hold_seconds != after.spec.hold_seconds
         || before.spec.offer_seconds != after.spec.offer_seconds;
@@ -153,6 +181,24 @@ fn find_warnings(before: &Version, after: &Version, now: Timestamp) -> Vec<Chang
         warnings.push(about_units(WarningKind::ReservationsKeepDeadlines, text, reserved));
     }
     warnings
+}
+
+fn rows_keep_quantities(before: &Version, after: &Version) -> Option<ChangeWarning> {
+    let has_new_limits = before.spec.values()[&Setting::Limits] != after.spec.values()[&Setting::Limits];
+    let rows = Some(after.own_rows).filter(|rows| has_new_limits && *rows > 0)?;
+    let text =
+        format!("The rows that have their own quantity ({rows}) keep it. To change one, set its quantity.");
+    Some(about_units(WarningKind::RowsKeepQuantities, text, rows))
+}
+
+fn stock_holds_back(before: &Version, after: &Version) -> Option<ChangeWarning> {
+    let Version { stock, sum_of_rows, .. } = *after;
+    let is_changed = (stock, sum_of_rows) != (before.stock, before.sum_of_rows);
+    let sum = sum_of_rows.filter(|sum| is_changed && stock < *sum && after.spec.stock.is_some())?;
+    let text = format!(
+        "The rows add up to {sum}, but the stock allows only {stock}. To give each its quantity, raise or remove the stock."
+    );
+    Some(about_units(WarningKind::StockHoldsBack, text, sum))
 }
 
 fn to_confirm(kind: WarningKind, text: &str) -> ChangeWarning {

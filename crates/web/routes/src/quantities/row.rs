@@ -11,7 +11,6 @@ use dibs_decide::{Campaign, Forecast, Status, Stop, Win};
 use dibs_flow::rows::{Reading, Usage};
 use dibs_model::{CodeSource, Timestamp, allotment::Part};
 
-use super::setting::can_set;
 use crate::view::status_of;
 
 /// The wins of a row, in units.
@@ -80,6 +79,16 @@ pub(super) fn is_used_at_partner(campaign: &Campaign) -> bool {
 pub(crate) fn is_settled(campaign: &Campaign, part: Part, now: Timestamp) -> bool {
     let end = claim_times(campaign, part).end;
     end <= now || campaign.is_closed() || campaign.part_ended_at(part).is_some()
+}
+
+/// The quantity of the limit that counts by exactly this part, or the stock for the whole campaign.
+pub(crate) fn own_number(campaign: &Campaign, part: Part) -> Option<u64> {
+    if part == Part::default() {
+        return campaign.spec().stock.map(|_| campaign.stock());
+    }
+    let allotment = &campaign.spec().allotment;
+    let counters = allotment.counters_of_row(&allotment.keys_of_part(Part { round: 0, ..part }), part.round);
+    counters.ok()?.into_iter().map(|counter| campaign.max_of(counter)).min()
 }
 
 /// From the first to the last time at which a part takes claims.
@@ -181,7 +190,8 @@ impl<'a> RowMaker<'a> {
         }
 
         row.can_change = !is_settled(self.campaign, part, self.now)
-            && can_set(self.campaign, &self.forecast, part, self.now);
+            && own_number(self.campaign, part)
+                .is_some_and(|own| self.forecast.sum_of_rows(part).is_none_or(|sum| own < sum));
         row
     }
 

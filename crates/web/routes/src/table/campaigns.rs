@@ -35,7 +35,7 @@ use crate::{
     shop::coupons,
     staff::{
         monitoring::{checks, rehearsal},
-        planning::{edits, pages, quantity},
+        planning::{apply, edits, pages, quantity},
         reports::{export, journal, live, overview, people, presses, results, winners},
         running::{campaigns, codes, draw, grants, links, missing_rows, pauses},
     },
@@ -89,7 +89,7 @@ fn definitions() -> Vec<Route> {
             .with_revision()
             .appends_command()
             .problems(&[TooLate, DrawPending, Closed, CodesMissing, Hazardous, StockLimit, WinsMayBeMissing, LedgerUnavailable]),
-        write(Key(OPERATE), POST, "/v1/campaigns/{id}/apply", edits::apply)
+        write(Key(OPERATE), POST, "/v1/campaigns/{id}/apply", apply::apply)
             .up_to(DEFINITION_BYTES)
             .named("campaigns", "applyCampaign", "Create a campaign, or change it until it equals this definition. Safe to repeat")
             .note("A field that the definition leaves out gets its default. A pause and a publication stay. So does the total, unless \

@@ -5,13 +5,13 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use dibs_api::quantities::ChangeWarning;
+use dibs_api::campaigns as api;
 use dibs_decide::{Campaign, Win};
 use dibs_flow::Work;
 use dibs_model::{Command, Keys, Verdict};
 
 use super::{Done, PreparedWrite, Write};
-use crate::{quantities::preview, view::Detail, wire::problem::Problem};
+use crate::{RouteState, quantities::preview, view::Detail, wire::problem::Problem};
 
 /// Wins that are visited while the decider waits.
 const VISITED_WINS: usize = 5_000;
@@ -36,7 +36,7 @@ impl PreparedWrite {
                         return Err(explain(refusal));
                     }
                 }
-                write.show_campaign(id)
+                write.respond_with(id, RouteState::show_without_rows)
             }
         };
 
@@ -44,13 +44,11 @@ impl PreparedWrite {
     }
 
     /// Adds to the dry run what a command would do to the quantities. `per` has the keys that it names.
-    /// `warning` is one that the campaign alone cannot tell.
     pub(crate) fn with_preview(
         self,
         write: &Arc<Write>,
         command: Command<'static>,
         per: Keys,
-        warning: Option<ChangeWarning>,
     ) -> PreparedWrite {
         let app = write.app.clone();
         let id = write.variable.clone();
@@ -58,8 +56,7 @@ impl PreparedWrite {
 
         let trial = async move {
             let done = checks.await?;
-            let mut preview = app.scan(move |app| preview::compute(app, &id, &command, &per)).await?;
-            preview.warnings.extend(warning);
+            let preview = app.scan(move |app| preview::compute(app, &id, &command, &per)).await?;
             Ok(done.with_field("preview", &preview))
         };
         PreparedWrite { trial: Box::pin(trial), ..self }
@@ -182,10 +179,16 @@ impl Write {
 
     /// The campaign as it is now, as the response.
     pub(crate) fn show_campaign(&self, id: &str) -> Result<Done, Problem> {
+        self.respond_with(id, RouteState::show_campaign)
+    }
+
+    fn respond_with(
+        &self,
+        id: &str,
+        show: fn(&RouteState, &str, Detail) -> Result<api::Campaign, Problem>,
+    ) -> Result<Done, Problem> {
         // The revision comes first, so that it is never newer than what the caller sees.
         let revision = self.revision(id);
-        Ok(Done::new(self.app.show_campaign(id, Detail::STAFF)?)
-            .revision(revision)
-            .changed(self.has_changed(id)))
+        Ok(Done::new(show(&self.app, id, Detail::STAFF)?).revision(revision).changed(self.has_changed(id)))
     }
 }

@@ -157,11 +157,26 @@ impl<'a> Sum<'a> {
 
         let sum = match splits {
             [] => self.units_in_round(region, most),
-            [Split::Values(axis), rest @ ..] => self.add_values(region, *axis, rest, most),
+            [Split::Values(axis), rest @ ..] => {
+                self.capacity_in(region).unwrap_or_else(|| self.add_values(region, *axis, rest, most))
+            }
             [Split::Periods(limit), rest @ ..] => self.add_periods(region, limit, rest, most),
             [Split::Rounds, rest @ ..] => self.add_rounds(region, rest, most),
         };
         sum.min(most)
+    }
+
+    /// The units of a whole round without a visit to each value, if one limit alone divides them. So the time
+    /// does not grow with the values that have their own quantity.
+    fn capacity_in(&self, Region { first_round: round, last_round, fixed, .. }: Region) -> Option<u64> {
+        let campaign = self.forecast.campaign;
+        let mut dividing = self.limits.iter().filter(|(_, limit)| limit.axes().next().is_some());
+        let (index, limit) = *dividing.next()?;
+
+        let may_have_wins = limit.period(round) == limit.period(campaign.last_round_with_wins());
+        let are_all_open = !campaign.spec().allotment.has_times() && !campaign.has_parts();
+        let is_simple = round == last_round && fixed == 0 && are_all_open && !may_have_wins;
+        (is_simple && dividing.next().is_none()).then(|| campaign.capacity_of((index, limit), round))
     }
 
     fn add_values(&mut self, region: Region, axis: usize, rest: &[Split<'a>], most: u64) -> u64 {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use dibs_decide::{Admission, Claim, State};
 use dibs_model::{
     Brake, CampaignSpec, ClaimParams, Command, Grant, GrantReason, Keys, RULES, Terms, Timestamp, Verdict,
-    allotment::Reach,
+    When, allotment::Reach,
 };
 use proptest::{option, prelude::*, sample::select, strategy::ValueTree, test_runner::TestRunner};
 use serde_json::{Value, json};
@@ -38,6 +38,15 @@ fn limit() -> impl Strategy<Value = Value> {
         json!({"per": ["card"], "max": 2, "counts": "wins"}),
         json!({"per": ["card", "round"], "max": 1, "counts": "wins"}),
     ])
+}
+
+/// The twin tells limits apart by their keys.
+fn limits(count: std::ops::Range<usize>) -> impl Strategy<Value = Vec<Value>> {
+    proptest::collection::vec(limit(), count).prop_map(|mut limits| {
+        let mut seen = BTreeSet::new();
+        limits.retain(|limit| seen.insert(limit["per"].to_string()));
+        limits
+    })
 }
 
 /// The values that can get times. The fact needs a limit that lists it.
@@ -70,12 +79,12 @@ fn create() -> impl Strategy<Value = Value> {
     let ends = (select(&[0, 0, 2][..]), 0..4, 0..4, select(&["keep", "return", "forfeit"][..]));
     let numbers = (3..16, select(&[0, 3, 5, 9][..]), 1..4, select(&[0, 2, 9][..]), select(&[0, 1, 3][..]));
     let pace = option::weighted(0.4, select(&[20, 60, 90][..]));
-    (rounds, proptest::collection::vec(limit(), 0..4), ends, numbers, any::<bool>(), pace, option::weighted(0.6, choice_times())).prop_filter_map(
+    (rounds, limits(0..4), ends, numbers, any::<bool>(), pace, option::weighted(0.6, choice_times())).prop_filter_map(
         "an invalid definition",
         |(rounds, limits, (hold, hold_end, coupon_end, unused), (stock, per_user, quantity, waitlist, uses), again, pace, times)| {
             let rounds = rounds.map(|(open, count)| json!({"every_seconds": 5, "open_seconds": open, "count": count, "periods": {"week": 2}}));
             let create = json!({
-                "type": "create", "rules": RULES, "title": "t", "stock": stock, "opens_at": 1_000, "per_user_limit": per_user,
+                "type": "create", "rules": if stock % 2 == 0 { RULES } else { 10 }, "title": "t", "stock": stock, "opens_at": 1_000, "per_user_limit": per_user,
                 "campaign_rounds": rounds, "campaign_choices": {"store": ["a", "b"], "item": ["mug", "bag"]}, "campaign_limits": limits,
                 "max_quantity": quantity, "waitlist": waitlist, "max_redemptions": uses, "claim_again_after_cancel": again,
                 "hold_seconds": hold, "hold_for_round": hold > 0 && hold_end == 0, "hold_until": (hold > 0 && hold_end == 1).then_some(9_000),
@@ -130,6 +139,21 @@ fn resize(per: impl Strategy<Value = Keys>) -> impl Strategy<Value = Brake> {
         .prop_filter("an invalid resize", Brake::is_valid)
 }
 
+fn set_quantity() -> impl Strategy<Value = Brake> {
+    let rows = [
+        (keys([("store", "a")]), None),
+        (keys([]), Some(2)),
+        (keys([("store", "a")]), Some(2)),
+        (keys([("item", "bag")]), Some(3)),
+    ];
+    (0u64..6, select(rows.to_vec())).prop_map(|(quantity, (per, round))| Brake::SetQuantity {
+        quantity,
+        per,
+        when: round.map(When::Number),
+        zone: None,
+    })
+}
+
 /// A change of the choices, their times or the limits. Most of them would alter the past.
 fn correction() -> impl Strategy<Value = Command<'static>> {
     let choices = select(vec![
@@ -139,8 +163,7 @@ fn correction() -> impl Strategy<Value = Command<'static>> {
     let change = prop_oneof![
         choice_times().prop_map(|times| json!({"type": "change", "choice_times": times})),
         choices.prop_map(|choices| json!({"type": "change", "campaign_choices": choices})),
-        proptest::collection::vec(limit(), 1..3)
-            .prop_map(|limits| json!({"type": "change", "campaign_limits": limits})),
+        limits(1..3).prop_map(|limits| json!({"type": "change", "campaign_limits": limits})),
     ];
     change.prop_map(|change| match Command::decode(change.to_string().as_bytes()) {
         Ok(Command::Change { change, .. }) => Command::Change { change, key: "".into() },
@@ -166,6 +189,7 @@ fn command() -> impl Strategy<Value = Command<'static>> {
         2 => rank().prop_map(|rank| Command::Unredeem { rank, key: "".into() }),
         1 => (1u64..3, per.clone()).prop_map(|(units, per)| Command::Brake { brake: Brake::Reduce { units, per }, key: "".into() }),
         2 => resize(per.clone()).prop_map(|brake| Command::Brake { brake, key: "".into() }),
+        3 => set_quantity().prop_map(|brake| Command::Brake { brake, key: "".into() }),
         2 => stop().prop_map(|brake| Command::Brake { brake, key: "".into() }),
         2 => correction(),
         5 => (user(), option::of(rank()), params(), any::<[bool; 2]>()).prop_map(|(user, replaces, params, [adds_unit, skips_waitlist])| {
@@ -195,7 +219,7 @@ fn compare(create: &Value, steps: Vec<(i64, Command<'static>)>, cut: usize) -> B
         time += pause;
         // The twin knows neither grants before the opening, nor restocks whose limit is removed.
         let campaign = state.campaign("c").unwrap();
-        let has_plans = !campaign.has_participants() && campaign.planned_restocks().next().is_some();
+        let has_plans = !campaign.has_participants() && campaign.quantities().differences().next().is_some();
         if (time < 1_000 || has_plans) && matches!(command, Command::Change { .. }) {
             continue;
         }
@@ -236,7 +260,7 @@ fn gate_refusal(state: &State, command: &Command<'_>, now: Timestamp) -> Option<
 fn schedules_reach_every_answer_and_every_way_back() {
     let (mut runner, schedules) = (TestRunner::deterministic(), schedule());
     let mut reached = BTreeSet::new();
-    for _ in 0..1_000 {
+    for _ in 0..2_000 {
         let (create, steps) = schedules.new_tree(&mut runner).unwrap().current();
         reached.extend(compare(&create, steps, 0));
     }
@@ -263,6 +287,8 @@ fn schedules_reach_every_answer_and_every_way_back() {
         "not_yet_valid",
         "a reduction",
         "a resized row",
+        "an own quantity",
+        "an own quantity under a new limit",
         "an ended part",
         "a correction",
         "new times",

@@ -65,6 +65,11 @@ pub(crate) struct Twin {
     meter: Meter,
     paused: bool,
     reopens_at: Option<i64>,
+    paused_at: Option<i64>,
+    /// When the entries of a postponed draw begin.
+    late_start: Option<i64>,
+    wins_before_draw: usize,
+    had_drawn_entries: bool,
     has_had_waitlist: bool,
     closed: bool,
     opened: bool,
@@ -90,7 +95,7 @@ pub(crate) struct Twin {
     /// Ranks by the number of their imported code, and the removed numbers.
     pub(crate) given: Vec<(u64, usize)>,
     removed: Vec<u64>,
-    are_codes_bound: bool,
+    is_upgraded: bool,
     /// Indexes of the wins that have kept their units when they ended.
     spent: BTreeSet<usize>,
     /// Ranks of the coupons whose cancellation was for abuse.
@@ -151,8 +156,8 @@ impl Twin {
         self.given.iter().any(|(_, rank)| *rank == i + 1)
     }
 
-    fn bind_codes(&mut self) -> Verdict {
-        if !std::mem::replace(&mut self.are_codes_bound, true) {
+    fn upgrade(&mut self) -> Verdict {
+        if !std::mem::replace(&mut self.is_upgraded, true) {
             let is_pending = |i: &usize| self.wins[*i].status.is_pending() && self.rules() >= 3;
             let promised =
                 self.given.len() + (0..self.wins.len()).filter(is_pending).count() + self.replacing.len();
@@ -289,7 +294,8 @@ impl Twin {
             return match command {
                 Command::RemoveCodes { from, to } => self.remove_codes(*from, *to),
                 Command::Create(spec) => {
-                    self.stock = spec.stock;
+                    self.stock = spec.total();
+                    self.is_upgraded = spec.rules >= 12;
                     self.created_as.push((**spec).clone());
                     self.spec = Some((**spec).clone());
                     self.opened = self.is_due_to_open();
@@ -332,10 +338,8 @@ impl Twin {
                 self.unredeem_for(*rank, Till { by, sender: sender.as_deref() }, order, key)
             }
             Command::Restock { units, key, .. } => self.restock(&spec, *units, key),
-            Command::Codes { .. } | Command::BindCodes if spec.codes != CodeSource::Imported => {
-                Verdict::Conflict
-            }
-            Command::BindCodes => self.bind_codes(),
+            Command::Codes { .. } if spec.codes != CodeSource::Imported => Verdict::Conflict,
+            Command::Upgrade => self.upgrade(),
             Command::Codes { imported } => {
                 self.codes = self.codes.max(*imported);
                 Verdict::Done
@@ -512,7 +516,32 @@ impl Twin {
 
     fn draw_end(&self) -> i64 {
         let spec = self.spec.as_ref().unwrap();
-        spec.opens_at.0 + i64::from(spec.draw_seconds) * 1_000
+        spec.opens_at.0.max(self.late_start.unwrap_or(0)) + i64::from(spec.draw_seconds) * 1_000
+    }
+
+    pub(crate) fn has_draw_to_come(&self) -> bool {
+        let end = self.draw_end();
+        let has_entries = self.waitlist.iter().any(|(.., at)| *at < end) || self.had_drawn_entries;
+        let has_claimed =
+            self.in_order(None).iter().skip(self.wins_before_draw).any(|i| !self.wins[*i].is_granted);
+        self.spec.as_ref().unwrap().draw_seconds > 0
+            && !self.closed
+            && !self.ended
+            && !has_entries
+            && !has_claimed
+    }
+
+    fn follow_pause(&mut self) {
+        self.late_start = self.late_start.filter(|start| *start <= self.now);
+        self.postpone_draw(self.paused_at.unwrap_or(i64::MAX), self.now.max(self.reopens_at.unwrap_or(0)));
+    }
+
+    fn postpone_draw(&mut self, from: i64, to: i64) {
+        let spec = self.spec.as_ref().unwrap();
+        let is_missed = from < self.draw_end() && self.draw_end() <= to && to < spec.closes_at.0;
+        if self.is_upgraded && !spec.draft && is_missed && self.has_draw_to_come() {
+            (self.seed, self.late_start, self.had_drawn_entries) = (None, Some(to), false);
+        }
     }
 
     /// Follows docs/draw.md.
@@ -537,6 +566,7 @@ impl Twin {
             _ => format!("c#{}", self.entered.iter().rposition(|other| other == user).unwrap() + 1),
         };
         let score = |user: &str| sha(format!("{seed}:{}", entry(user)));
+        let had_entries = self.waitlist.iter().any(|(.., at)| *at < end);
         // The sort is stable, and "late" is greater than every score.
         self.waitlist.sort_by_key(|(user, _, at)| if *at < end { score(user) } else { "late".into() });
         while spec.rules < 7 && self.waitlist.len() as u64 > self.free() + spec.waitlist {
@@ -544,6 +574,7 @@ impl Twin {
             self.set_waiting_claim(&user, ClaimState::Left);
         }
         self.seed = Some(seed.into());
+        self.had_drawn_entries = had_entries;
         self.events.push(Event::Campaign);
         self.serve(false);
         Verdict::Done
@@ -562,9 +593,14 @@ impl Twin {
         if self.request(command, "", key).is_none() {
             self.remember(command, "", key, ClaimState::Left);
             let before = (self.paused, self.closed, self.reopens_at);
+            let was_paused = self.paused || self.reopens_at.is_some_and(|at| self.now < at);
             change(self);
             if (self.paused, self.closed, self.reopens_at) != before {
                 self.events.push(Event::Campaign);
+                self.paused_at = if was_paused { self.paused_at } else { Some(self.now) };
+                if command == "resume" {
+                    self.follow_pause();
+                }
             }
         }
         Verdict::Done

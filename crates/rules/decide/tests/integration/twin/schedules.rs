@@ -259,7 +259,7 @@ fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
             )
         }
         CommandKind::Codes => (8, (0u64..9).prop_map(|imported| Command::Codes { imported }).boxed()),
-        CommandKind::BindCodes => (6, Just(Command::BindCodes).boxed()),
+        CommandKind::Upgrade => (6, Just(Command::Upgrade).boxed()),
         CommandKind::RemoveCodes => (
             8,
             (1u32..9, 0u32..3)

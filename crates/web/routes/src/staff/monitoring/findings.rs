@@ -43,14 +43,7 @@ pub(super) async fn find_now(app: &RouteState) -> Vec<Finding> {
 
 /// All findings of this node and of its current campaigns.
 pub(super) async fn find_all(app: &Arc<RouteState>, may_see_causes: bool) -> Vec<Finding> {
-    let surveyed = if !is_ready(app) {
-        // Each probe would wait, and then repeat the same cause. Only the database can explain it.
-        Vec::from_iter(find_in_database(app).await)
-    } else if may_see_causes {
-        gauge::refresh(app).await
-    } else {
-        survey(app, may_see_causes).await
-    };
+    let surveyed = if may_see_causes { gauge::refresh(app).await } else { survey(app, may_see_causes).await };
     finish(app, [find_now(app).await, surveyed].concat())
 }
 
@@ -71,6 +64,11 @@ pub(super) async fn find_for(app: &Arc<RouteState>, subject: &Subject, may_see_c
 }
 
 async fn survey(app: &Arc<RouteState>, may_see_causes: bool) -> Vec<Finding> {
+    if !is_ready(app) {
+        // Each probe would wait, and then repeat the same cause. Only the database can explain it.
+        return Vec::from_iter(find_in_database(app).await);
+    }
+
     let (subjects, mut found) = app.scan(survey_campaigns).await;
     found.extend(find_in_services(app, may_see_causes).await);
     let intakes = join_all(subjects.iter().map(|subject| campaign::find_in_intake(app, subject))).await;

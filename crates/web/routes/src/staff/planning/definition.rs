@@ -20,7 +20,7 @@ use dibs_flow::{now, rows::CouponTable};
 use dibs_model::{
     Allotment, CampaignId, CampaignSpec, RULES, Setting, SpecChange, SpecError, Timestamp,
     allotment::Limit,
-    campaign::{Fallback, Kind, SettingValues, Value},
+    campaign::{Kind, SettingValues, Value},
 };
 use serde::{
     Deserialize, Deserializer,
@@ -29,10 +29,10 @@ use serde::{
 
 use self::effects::{check_effect, check_meaning};
 pub(crate) use self::{
-    past::Stored,
+    past::{Stored, keep as keep_past},
     rejections::{conflict, rejected_change, with_expiry_advice},
 };
-use crate::wire::problem::Problem;
+use crate::{quantities::dates::zone_for_log, wire::problem::Problem};
 
 /// Days before the expiry of a coupon at which an event reminds of it, unless the definition says otherwise.
 const REMIND_DAYS: u64 = 3;
@@ -56,57 +56,91 @@ impl<'de> Deserialize<'de> for Create {
         });
         let (id, members) = from.deserialize_map(BodyVisitor { names: &NAMES })?;
         let id = id.ok_or_else(|| Error::missing_field("id"))?;
-        // The id stands in for a title.
-        let is_required =
-            |setting: &&Setting| setting.info().default == Fallback::Required && **setting != Setting::Title;
-        match Setting::ALL.iter().filter(is_required).find(|setting| !members.contains_key(setting)) {
-            Some(missing) => Err(Error::missing_field(missing.name())),
-            None => Ok(Create { id, members }),
-        }
+        Ok(Create { id, members })
     }
 }
 
 impl Create {
     /// Converts the request to a checked definition, with all defaults filled in.
     ///
-    /// `stored` is the existing campaign with this id, if any. Some defaults were different in earlier
-    /// releases. They are taken from that campaign, so that a repeated request describes the same campaign.
-    /// `table` is the shop's coupon table.
+    /// `stored` is the existing campaign with this id, if any. `table` is the shop's coupon table.
     pub(crate) fn spec(
         self,
         stored: Option<&Stored>,
         table: Option<&CouponTable>,
     ) -> Result<(CampaignId, CampaignSpec), Problem> {
-        let existing = stored.map(|stored| &stored.spec);
         let id = CampaignId::new(&self.id).map_err(Problem::invalid)?;
-
-        let ignore_null = |_| None;
-        let mut values = values(self.members, ignore_null, existing)?;
-        add_default_values(&mut values, self.id, existing);
-        if let Some(stored) = stored {
-            past::keep(&mut values, stored, now());
-        }
-
-        let given: Vec<Setting> = values.keys().copied().collect();
-        let stated = CampaignSpec::from_values(RULES, values.clone()).map_err(invalid_spec)?;
-        for (setting, is_on) in payment::in_definition(&stated, existing) {
-            values.entry(setting).or_insert(Value::Flag(is_on));
-        }
-        let mut spec = CampaignSpec::from_values(RULES, values).map_err(invalid_spec)?;
-        derive_defaults(&mut spec, &given, existing, table);
-
-        let has_listed_rounds = spec.allotment.rounds().is_some_and(|rounds| rounds.first_listed().is_some());
-        if spec.draw_seconds > 0 && !given.contains(&Setting::OpensAt) && !has_listed_rounds {
-            return Err(invalid_field(
-                "opens_at",
-                "a draw needs opens_at, so that people know when to enter",
-            ));
-        }
+        let existing = stored.map(|stored| &stored.spec);
+        let spec = complete(self.values(stored, existing)?, existing, table)?;
         spec.check().map_err(invalid_spec)?;
         check_meaning(&spec, existing, now())?;
         check_first_round(&spec)?;
         Ok((id, spec))
     }
+
+    /// The file of an `apply` to an existing campaign. It is not checked, because only what it changes must
+    /// make sense now.
+    pub(crate) fn file(&self, stored: &Stored, table: Option<&CouponTable>) -> Result<File, Problem> {
+        let existing = Some(&stored.spec);
+        Ok(File {
+            written: complete(self.values(None, existing)?, existing, table)?,
+            fitted: complete(self.values(Some(stored), existing)?, existing, table)?,
+            named: self.members.keys().copied().collect(),
+        })
+    }
+
+    /// Its values, with the past of the `stored` campaign in them.
+    fn values(
+        &self,
+        stored: Option<&Stored>,
+        existing: Option<&CampaignSpec>,
+    ) -> Result<SettingValues, Problem> {
+        let ignore_null = |_| None;
+        let mut values = values(self.members.clone(), ignore_null, existing)?;
+        add_default_values(&mut values, self.id.clone(), existing);
+        if let Some(stored) = stored {
+            past::keep(&mut values, stored, now());
+        }
+        Ok(values)
+    }
+}
+
+/// A definition for `apply`, with all defaults filled in.
+pub(crate) struct File {
+    pub(crate) written: CampaignSpec,
+    /// The same with the times and limits of the campaign's past rounds.
+    pub(crate) fitted: CampaignSpec,
+    /// The settings that are in the file.
+    named: Vec<Setting>,
+}
+
+impl File {
+    /// Whether the file leaves a setting to its list of rounds.
+    pub(crate) fn follows_rounds(&self, setting: Setting) -> bool {
+        matches!(setting, Setting::OpensAt | Setting::ClosesAt) && !self.named.contains(&setting)
+    }
+}
+
+/// Fills in the defaults. Some were different in earlier releases. They are taken from the `existing`
+/// campaign, so that a repeated request describes the same campaign.
+fn complete(
+    mut values: SettingValues,
+    existing: Option<&CampaignSpec>,
+    table: Option<&CouponTable>,
+) -> Result<CampaignSpec, Problem> {
+    let given: Vec<Setting> = values.keys().copied().collect();
+    let stated = CampaignSpec::from_values(RULES, values.clone()).map_err(invalid_spec)?;
+    for (setting, is_on) in payment::in_definition(&stated, existing) {
+        values.entry(setting).or_insert(Value::Flag(is_on));
+    }
+    let mut spec = CampaignSpec::from_values(RULES, values).map_err(invalid_spec)?;
+    derive_defaults(&mut spec, &given, existing, table);
+
+    let has_listed_rounds = spec.allotment.rounds().is_some_and(|rounds| rounds.first_listed().is_some());
+    if spec.draw_seconds > 0 && !given.contains(&Setting::OpensAt) && !has_listed_rounds {
+        return Err(invalid_field("opens_at", "a draw needs opens_at, so that people know when to enter"));
+    }
+    Ok(spec)
 }
 
 /// Adds the defaults that depend only on which other settings are there.
@@ -183,8 +217,8 @@ impl<'de> Deserialize<'de> for Change {
 }
 
 impl Change {
-    /// `null` removes a deadline or the pace, and keeps every other setting. `stored` is the current
-    /// definition.
+    /// `null` removes a deadline, the pace or the stock, and keeps every other setting. `stored` is the
+    /// current definition.
     pub(crate) fn spec(self, stored: &CampaignSpec) -> Result<SpecChange, Problem> {
         values(self.0, Kind::null, Some(stored)).map(SpecChange::new)
     }
@@ -333,6 +367,7 @@ fn invalid_times(why: String) -> Problem {
 type Members = BTreeMap<Setting, Option<Member>>;
 
 /// A field whose type is right.
+#[derive(Clone)]
 enum Member {
     /// It is written as in the log.
     Plain(Value),
@@ -400,9 +435,13 @@ fn read_member<'de, A: MapAccess<'de>>(map: &mut A, kind: Kind) -> Result<Option
         Kind::Labels => map.next_value::<Option<_>>()?.map(Member::Labels),
         Kind::Json => map.next_value::<Option<_>>()?.map(Member::Json),
         Kind::Object => map.next_value::<Option<_>>()?.map(|members| Member::Plain(object(&members))),
-        Kind::Flag | Kind::U32(..) | Kind::U64(..) | Kind::Rate(_) | Kind::Text(_) | Kind::OneOf(_) => {
-            map.next_value_seed(kind)?.map(Member::Plain)
-        }
+        Kind::Flag
+        | Kind::U32(..)
+        | Kind::U64(..)
+        | Kind::Rate(_)
+        | Kind::Budget(_)
+        | Kind::Text(_)
+        | Kind::OneOf(_) => map.next_value_seed(kind)?.map(Member::Plain),
     })
 }
 
@@ -421,7 +460,7 @@ fn values(
             None => for_null(setting.info().kind),
             Some(Member::Plain(Value::Text(name))) if setting == Setting::ValidZone && !name.is_empty() => {
                 let invalid = |why| invalid_field("valid_zone", format!("valid_zone: {why}"));
-                Some(Value::text(rounds::zone_for_log(&name).map_err(invalid)?))
+                Some(Value::text(zone_for_log(&name).map_err(invalid)?))
             }
             Some(Member::Plain(value)) => Some(value),
             Some(Member::Time(text)) => Some(Value::Time(time(setting.name(), &text)?)),

@@ -11,90 +11,48 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
-
 use dibs_api::{
     Time,
     findings::{Acceptance, Finding, FindingKind, Scope},
     plan::{CampaignPlan, PlanStatement, StatementKind as Kind, StatementValue as Value},
 };
+use dibs_decide::Quantities;
 use dibs_flow::now;
 use dibs_model::{
-    CampaignSpec, Keys, Rule, Timestamp,
-    allotment::{CounterId, Limit, Reach, Times},
+    CampaignSpec, Rule, Timestamp,
+    allotment::{CounterId, Limit, Times},
     limits,
 };
 
 pub(crate) use self::table::find_in_rows;
 use crate::{
     RouteState,
+    quantities::dates::zone_of_rounds,
     wire::problem::Problem,
     write::{Outline, Write},
 };
 
-/// Maximum number of restocked or reduced counters that a plan names.
+/// Maximum number of rows with their own quantity that a plan names.
 const ADJUSTED: usize = 20;
 
-/// A campaign before a write, with the total and the restocks that it has afterwards.
+/// The definition of a campaign before a write, and what the campaign gives out afterwards.
 struct Current {
     spec: CampaignSpec,
-    stock: u64,
-    /// What restocks and reductions have added to the counters of limits.
-    adjusted: Vec<(CounterId, i64)>,
-    /// The restocks so far, as the campaign lists them. `None` once customers rely on the campaign.
-    planned: Option<Vec<(u32, Keys, Reach, i64)>>,
+    supply: Supply,
 }
 
 impl Current {
-    fn read(app: &RouteState, id: &str, new_total: Option<u64>) -> Option<Current> {
+    /// `after` is the definition after the write.
+    fn read(app: &RouteState, id: &str, after: &CampaignSpec, effect: Effect) -> Option<Current> {
+        let zone = zone_of_rounds(after);
         let state = app.flow.partition(id).state();
         let campaign = state.campaign(id)?;
 
-        let keeps_restocks = new_total.is_none() || campaign.keeps_adjusted_counters(now());
-        let can_be_replanned = keeps_restocks && !campaign.is_committed(now());
-        Some(Current {
-            spec: campaign.spec().clone(),
-            stock: new_total.unwrap_or(campaign.stock()),
-            adjusted: if keeps_restocks { campaign.adjusted_counters().collect() } else { Vec::new() },
-            planned: can_be_replanned.then(|| campaign.planned_restocks().collect()),
-        })
-    }
-
-    /// Carries the restocks and reductions over to a new definition. Returns the units that they add to each
-    /// counter of `spec`.
-    ///
-    /// A counter is identified by the index of its limit, its period, and a number for its combination of
-    /// values. Those numbers can change with the definition.
-    fn adjusted_in(&self, spec: &CampaignSpec) -> Vec<(CounterId, i64)> {
-        let new = &spec.allotment;
-        let old = &self.spec.allotment;
-        // A reduction cannot take more than the new max of its counter.
-        let capped = |(counter @ (index, period, combination), units): (CounterId, i64)| {
-            (counter, units.max(-i64::from(new.limits()[usize::from(index)].max(period, combination))))
-        };
-
-        // Before the first win, the limits can change freely. So find the counters again, by the round and
-        // the keys that each restock has named.
-        if new != old
-            && let Some(planned) = &self.planned
-        {
-            let mut added = BTreeMap::<_, i64>::new();
-            for (round, per, reach, units) in planned {
-                for counter in new.counters_within(*reach, per, *round).unwrap_or_default() {
-                    *added.entry(counter).or_default() += *units;
-                }
-            }
-            return added.into_iter().map(capped).collect();
-        }
-
-        // Afterwards, a limit keeps its index and its keys. Only the number of the combination must be
-        // translated.
-        let moved = |((index, period, combination), units): &(CounterId, i64)| {
-            let limit = &old.limits()[usize::from(*index)];
-            new.limits().get(usize::from(*index)).filter(|new| new.per() == limit.per())?;
-            Some(((*index, *period, new.combination_with(old, *combination, limit.axes())?), *units))
-        };
-        self.adjusted.iter().filter_map(moved).map(capped).collect()
+        let moved =
+            (effect != Effect::None).then(|| campaign.quantities_under(after, zone.as_ref())).flatten();
+        let quantities = moved.as_ref().unwrap_or(campaign.quantities());
+        let stock = campaign.stock_under(after, effect == Effect::Total, quantities);
+        Some(Current { spec: campaign.spec().clone(), supply: Supply::new(after, stock, quantities) })
     }
 }
 
@@ -111,14 +69,13 @@ pub(super) enum Effect {
 
 /// The definition of an existing campaign in plain terms.
 pub(crate) fn terms_of(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<PlanStatement> {
-    let current = Current::read(app, id, None);
-    list_terms(spec, &Supply::new(spec, current.as_ref()), now())
+    list_terms(spec, &Supply::of(spec, Current::read(app, id, spec, Effect::None)), now())
 }
 
 /// The findings about the definition of an existing campaign that need no query.
 pub(crate) fn find_in_definition(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<Finding> {
-    let current = Current::read(app, id, None);
-    let mut found = find_mistakes(spec, Some(spec), &Supply::new(spec, current.as_ref()), now());
+    let supply = Supply::of(spec, Current::read(app, id, spec, Effect::None));
+    let mut found = find_mistakes(spec, Some(spec), &supply, now());
     // Days that share a total are a kind of event. Whoever has published one has read that.
     found.retain(|finding| spec.draft || finding.kind != FindingKind::StockBelowLimits);
     found.extend(hazards::find(app, id, spec));
@@ -147,8 +104,7 @@ pub(super) async fn prepare(
 ) -> Result<Outline, Problem> {
     let app = &*write.app;
     let spec = spec.clone();
-    let new_total = (effect == Effect::Total).then_some(spec.stock);
-    let current = Current::read(app, id, new_total);
+    let current = Current::read(app, id, &spec, effect);
     let before = current.as_ref().map(|current| &current.spec);
 
     let mut found = find_on_server(app, id, &spec).await;
@@ -159,7 +115,8 @@ pub(super) async fn prepare(
     let has = |hazard| found.iter().any(|finding| finding.kind.hazard() == Some(hazard));
     let mut accepted_hazards =
         Vec::from_iter(accept.iter().filter(|hazard| has(**hazard)).map(|hazard| hazard.name().to_owned()));
-    accepted_hazards.extend(codes::check_definition(app, id, &spec, new_total, &accept)?);
+    let stock = current.as_ref().map_or_else(|| spec.total(), |current| current.supply.stock);
+    accepted_hazards.extend(codes::check_definition(app, id, &spec, stock, &accept)?);
 
     for finding in &mut found {
         finding.accept(&accept);
@@ -177,7 +134,7 @@ pub(super) async fn prepare(
         found.iter().any(|finding| finding.needs_attention() || finding.kind == FindingKind::CannotReturn);
     let id = id.to_owned();
     let compute = move || {
-        let CampaignPlan { terms, mistakes } = outline(&spec, current.as_ref(), now());
+        let CampaignPlan { terms, mistakes } = outline(&spec, current, now());
         CampaignPlan {
             terms,
             mistakes: mistakes.into_iter().map(|found| found.of(&id)).chain(found).collect(),
@@ -204,16 +161,10 @@ impl RouteState {
     }
 }
 
-/// Warns that `apply` keeps this total instead of the requested one.
-pub(super) fn with_kept_total(outline: Outline, id: &str, total: Option<u64>) -> Outline {
-    let Some(stock) = total else { return outline };
-    let found = FindingKind::StockDiffers.with(format!("it is {stock}"));
-    outline.with_mistake(found.valued(Value { stock: Some(stock), ..Value::default() }).of(id))
-}
-
-/// What a definition gives out, with the restocks and reductions of its campaign.
+/// What a definition gives out, with the stock and the own quantities of its campaign.
 struct Supply {
     stock: u64,
+    /// The counters whose quantity differs from their limit, each with the difference.
     adjusted: Vec<(CounterId, i64)>,
     /// The most that winners can get.
     units: u64,
@@ -221,25 +172,29 @@ struct Supply {
 }
 
 impl Supply {
-    fn new(spec: &CampaignSpec, current: Option<&Current>) -> Supply {
-        let stock = current.map_or(spec.stock, |current| current.stock);
-        let adjusted = current.map_or(Vec::new(), |current| current.adjusted_in(spec));
+    fn new(spec: &CampaignSpec, stock: u64, quantities: &Quantities) -> Supply {
+        let sum = spec.sum_of_rows(|limit, period| quantities.added_to(limit, period));
         Supply {
             stock,
-            units: bounds::most_units(spec, stock, &adjusted),
-            limits_total: bounds::limits_total(spec, &adjusted),
-            adjusted,
+            adjusted: quantities.differences().filter(|(_, units)| *units != 0).collect(),
+            units: sum.min(stock),
+            limits_total: bounds::limits_total(spec, sum),
         }
+    }
+
+    fn of(spec: &CampaignSpec, current: Option<Current>) -> Supply {
+        current
+            .map_or_else(|| Supply::new(spec, spec.total(), &Quantities::default()), |current| current.supply)
     }
 }
 
 /// The plan of a definition, without the findings that depend on the server.
-fn outline(spec: &CampaignSpec, current: Option<&Current>, now: Timestamp) -> CampaignPlan {
-    let supply = Supply::new(spec, current);
-    let before = current.map(|current| &current.spec);
+fn outline(spec: &CampaignSpec, current: Option<Current>, now: Timestamp) -> CampaignPlan {
+    let before = current.as_ref().map(|current| current.spec.clone());
+    let supply = Supply::of(spec, current);
     CampaignPlan {
         terms: list_terms(spec, &supply, now),
-        mistakes: find_mistakes(spec, before, &supply, now),
+        mistakes: find_mistakes(spec, before.as_ref(), &supply, now),
     }
 }
 
@@ -250,7 +205,7 @@ fn list_terms(spec: &CampaignSpec, supply: &Supply, now: Timestamp) -> Vec<PlanS
     terms.push(closing(spec));
     terms.extend(draw(spec));
 
-    let restocked = supply.stock.saturating_sub(spec.stock);
+    let restocked = spec.stock.map_or(0, |stock| supply.stock.saturating_sub(stock));
     terms.extend(amounts(spec, supply.units, supply.limits_total, restocked));
     terms.extend(spec.allotment.limits().iter().map(limit));
     terms.extend(adjustments(spec, &supply.adjusted, now));
@@ -275,7 +230,7 @@ fn adjustments(spec: &CampaignSpec, adjusted: &[(CounterId, i64)], now: Timestam
 
     let more = (adjusted.len() - named.len()) as u64;
     if more > 0 {
-        let text = format!("Restocks and reductions have changed {more} more quantities.");
+        let text = format!("{more} more rows have their own quantity.");
         named.push(state(Kind::Adjusted, text, Value { count: Some(more), ..Value::default() }));
     }
     named
@@ -293,7 +248,7 @@ fn find_mistakes(
 
     // Restocks and reductions move the stock and the limits, so the definition no longer tells what is
     // reachable.
-    if stock == spec.stock && supply.adjusted.is_empty() {
+    if stock == spec.total() && supply.adjusted.is_empty() {
         found.extend(mistakes::in_amounts(spec, units));
     }
 
@@ -363,7 +318,7 @@ fn rounds(spec: &CampaignSpec) -> Option<PlanStatement> {
     if has_endless_rounds(spec) && spec.validity.until == Timestamp::NEVER {
         return Some(state(Kind::Rounds, "Its rounds repeat until it is closed.", Value::default()));
     }
-    let count = *bounds::open_rounds(spec).end();
+    let count = *spec.open_rounds().end();
     let at = Time::if_ever(spec.round_start(count));
     let last = at.map_or(String::new(), |at| format!(" The last one begins at {at}."));
     let text = format!("It has {}.{last}", counted(count, "round"));
@@ -387,7 +342,7 @@ fn amounts(spec: &CampaignSpec, units: u64, limits_total: Option<u64>, restocked
     let mut all = vec![state(
         Kind::Units,
         text,
-        Value { units: Some(units), stock: Some(spec.stock), limits_total, ..Value::default() },
+        Value { units: Some(units), stock: spec.stock, limits_total, ..Value::default() },
     )];
     if restocked > 0 {
         let text = format!("The stock includes {} from restocks.", counted(restocked, "coupon"));
@@ -431,7 +386,7 @@ fn adjustment(spec: &CampaignSpec, ((index, period, combination), units): (Count
     let named = Vec::from_iter(keys.iter().map(|(key, value)| format!("{key} {value}"))).join(" and ");
 
     let max = u64::from(limit.max(period, combination)).saturating_add_signed(units);
-    let text = format!("After restocks and reductions, {named} can have {}.", counted(max, "coupon"));
+    let text = format!("The row of {named} has its own quantity of {}.", counted(max, "coupon"));
     let keys = Some(keys.into_iter().collect());
     state(Kind::Adjusted, text, Value { keys, max: u32::try_from(max).ok(), ..Value::default() })
 }

@@ -1,21 +1,14 @@
-//! Gives one row of a campaign's table a new quantity, before and after the opening.
+//! Gives one row of a campaign's table its own quantity, before and after the opening.
 
 use std::sync::Arc;
 
 use dibs_api::quantities::NewQuantity;
-use dibs_decide::{Campaign, Futility};
+use dibs_decide::Campaign;
 use dibs_flow::{Work, now};
-use dibs_model::{
-    Brake, Command, Keys, Setting, SpecChange, Timestamp, Verdict, allotment::Part, campaign::Value,
-    limits::STOCK,
-};
+use dibs_model::{Brake, Command, Keys, Verdict, When, Zone, allotment::Part, limits::STOCK};
 
-use super::edits::prepare_change;
 use crate::{
-    quantities::{
-        row,
-        setting::{Step, can_set, choose_step},
-    },
+    quantities::{dates, row},
     staff::running::{
         brakes,
         campaigns::{check_codes_for, keys_of, no_effect, subject, wrong_keys},
@@ -24,128 +17,99 @@ use crate::{
     write::{PreparedWrite, Write, difference, work},
 };
 
-/// What the request means for the campaign at one revision.
-struct Reading {
-    revision: u64,
-    quantity: u64,
-    step: Step,
+/// The row that a request names.
+struct Row {
+    values: Keys,
+    when: Option<When>,
+    zone: Option<Zone>,
 }
 
 /// `POST /v1/campaigns/{id}/quantity`
 pub(crate) async fn set(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
     let id = &write.variable;
-    let NewQuantity { quantity: to, per, accept } = write.body()?;
+    let NewQuantity { quantity, per, date, accept } = write.body()?;
     let per = keys_of(&per)?;
-    let least = u64::from(per.is_empty());
-    if !(least..=STOCK).contains(&to) {
+    let least = u64::from(per.is_empty() && date.is_none());
+    if !(least..=STOCK).contains(&quantity) {
         return Err(Problem::invalid(format!("quantity must be {least} to {STOCK}")).field("quantity"));
     }
 
-    let Reading { revision, quantity: from, step } =
-        write.campaign(id, |campaign| read(campaign, &per, to))??;
-    let mut work = Work { subject: subject(&per), ..work("set_quantity", Some(id)) };
-    write.check_idle(revision)?;
-    if from == to {
-        return Ok(PreparedWrite::idle(work, write.show_campaign(id)?));
+    let zone = write.campaign(id, |campaign| dates::zone_of_rounds(campaign.spec()))?;
+    let row = Row::parse(&per, date.as_deref(), zone)?;
+    let brake =
+        Brake::SetQuantity { quantity, per: row.values.clone(), when: row.when, zone: row.zone.clone() };
+
+    let named = per.iter().chain(date.as_deref().map(|date| ("date", date))).collect();
+    let mut work = Work { subject: subject(&named), ..work("set_quantity", Some(id)) };
+    // The round of a retry may have ended since.
+    let command = write.keyed(id, |key| Command::Brake { brake: brake.clone(), key });
+    if write.campaign(id, |campaign| campaign.is_retry(&command).is_none())? {
+        let (before, added_units) = write.campaign(id, |campaign| row.check(campaign, quantity))??;
+        work.changes.extend((before != quantity).then(|| difference("quantity", before, quantity)));
+        if added_units > 0 {
+            work.accepted_hazards = check_codes_for(&write, added_units, &accept)?;
+        }
     }
-    work.changes.push(difference("quantity", from, to));
+    Ok(brakes::prepare_with_preview(&write, work, brake, row.values))
+}
 
-    let units = from.abs_diff(to);
-    let brake = |brake: Brake| write.keyed(id, |key| Command::Brake { brake: brake.clone(), key });
-    let command = match step {
-        Step::SetStock => {
-            let change = SpecChange::new([(Setting::Stock, Value::Number(to))]);
-            return prepare_change(write.clone(), change).await;
-        }
-        Step::Restock => {
-            work.accepted_hazards = check_codes_for(&write, units, &accept)?;
-            write.keyed(id, |key| Command::Restock { units, key, per: per.clone() })
-        }
-        Step::Reduce => brake(Brake::Reduce { units, per: per.clone() }),
-        Step::Resize(reach) => {
-            brake(Brake::Resize { difference: to as i64 - from as i64, per: per.clone(), reach })
-        }
-    };
-
-    let step = |is_dry_run| {
-        let (write, command) = (write.clone(), command.clone());
-        async move {
-            let id = &write.variable;
-            // The difference is right only for the revision that it was computed from.
-            let refusal = if is_dry_run {
-                write.predict(id, &command)?
-            } else {
-                Some(write.append_at(id, &command, Some(revision)).await?)
-                    .filter(|verdict| !verdict.is_accepted())
+impl Row {
+    fn parse(per: &Keys, date: Option<&str>, zone: Option<Zone>) -> Result<Row, Problem> {
+        let invalid_date = |why: &str| Problem::invalid(format!("date: {why}")).field("date");
+        let when =
+            match (per.get("round"), date) {
+                (None, None) => None,
+                (Some(round), None) => {
+                    Some(When::Number(round.parse().map_err(|_| wrong_keys("round must be a number"))?))
+                }
+                (Some(_), Some(_)) => return Err(invalid_date("name either a date or a round")),
+                (None, Some(_)) if zone.is_none() => {
+                    return Err(invalid_date(
+                        "only daily rounds have a zone and dates. Name the round's number in per",
+                    ));
+                }
+                (None, Some(date)) => Some(dates::parse(date).ok_or_else(|| {
+                    invalid_date("expected 2027-05-05, or 2027-05-05T14:00 without an offset")
+                })?),
             };
-            match refusal {
-                Some(refusal) => Err(explain(&write, &command, refusal, from)),
-                None => write.show_campaign(id),
-            }
-        }
-    };
-    Ok(PreparedWrite::new(work, step(true), step(false)).with_preview(&write, command.clone(), per, None))
-}
-
-fn read(campaign: &Campaign, per: &Keys, to: u64) -> Result<Reading, Problem> {
-    let now = now();
-    let part = find_part(campaign, per, now)?;
-    if row::is_settled(campaign, part, now) {
-        return Err(Problem::verdict(Verdict::Closed).detail("the campaign or this part of it has ended"));
+        Ok(Row { values: per.iter().filter(|(name, _)| *name != "round").collect(), when, zone })
     }
 
-    let forecast = campaign.forecast(now);
-    let quantity = forecast.quantity(part).filter(|_| can_set(campaign, &forecast, part, now));
-    let Some(quantity) = quantity else {
-        let why =
-            "this quantity is no number of its own. Name all keys of a limit in per, or change the limits";
-        return Err(no_effect(why).field("per"));
-    };
+    /// Rejects a quantity that the log would, or that nobody could win. Returns the present quantity, and by
+    /// how much the stock rises.
+    fn check(&self, campaign: &Campaign, quantity: u64) -> Result<(u64, u64), Problem> {
+        let now = now();
+        let rounds = campaign.rounds_to_set(self.when, self.zone.as_ref(), now).map_err(brakes::explain)?;
+        let effect = campaign.check_quantity(quantity, &self.values, &rounds).map_err(brakes::explain)?;
 
-    if per.is_empty()
-        && let Some(offered) = forecast.quantity_of_limits().filter(|offered| to > *offered)
-    {
-        return Err(
-            no_effect(format!("the limits offer only {offered} units. Raise them first")).field("quantity")
-        );
-    }
-    Ok(Reading {
-        revision: campaign.revision(),
-        quantity,
-        step: choose_step(campaign, part, per, [quantity, to], now),
-    })
-}
-
-/// The row that these keys name. Unlike a part that is stopped, it can be the value of a fact.
-fn find_part(campaign: &Campaign, per: &Keys, now: Timestamp) -> Result<Part, Problem> {
-    let allotment = &campaign.spec().allotment;
-    let mut part = Part::default();
-    for (name, value) in per.iter() {
-        let axis = (0..).zip(allotment.axes()).find(|(_, axis)| axis.name() == name);
-        match axis {
-            Some(_) if part.value.is_some() => return Err(wrong_keys("name the value of only one choice")),
-            Some((index, axis)) => {
-                part.value = Some((index, axis.part(Some(value)).map_err(|why| wrong_keys(&why))?));
+        let forecast = campaign.forecast(now);
+        let mut before = quantity;
+        for round in rounds {
+            let part = Part { round, value: self.value_in(campaign)? };
+            if row::is_settled(campaign, part, now) {
+                return Err(
+                    Problem::verdict(Verdict::Closed).detail("the campaign or this part of it has ended")
+                );
             }
-            None => {
-                part.round =
-                    campaign.part(&Keys::from_iter([(name, value)]), now).map_err(brakes::explain)?.round
+
+            let own = row::own_number(campaign, part).expect("the log would set it");
+            if let Some(sum) = forecast.sum_of_rows(part).filter(|sum| quantity > *sum) {
+                return Err(no_effect(format!("its rows add up to only {sum} units. Raise them first"))
+                    .field("quantity"));
+            }
+            if own != quantity {
+                before = own;
             }
         }
+        Ok((before, effect.stock.saturating_sub(campaign.stock())))
     }
-    Ok(part)
-}
 
-/// The verdict has no details, so the campaign is asked for them.
-fn explain(write: &Write, command: &Command<'_>, refusal: Verdict, quantity: u64) -> Problem {
-    let Command::Brake { brake, .. } = command else { return Problem::verdict(refusal) };
-    match write.campaign(&write.variable, |campaign| campaign.check_brake(brake, now())) {
-        Ok(Err(Futility::OnlyLeft(free))) => {
-            let least = quantity.saturating_sub(free);
-            no_effect(format!("the quantity must stay at least {least}. Only free units can be taken out"))
-                .field("quantity")
+    /// Its value as a [`Part`] has it. Unlike a part that is stopped, it can be the value of a fact.
+    fn value_in(&self, campaign: &Campaign) -> Result<Option<(u8, u32)>, Problem> {
+        if self.values.len() > 1 {
+            return Err(wrong_keys("name the value of only one choice"));
         }
-        Ok(Err(futility)) => brakes::explain(futility),
-        _ => Problem::verdict(refusal),
+        let mut axes = (0..).zip(campaign.spec().allotment.axes());
+        Ok(axes.find_map(|(index, axis)| Some((index, axis.part(self.values.get(axis.name())).ok()?))))
     }
 }

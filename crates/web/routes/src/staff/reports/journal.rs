@@ -197,7 +197,7 @@ fn shown_change(change: &dibs_decide::CampaignChange) -> CampaignChange {
         ChangeKind::RemoveCodes { removed } => shown.removed = Some(removed),
         _ => {}
     }
-    CampaignChange { per: values_of(&change.per), ..shown }
+    CampaignChange { per: values_of(&change.per), round_starts_at: change.round_start.map(Time), ..shown }
 }
 
 /// `GET /v1/actions`: what people did within the last day.

@@ -166,9 +166,9 @@ pub(crate) async fn reduce(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
     Ok(prepare_with_preview(&write, work, Brake::Reduce { units, per: per.clone() }, per))
 }
 
-fn prepare_with_preview(write: &Arc<Write>, work: Work, brake: Brake, per: Keys) -> PreparedWrite {
+pub(crate) fn prepare_with_preview(write: &Arc<Write>, work: Work, brake: Brake, per: Keys) -> PreparedWrite {
     let command = command_of(write, &brake);
-    prepare(write, work, brake).with_preview(write, command, per, None)
+    prepare(write, work, brake).with_preview(write, command, per)
 }
 
 fn command_of(write: &Write, brake: &Brake) -> Command<'static> {
@@ -216,6 +216,11 @@ pub(crate) fn explain(futility: Futility) -> Problem {
         Futility::NotBegun => {
             no_effect("the campaign has not opened. Change its stock or its limits instead")
         }
+        Futility::Taken(units) => {
+            no_effect(format!("the quantity must stay at least {units}. Only free units can be taken out"))
+                .field("quantity")
+        }
+        Futility::StockLimit => Problem::verdict(Verdict::StockLimit),
         Futility::OnlyLeft(0) => {
             no_effect("no free unit can be taken out. To stop claims, close the campaign or the part")
                 .field("units")

@@ -129,7 +129,7 @@ pub(crate) async fn restock(write: Arc<Write>) -> Result<PreparedWrite, Problem>
     let stock = write.campaign(id, Campaign::stock)?;
     work.changes.push(difference("stock", stock, stock + units));
     Ok(PreparedWrite::of_commands(&write, work, vec![command.clone()], Problem::verdict)
-        .with_preview(&write, command, per, None))
+        .with_preview(&write, command, per))
 }
 
 pub(super) fn check_units(units: u64) -> Result<(), Problem> {

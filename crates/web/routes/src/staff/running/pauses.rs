@@ -163,14 +163,10 @@ fn switch(
 
 fn check_reopening(campaign: &Campaign, field: &str, at: Timestamp) -> Result<(), Problem> {
     let invalid = |why: &str| Err(Problem::invalid(format!("{field}: {why}")).field(field));
-    let entry_deadline = |from| campaign.draw_end_of(campaign.spec().round_at(from));
     match campaign.open_from(at) {
         _ if campaign.is_closed() => Err(Problem::verdict(Verdict::Closed)),
         _ if at <= now() => invalid("this time has passed"),
         None => invalid("the campaign has ended by then. First extend closes_at, its rounds or valid_until"),
-        Some(from) if entry_deadline(from).is_some_and(|end| now() < end && end <= from) => {
-            invalid("people would miss the draw, because its entries close before then")
-        }
         Some(_) => Ok(()),
     }
 }

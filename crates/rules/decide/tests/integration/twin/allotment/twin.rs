@@ -40,6 +40,8 @@ struct Target {
     keys: BTreeMap<String, String>,
     /// Keys by which a limit must count. The stock counts by none.
     required: Vec<String>,
+    /// The limits at that time. Under rules 12, later ones do not change its rows.
+    limits: Vec<Value>,
 }
 
 impl Target {
@@ -63,6 +65,7 @@ pub(super) struct Twin {
     left: Vec<Asked>,
     restocks: Vec<(Target, i64)>,
     was_resized: bool,
+    is_upgraded: bool,
     /// The stopped parts, and whether each has ended.
     stops: BTreeMap<Keys, bool>,
     pub(super) reached: BTreeSet<&'static str>,
@@ -110,7 +113,8 @@ impl Twin {
             waitlist,
             left,
             restocks,
-            was_resized: false,
+            was_resized: create["rules"] == 12,
+            is_upgraded: create["rules"] == 12,
             stops,
             reached,
         }
@@ -172,12 +176,18 @@ impl Twin {
             .filter(counts)
             .filter(|win| win.asked.has_same(asked, &per))
             .map(|win| amount(&win.asked));
-        let max = max_of(limit, &asked.keys);
+        let earlier = |target: &Target| target.limits.iter().find(|old| old["per"] == limit["per"]).cloned();
         let raises = |target: &Target| {
-            target.includes(&per) && per.iter().all(|key| target.keys[*key] == asked.keys[*key])
+            target.includes(&per)
+                && per.iter().all(|key| target.keys[*key] == asked.keys[*key])
+                && (!self.is_upgraded || earlier(target).is_some())
         };
-        let restocked: i64 =
-            self.restocks.iter().filter(|(target, _)| raises(target)).map(|(_, units)| units).sum();
+        let restocks = || self.restocks.iter().filter(|(target, _)| raises(target));
+        let restocked: i64 = restocks().map(|(_, units)| units).sum();
+
+        let first_limit =
+            restocks().next().filter(|_| self.is_upgraded).and_then(|(target, _)| earlier(target));
+        let max = max_of(first_limit.as_ref().unwrap_or(limit), &asked.keys);
         (max.saturating_add_signed(restocked), used.sum(), amount(asked))
     }
 
@@ -456,6 +466,10 @@ impl Twin {
         }
     }
 
+    fn target(&self, keys: BTreeMap<String, String>, required: Vec<String>) -> Target {
+        Target { keys, required, limits: self.limits().into_iter().map(|(_, limit)| limit).collect() }
+    }
+
     /// Only a resize has a `reach`.
     fn restock(&mut self, units: i64, per: &Keys, reach: Option<Reach>) -> &'static str {
         let next = self.round_to_claim();
@@ -485,7 +499,7 @@ impl Twin {
             return "invalid_wish";
         }
         let required = per.names().filter(|_| reach == Some(Reach::Row)).map(String::from).collect();
-        let target = Target { keys: keys.clone(), required };
+        let target = self.target(keys.clone(), required);
         if !raised().any(|per| target.includes(&per)) {
             return "invalid_wish";
         }

@@ -33,7 +33,7 @@ impl Twin {
         } else {
             self.stock.min(self.live() + self.spent())
         };
-        let oversells = change.has(Setting::Stock) && changed.stock < taken;
+        let oversells = change.has(Setting::Stock) && changed.total() < taken;
         let rereads_claims =
             changed.intake != spec.intake && !(self.wins.is_empty() && self.waitlist.is_empty());
         let is_invalid = changed.check().is_err()
@@ -41,7 +41,7 @@ impl Twin {
         if oversells || rereads_claims || is_invalid || self.is_too_late(&spec, &changed, change, &limits) {
             return Verdict::Conflict;
         }
-        let stock = if change.has(Setting::Stock) { changed.stock } else { self.stock };
+        let stock = if change.has(Setting::Stock) { changed.total() } else { self.stock };
         if stock > self.stock && self.is_running(&spec) && self.now >= changed.closes_at.0 {
             return Verdict::Closed;
         }
@@ -64,13 +64,19 @@ impl Twin {
         self.opened &= !reopens || spec.rules < 10;
         self.ended &= !changed.draft && self.now >= changed.closes_at.0;
         self.opened &= !changed.draft && self.now >= changed.opens_at.0;
-        if (changed.draw_end(0), &changed.draw_beacon) != (spec.draw_end(0), &spec.draw_beacon) {
-            self.seed = None;
-        }
+        let is_changed = (&changed, stock) != (&spec, self.stock);
+        let old_draw = (spec.draw_end(0).map(|_| self.draw_end()), spec.draw_beacon);
         self.stock = stock;
         self.created_as.truncate(1);
         self.created_as.push(changed.clone());
-        self.spec = Some(changed);
+        self.spec = Some(changed.clone());
+        if (changed.draw_end(0).map(|_| self.draw_end()), changed.draw_beacon) != old_draw {
+            (self.seed, self.late_start) = (None, None);
+            self.wins_before_draw = self.in_order(None).len();
+        }
+        if is_changed && self.reopens_at.is_some_and(|at| self.now < at) {
+            self.follow_pause();
+        }
         self.serve_waitlist();
         Verdict::Done
     }
@@ -175,8 +181,8 @@ fn set(spec: &mut CampaignSpec, setting: Setting, value: &Value) -> Limit {
         Setting::IntakeFromStart => (intake(spec).since_opening = number == 0, Limit::BeforeClose),
         Setting::IntakeFilter => (intake(spec).filter = text.into(), Limit::BeforeClose),
         Setting::IntakeUserField => (intake(spec).user_field = text.into(), Limit::BeforeClose),
-        Setting::Stock if spec.rules >= 10 => (spec.stock = number, Limit::BeforeClose),
-        Setting::Stock => (spec.stock = number, Limit::BeforeClaims),
+        Setting::Stock if spec.rules >= 10 => (spec.stock = Some(number), Limit::BeforeClose),
+        Setting::Stock => (spec.stock = Some(number), Limit::BeforeClaims),
         Setting::OpensAt => (spec.opens_at = time, Limit::BeforeClaims),
         Setting::PerUserLimit => (spec.per_user_limit = number as u32, Limit::Higher),
         Setting::HoldSeconds => (spec.hold_seconds = number as u32, Limit::Higher),

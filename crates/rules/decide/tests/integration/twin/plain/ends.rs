@@ -48,6 +48,7 @@ impl Twin {
             return Verdict::Done;
         };
         let from = from.max(since);
+        self.postpone_draw(from, self.now);
         for win in self.wins.iter_mut().filter(|win| win.status == Status::Reserved && win.won_at <= from) {
             let deadline = win.extended.unwrap_or(win.deadline);
             if deadline >= from {

@@ -114,6 +114,9 @@ impl Twin {
     fn issue(&mut self, user: &str, counts_from_opening: bool) -> usize {
         let opening = self.opening_after(self.now, counts_from_opening);
         self.wins.push(TwinWin { status: Status::Won, is_granted: true, opening, ..self.new_win(user, "") });
+        if self.awaits_draw() {
+            self.wins_before_draw = self.in_order(None).len();
+        }
         self.give_code(self.wins.len());
         let waiting = self.claims.iter().position(|claim| claim.0 == user && claim.1 == ClaimState::Waiting);
         let index = self.wins.len() - 1;

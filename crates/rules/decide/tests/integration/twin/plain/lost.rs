@@ -48,7 +48,7 @@ impl Twin {
         }
         self.wins[i].is_unpaid = self.wins[i].status.is_pending();
         self.wins[i].status = status;
-        if self.are_codes_bound && self.has_code(i) {
+        if self.is_upgraded && self.has_code(i) {
             self.spent.insert(i);
         }
         if may_be_paid && self.spec.as_ref().unwrap().rules >= 7 {

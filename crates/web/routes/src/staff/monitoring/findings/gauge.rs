@@ -25,13 +25,17 @@ pub(crate) struct LatestSurvey {
     turn: Arc<tokio::sync::Mutex<()>>,
 }
 
-/// Runs a complete survey, and updates the gauge.
+/// Runs a survey, and updates the gauge. A node that is not ready asks only the database, so the gauge keeps
+/// its other findings, and an outage ends no alert.
 pub(super) async fn refresh(app: &Arc<RouteState>) -> Vec<Finding> {
-    let start = Some(Instant::now());
+    let (start, is_complete) = (Some(Instant::now()), is_ready(app));
     let findings = survey(app, true).await;
     let mut latest = app.survey.result.lock().expect("no holder panics");
     if latest.0 < start {
-        *latest = (start, findings.clone());
+        let is_of_database = |kind| [FindingKind::Database, FindingKind::SlowDatabase].contains(&kind);
+        latest.0 = start;
+        latest.1.retain(|finding| !is_complete && !is_of_database(finding.kind));
+        latest.1.extend_from_slice(&findings);
     }
     findings
 }
@@ -44,6 +48,7 @@ fn refresh_if_due(app: Arc<RouteState>) {
     let Ok(turn) = app.survey.turn.clone().try_lock_owned() else { return };
     tokio::spawn(async move {
         let kinds_before = find_urgent_kinds(&app.survey.result.lock().expect("no holder panics").1);
+        let is_complete = is_ready(&app);
         let kinds = tokio::select! {
             findings = refresh(&app) => find_urgent_kinds(&findings),
             () = app.stopping() => return,
@@ -52,19 +57,16 @@ fn refresh_if_due(app: Arc<RouteState>) {
         drop(app);
 
         // The next scrape confirms a new finding, so that a single reading raises no alert.
-        if kinds.is_subset(&kinds_before) {
+        if is_complete && kinds.is_subset(&kinds_before) {
             sleep(PAUSE).await;
         }
         drop(turn);
     });
 }
 
-/// Appends the gauge as Prometheus text. A node that is not ready keeps its latest survey, so that an outage
-/// ends no alert.
+/// Appends the gauge as Prometheus text.
 pub(crate) async fn render(app: &Arc<RouteState>, text: &mut String) {
-    if is_ready(app) {
-        refresh_if_due(app.clone());
-    }
+    refresh_if_due(app.clone());
     let mut findings = find_now(app).await;
     findings.extend_from_slice(&app.survey.result.lock().expect("no holder panics").1);
 

@@ -34,7 +34,7 @@ impl Stored {
 ///
 /// `values` has all settings of a definition, or only those of a change. A value that cannot be rewritten
 /// stays as it is, and the log rejects it.
-pub(super) fn keep(values: &mut SettingValues, stored: &Stored, now: Timestamp) {
+pub(crate) fn keep(values: &mut SettingValues, stored: &Stored, now: Timestamp) {
     let Stored { spec: stored, committed_rounds } = stored;
     let before = stored.values();
 

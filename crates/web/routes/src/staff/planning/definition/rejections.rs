@@ -17,6 +17,10 @@ pub(crate) fn rejected_change((obstacle, setting): ChangeRejection, campaign: &C
         }
         Obstacle::DrawPending => (Name::DrawPending, " until the draw, because it would affect the result"),
         Obstacle::StockLimit => (Name::StockLimit, ", because the campaign would not have enough safe codes"),
+        Obstacle::ShutRow => (
+            Name::ShutRow,
+            ", because a day or a store with the quantity 0 would lose its limit, and open. Keep that limit, or first give the row a quantity",
+        ),
         Obstacle::OlderRules if setting == Setting::Stock => (
             Name::OlderRules,
             ", because the campaign has the rules of an earlier release. Use restock or reduce",
@@ -164,7 +168,7 @@ fn advice(setting: Setting, spec: &CampaignSpec) -> &'static str {
             "A round that is over or has claims keeps its start, and cannot get shorter. With a draw, it cannot change at all. \
              All rounds share open_seconds, so to end one early, close that part. \
              A period keeps its length, so list the first round of each period to change later ones. \
-             A round that was stopped, restocked or reduced keeps its number"
+             A round that was stopped keeps its number. So does one with its own quantity, unless the rounds are daily"
         }
         Setting::Limits => "Each limit and its keys stay. If its max cannot fall, use reduce",
         Setting::ChoiceTimes => {

@@ -5,7 +5,6 @@ use super::*;
 #[test]
 fn a_body_with_a_wrong_member_is_refused_with_its_name() {
     let create = |body: &str| serde_json::from_str::<Create>(body).err().unwrap().to_string();
-    assert!(create(r#"{"id":"c"}"#).starts_with("missing field `stock`"));
     assert!(create(r#"{"stock":1}"#).starts_with("missing field `id`"));
     assert!(create(r#"{"id":"c","stock":1,"stock":2}"#).starts_with("duplicate field `stock`"));
     assert!(

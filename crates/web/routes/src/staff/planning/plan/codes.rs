@@ -11,12 +11,12 @@ use crate::{
     wire::problem::Problem,
 };
 
-/// Like [`check_codes`], for a write that gives a campaign this definition, and perhaps a new total.
+/// Like [`check_codes`], for a write that gives a campaign this definition and this stock.
 pub(super) fn check_definition(
     app: &RouteState,
     id: &str,
     spec: &CampaignSpec,
-    new_total: Option<u64>,
+    new_stock: u64,
     accept: &[Hazard],
 ) -> Result<Vec<String>, Problem> {
     let (stock, will_be_on_sale, source) = {
@@ -33,10 +33,7 @@ pub(super) fn check_definition(
     let checked = check_codes(app, id, Some(accept), |balance| {
         balance.is_imported = source == CodeSource::Imported;
         balance.is_on_sale = will_be_on_sale;
-        balance.free = match stock {
-            Some(stock) => (balance.free + new_total.unwrap_or(stock)).saturating_sub(stock),
-            None => spec.stock,
-        };
+        balance.free = stock.map_or(new_stock, |stock| (balance.free + new_stock).saturating_sub(stock));
     });
     checked.map_err(|problem| problem.field("stock"))
 }

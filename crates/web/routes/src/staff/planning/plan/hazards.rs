@@ -8,7 +8,7 @@ use dibs_api::{
 };
 use dibs_model::{CampaignSpec, Timestamp};
 
-use super::{bounds, has_endless_rounds, periods};
+use super::{has_endless_rounds, periods};
 use crate::RouteState;
 
 /// The longest day, at the end of daylight saving time.
@@ -61,14 +61,13 @@ pub(super) fn find_in_change(before: &CampaignSpec, after: &CampaignSpec) -> Opt
 
 fn lacks_share_per_round(spec: &CampaignSpec) -> bool {
     let mut shared = spec.allotment.limits().iter().filter(|limit| !limit.is_personal());
-    *bounds::open_rounds(spec).end() > 1 && shared.all(|limit| limit.period(1) == 0)
+    *spec.open_rounds().end() > 1 && shared.all(|limit| limit.period(1) == 0)
 }
 
 fn is_open_on_days_off(spec: &CampaignSpec) -> bool {
     let end = |round| spec.round_end(round).min(spec.closes_at).min(spec.validity.until);
     RoundsSetting::find(&spec.values()).is_some_and(|rounds| rounds.lasts_through_days_off())
-        && bounds::open_rounds(spec)
-            .any(|round| end(round) > spec.round_start(round).plus_seconds(DAY_SECONDS))
+        && spec.open_rounds().any(|round| end(round) > spec.round_start(round).plus_seconds(DAY_SECONDS))
 }
 
 /// The settings that only a redemption through Dibs obeys.

@@ -66,7 +66,7 @@ fn early_expiry(spec: &CampaignSpec) -> Option<Finding> {
     let end = planned_end(spec);
     let until = spec.validity.until;
     let loses_rounds =
-        !has_endless_rounds(spec) && *bounds::open_rounds(spec).end() < spec.round_at(Timestamp::NEVER);
+        !has_endless_rounds(spec) && *spec.open_rounds().end() < spec.round_at(Timestamp::NEVER);
     let lost = if loses_rounds {
         "the last round begins"
     } else if until < end && end != Timestamp::NEVER {
@@ -82,9 +82,9 @@ fn early_expiry(spec: &CampaignSpec) -> Option<Finding> {
 /// `units` is the most that winners can get.
 pub(super) fn in_amounts(spec: &CampaignSpec, units: u64) -> Vec<Finding> {
     let mut found = Vec::new();
-    if units < spec.stock {
-        let detail = format!("winners get only {units} of {}", counted(spec.stock, "coupon"));
-        let value = Value { units: Some(units), stock: Some(spec.stock), ..Value::default() };
+    if let Some(stock) = spec.stock.filter(|stock| units < *stock) {
+        let detail = format!("winners get only {units} of {}", counted(stock, "coupon"));
+        let value = Value { units: Some(units), stock: Some(stock), ..Value::default() };
         found.push(Kind::StockUnreachable.with(detail).valued(value));
     }
     let shared = spec.allotment.limits().iter().filter(|limit| !limit.is_personal());
@@ -109,7 +109,7 @@ pub(super) fn in_returns(
         return None;
     }
 
-    let mut rounds = bounds::open_rounds(spec);
+    let mut rounds = spec.open_rounds();
     let first_return = earliest_return(spec, *rounds.start(), now);
     // A waitlist wins after the closing too, unless its coupons would have expired.
     let wins_end_at =
@@ -189,7 +189,7 @@ fn stricter_setting(spec: &CampaignSpec, limit: &Limit, max: u64) -> Option<Stri
     } else if limit.is_personal() {
         return None;
     } else {
-        ("stock", spec.stock)
+        ("stock", spec.total())
     };
 
     let is_stricter = units < max || (units == max && counter_count(spec, limit) > 1);

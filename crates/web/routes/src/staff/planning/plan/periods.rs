@@ -4,8 +4,6 @@ use dibs_api::rounds::daily_schedule;
 use dibs_model::{CampaignSpec, allotment::Limit};
 use jiff::civil::Date;
 
-use super::bounds::open_rounds;
-
 /// How the periods of a limit lie on the local calendar.
 struct Layout {
     splits_a_day: bool,
@@ -21,7 +19,7 @@ impl Layout {
             let start = jiff::Timestamp::from_millisecond(spec.round_start(round).0).ok()?;
             Some((limit.period(round), zone.to_datetime(start).date()))
         };
-        let rounds: Vec<(u32, Date)> = open_rounds(spec).map(period_and_date).collect::<Option<_>>()?;
+        let rounds: Vec<(u32, Date)> = spec.open_rounds().map(period_and_date).collect::<Option<_>>()?;
 
         let periods = Vec::from_iter(
             rounds
@@ -41,7 +39,7 @@ pub(super) fn are_shifted(before: &CampaignSpec, after: &CampaignSpec) -> bool {
     let is_per_period = |limit: &Limit| limit.period(1) > 0 && limit.per().iter().all(|key| key != "round");
     let limits = before.allotment.limits().iter().zip(after.allotment.limits());
     limits.filter(|(old, new)| old.per() == new.per() && is_per_period(new)).any(|(old, new)| {
-        let has_same_periods = || open_rounds(after).all(|round| old.period(round) == new.period(round));
+        let has_same_periods = || after.open_rounds().all(|round| old.period(round) == new.period(round));
         let (Some(old), Some(new)) = (Layout::of(before, old), Layout::of(after, new)) else { return false };
         // A single period can be incomplete.
         let is_resized =

@@ -101,7 +101,7 @@ async fn earlier_rows(
 
 fn rows_exist(rows: Option<u64>, spec: &CampaignSpec) -> Finding {
     let Some(count) = rows else { return Kind::RowsExist.found() };
-    let found = Kind::RowsExist.with(format!("it has {count} rows now, and the stock adds {}", spec.stock));
+    let found = Kind::RowsExist.with(format!("it has {count} rows now, and the stock adds {}", spec.total()));
     found.valued(Value { count: rows, ..Value::default() })
 }
 

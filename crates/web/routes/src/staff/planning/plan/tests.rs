@@ -21,7 +21,7 @@ fn new_year() -> Timestamp {
 
 fn mistakes_in(spec: &CampaignSpec, current: Option<Current>, now: Timestamp) -> String {
     let kinds: Vec<_> =
-        outline(spec, current.as_ref(), now).mistakes.iter().map(|mistake| mistake.kind.name()).collect();
+        outline(spec, current, now).mistakes.iter().map(|mistake| mistake.kind.name()).collect();
     kinds.join(" ")
 }
 
@@ -86,12 +86,8 @@ fn times_that_a_campaign_has_run_through_are_no_mistakes() {
     let spec = spec_of(&json!({"closes_at": "2030-06-01T00:00:00Z"})).unwrap();
     for (days, of_draft) in [(1, "opening_passed"), (40, "end_passed")] {
         for (draft, expected) in [(false, ""), (true, of_draft)] {
-            let current = Current {
-                spec: CampaignSpec { draft, ..spec.clone() },
-                stock: 100,
-                adjusted: Vec::new(),
-                planned: None,
-            };
+            let current =
+                Current { spec: CampaignSpec { draft, ..spec.clone() }, supply: Supply::of(&spec, None) };
             assert_eq!(mistakes_in(&spec, Some(current), spec.opens_at.plus_days(days)), expected);
         }
     }
@@ -198,20 +194,6 @@ proptest! {
 }
 
 #[test]
-fn a_plan_has_the_amounts_after_a_restock_of_one_store() {
-    let spec = spec_of(
-        &json!({"stock": 20, "choices": {"store": ["a", "b"]}, "limits": [{"per": ["store"], "max": 10}]}),
-    )
-    .unwrap();
-    let current =
-        Some(Current { spec: spec.clone(), stock: 25, adjusted: vec![((0, 0, 1), 5)], planned: None });
-    let plan = outline(&spec, current.as_ref(), new_year());
-    let text = |kind| &plan.terms.iter().find(|term| term.kind == kind).unwrap().text;
-    assert_eq!(text(Kind::Units), "Winners get at most 25 coupons.");
-    assert_eq!(text(Kind::Adjusted), "After restocks and reductions, store b can have 15 coupons.");
-}
-
-#[test]
 fn a_store_that_has_ended_needs_no_share_of_the_stock() {
     let spec = spec_of(&json!({
         "choices": {"store": ["a", "b"]},
@@ -220,7 +202,7 @@ fn a_store_that_has_ended_needs_no_share_of_the_stock() {
     }))
     .unwrap();
     let warns_at = |time: &str| {
-        let current = Current { spec: spec.clone(), stock: spec.stock, adjusted: Vec::new(), planned: None };
+        let current = Current { spec: spec.clone(), supply: Supply::of(&spec, None) };
         mistakes_in(&spec, Some(current), Time::parse(time).unwrap()).contains("stock_below_limits")
     };
 

@@ -22,6 +22,11 @@ public final class Campaign {
         return new Campaign(Map.of("id", id, "stock", stock), Map.of());
     }
 
+    /** Defines a campaign whose total is the sum of its rounds or choices. Set their {@code limits}. */
+    public static Campaign of(String id) {
+        return new Campaign(Map.of("id", id), Map.of());
+    }
+
     public Campaign title(String title) {
         return set("title", title);
     }

@@ -69,7 +69,7 @@ public final class Change {
         return new Change(campaign, Maps.with(settings, field, value));
     }
 
-    /** Removes a deadline, such as {@code closes_at}. */
+    /** Removes a deadline, such as {@code closes_at}, or the {@code stock}. */
     public Change remove(String field) {
         return set(field, JsonNull.INSTANCE);
     }

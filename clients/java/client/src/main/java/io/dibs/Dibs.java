@@ -3,6 +3,7 @@ package io.dibs;
 import com.google.gson.JsonObject;
 import java.time.Duration;
 import java.time.Instant;
+import java.time.LocalDate;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -188,7 +189,7 @@ public class Dibs implements AutoCloseable {
     }
 
     /**
-     * Creates a campaign, or changes it to match the definition. Needs the operator key.
+     * Creates a campaign, or changes the settings in which the definition differs from the previous one. Needs the operator key.
      *
      * @throws RejectedException also if winners would get no row in your coupon table. Nothing is created then.
      */
@@ -200,12 +201,9 @@ public class Dibs implements AutoCloseable {
     public Applied applyAndReport(Campaign campaign) {
         Request request = post(campaign.settings(), "campaigns", campaign.id(), "apply").asOperator();
         Response dryRun = call("checkCampaign", request.asDryRun());
-        Applied expected = dryRun.read(Applied.class);
-        if (expected.result() == Applied.Result.UNCHANGED) {
-            Plan.of(dryRun).only("stock_differs").logWarnings(campaign.id());
-            return expected;
-        }
-        Plan.of(dryRun).logWarnings(campaign.id());
+        boolean isUnchanged = dryRun.read(Applied.class).result() == Applied.Result.UNCHANGED;
+        (isUnchanged ? Plan.of(dryRun).only("differs_from_file") : Plan.of(dryRun)).logWarnings(campaign.id());
+        // Even if nothing changes, the server must learn the definition that the next one is compared with.
         return call("applyCampaign", request).read(Applied.class);
     }
 
@@ -259,6 +257,21 @@ public class Dibs implements AutoCloseable {
     public long restock(String campaign, long units, Map<String, String> part) {
         Map<String, ?> body = part.isEmpty() ? Map.of("units", units) : Map.of("units", units, "per", part);
         return control("restock", campaign, body).stock();
+    }
+
+    /** Gives each round of a local day its own quantity. With 0, that day does not open. Needs the operator key. */
+    public CampaignSummary setQuantity(String campaign, long quantity, LocalDate day) {
+        return setQuantity(campaign, quantity, day, Map.of());
+    }
+
+    /** Gives one value its own quantity on a local day, such as {@code Map.of("store", "gangnam")}. */
+    public CampaignSummary setQuantity(String campaign, long quantity, LocalDate day, Map<String, String> part) {
+        return control("quantity", campaign, Map.of("quantity", quantity, "date", day.toString(), "per", part));
+    }
+
+    /** Gives a value or a round its own quantity, such as {@code Map.of("store", "gangnam")} or {@code Map.of("round", "3")}. */
+    public CampaignSummary setQuantity(String campaign, long quantity, Map<String, String> part) {
+        return control("quantity", campaign, Map.of("quantity", quantity, "per", part));
     }
 
     /** Returns the number of claims that wait for a free connection. */

@@ -17,6 +17,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
+import java.time.LocalDate;
 import java.time.LocalDateTime;
 import java.time.ZoneId;
 import java.time.temporal.ChronoUnit;
@@ -50,6 +51,21 @@ class ContractTest {
     @AfterAll
     static void stop() {
         node.close();
+    }
+
+    @Test
+    void aDayKeepsItsOwnQuantityAndADeploymentKeepsWhatStaffHaveChanged() {
+        Campaign daily = Campaign.of("days").set("limits", List.of(Map.of("per", List.of("round"), "max", 10)))
+                .set("rounds", Map.of("daily", List.of("11:00"), "zone", "Asia/Seoul", "from", "2060-03-01", "days", 3));
+        dibs.apply(daily);
+        assertThat(dibs.setQuantity("days", 0, LocalDate.of(2060, 3, 2)).stock()).isEqualTo(20);
+        assertThat(dibs.setQuantity("days", 4, Map.of("round", "3")).stock()).isEqualTo(14);
+
+        // The developer copies the new title into the definition, and staff then change it again.
+        dibs.change(Change.of("days").title("Spring"));
+        dibs.apply(daily.title("Spring"));
+        dibs.change(Change.of("days").title("Spring week"));
+        assertThat(dibs.applyAndReport(daily.title("Spring")).result()).isEqualTo(Applied.Result.UNCHANGED);
     }
 
     @Test

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dibs_decide::Status;
 use dibs_model::{
-    Brake, Command, Keys, Setting, SpecChange, allotment::Reach, campaign::Value as SettingValue,
+    Brake, Command, Keys, Setting, SpecChange, When, allotment::Reach, campaign::Value as SettingValue,
 };
 use serde_json::{Value, json};
 
-use super::{Asked, Target, Twin, keys_of};
+use super::{Asked, Target, Twin, keys_of, max_of};
 
 type Values = BTreeMap<String, String>;
 
@@ -40,6 +40,9 @@ impl Twin {
                     .extend((verdict == "restocked" && *reach == Reach::Row).then_some("a resized row"));
                 return if verdict == "restocked" { "done" } else { verdict };
             }
+            Brake::SetQuantity { quantity, per, when, .. } => {
+                return self.set_quantity(*quantity, per, *when);
+            }
             Brake::PausePart { per } => (per, Some(false)),
             Brake::ClosePart { per } => (per, Some(true)),
             Brake::ResumePart { per } => (per, None),
@@ -69,6 +72,62 @@ impl Twin {
         "done"
     }
 
+    fn set_quantity(&mut self, quantity: u64, per: &Keys, when: Option<When>) -> &'static str {
+        let mut keys: Values = per.iter().map(|(name, value)| (name.into(), value.into())).collect();
+        if self.is_over() {
+            return "closed";
+        }
+        if let Some(When::Number(round)) = when {
+            if i64::from(round) > self.number("/campaign_rounds/count") {
+                return "invalid_wish";
+            }
+            if self.now >= self.round_end(round.into()) {
+                return "closed";
+            }
+            keys.insert("round".into(), round.to_string());
+        }
+
+        let target = self.target(keys.clone(), keys.keys().cloned().collect());
+        let Some(limit) = target.limits.iter().find(|limit| target.includes(&keys_of(limit))).cloned() else {
+            return "invalid_wish";
+        };
+        let asked = Asked { keys, key: String::new(), quantity: 1, number: 0 };
+        if quantity < self.counter(&limit, &asked).1 {
+            return "conflict";
+        }
+
+        self.upgrade();
+        let difference = quantity as i64 - self.counter(&limit, &asked).0 as i64;
+        self.restocks.push((target, difference));
+        self.reached.insert("an own quantity");
+        self.serve();
+        "done"
+    }
+
+    /// Turns what differs from its limit into own quantities.
+    fn upgrade(&mut self) {
+        if self.is_upgraded {
+            return;
+        }
+
+        let mut own = BTreeMap::new();
+        for (_, limit) in self.limits() {
+            let per = keys_of(&limit);
+            for (target, _) in self.restocks.iter().filter(|(target, _)| target.includes(&per)) {
+                let keys =
+                    Values::from_iter(per.iter().map(|key| ((*key).into(), target.keys[*key].clone())));
+                let asked = Asked { keys: keys.clone(), key: String::new(), quantity: 1, number: 0 };
+                own.insert(keys, self.counter(&limit, &asked).0 as i64 - max_of(&limit, &asked.keys) as i64);
+            }
+        }
+
+        own.retain(|_, difference| *difference != 0);
+        let restock =
+            |(keys, units): (Values, i64)| (self.target(keys.clone(), keys.into_keys().collect()), units);
+        self.restocks = own.into_iter().map(restock).collect();
+        (self.is_upgraded, self.was_resized) = (true, true);
+    }
+
     /// Whether the stock and each limit of the target have so many free units.
     pub(super) fn can_lose(&self, units: u64, target: &Target) -> bool {
         let asked = Asked { keys: target.keys.clone(), key: String::new(), quantity: units, number: 0 };
@@ -95,8 +154,11 @@ impl Twin {
         }
         self.reached.extend((changed != self.create && !self.wins.is_empty()).then_some("a correction"));
         self.reached.extend((changed["choice_times"] != self.create["choice_times"]).then_some("new times"));
+        let is_new_limit = changed["campaign_limits"] != self.create["campaign_limits"];
+        let has_own = self.is_upgraded && self.restocks.iter().any(|(target, _)| !target.required.is_empty());
+        self.reached.extend((is_new_limit && has_own).then_some("an own quantity under a new limit"));
         self.create = changed;
-        for index in 0..self.restocks.len() {
+        for index in (0..self.restocks.len()).filter(|_| !self.is_upgraded).collect::<Vec<_>>() {
             if self.restocks[index].0.keys.get("store").is_some_and(|store| !self.has_store(store)) {
                 self.restocks[index].0.keys.remove("store");
             }

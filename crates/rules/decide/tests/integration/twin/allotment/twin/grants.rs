@@ -4,7 +4,7 @@ use dibs_decide::Status;
 use dibs_model::{ClaimParams, Grant};
 use serde_json::json;
 
-use super::{Asked, Target, Twin, TwinWin, is_personal, keys_of, time_keys};
+use super::{Asked, Twin, TwinWin, is_personal, keys_of, time_keys};
 
 impl Twin {
     pub(super) fn grant(&mut self, user: &str, grant: &Grant) -> &'static str {
@@ -40,7 +40,7 @@ impl Twin {
             None if grant.adds_unit => {
                 let mut keys = asked.keys.clone();
                 keys.retain(|name, _| !["user", "device", "card"].contains(&&**name));
-                self.restocks.push((Target { keys, required: Vec::new() }, asked.quantity as i64));
+                self.restocks.push((self.target(keys, Vec::new()), asked.quantity as i64));
             }
             None => {}
             Some(index) => {
