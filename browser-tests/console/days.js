@@ -162,6 +162,14 @@ await test('Change leads to the store, previews its new quantity, and offers to 
   await press(page, '수량 변경');
   await see(page, '그사이 다른 곳에서');
   equal(await quantitiesOf('change', '&value=b'), [3, 4, 3], 'only the colleague has added one');
+
+  await page.keyboard.press('Escape');
+  await goTo(page, 'campaigns#campaign=change&rows=values&round=3');
+  await page.reload();
+  await press(page, '모두 0장으로 (휴무)');
+  await lacks(page.getByRole('dialog'), '전체 수량도');
+  await confirm(page, '0장이면 오픈하지 않습니다');
+  equal(await quantitiesOf('change'), [6, 6, 0]);
   await page.finish();
 });
 

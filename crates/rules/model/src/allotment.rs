@@ -370,11 +370,21 @@ impl Allotment {
         let counters = Vec::from_iter(limits.map(|(index, limit)| (index, limit.period(round), combination)));
         if counters.is_empty() {
             return Err(
-                "this row has no quantity of its own. Name exactly the keys of a limit without a person"
+                "this row has no quantity of its own. Name exactly the keys of a limit without a person. Only 0 works for a whole day"
                     .into(),
             );
         }
         Ok(counters)
+    }
+
+    /// All counters that the smallest limit per round has in a round. With 0 in each, it does not open.
+    pub fn counters_of_round(&self, round: u32) -> Result<Vec<CounterId>, String> {
+        let per_round =
+            (0..).zip(&self.limits).filter(|(_, limit)| !limit.is_personal() && limit.is_per_round());
+        let smallest = per_round.min_by_key(|(_, limit)| limit.combination_count());
+        let (index, limit) = smallest.ok_or("no limit without a person counts by round")?;
+        let combinations = limit.combinations().ok_or("this round has too many rows. Close it instead")?;
+        Ok(combinations.map(|combination| (index, round, combination)).collect())
     }
 
     /// Those of [`Allotment::counters_of`] that lie within a reach.

@@ -87,6 +87,8 @@ pub enum Rule {
     ReopeningIsRecorded,
     /// The campaign begins as if it had an [`upgrade`](crate::Command::Upgrade), and needs no `stock`.
     BeginsUpgraded,
+    /// After the first win, a change can make the rounds end at midnight.
+    LateMidnight,
 }
 
 impl Rule {
@@ -119,7 +121,7 @@ impl Rule {
             | Rule::ReservationEndsWithCoupon
             | Rule::ReversibleChanges
             | Rule::ReopeningIsRecorded => 10,
-            Rule::BeginsUpgraded => 12,
+            Rule::BeginsUpgraded | Rule::LateMidnight => 12,
         }
     }
 }

@@ -85,6 +85,14 @@ impl RoundsSetting {
         json
     }
 
+    /// The fields with which people write daily rounds, which have no `at`. `None` for other rounds.
+    pub fn daily_fields(&self) -> Option<Map<String, Value>> {
+        let mut fields = self.to_api().as_object()?.clone();
+        fields.remove("at");
+        fields.extend(json!(self.daily.as_ref()?).as_object()?.clone());
+        Some(fields)
+    }
+
     /// The form of the log. This is a stored format.
     pub fn to_log(&self) -> campaign::Value {
         let mut json = self.common_fields();

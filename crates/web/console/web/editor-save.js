@@ -20,7 +20,7 @@ import { correctedLimits } from './editor-limits.js';
 import { isCommitted } from './editor-locks.js';
 import { acceptingSender, dryRun } from './hazards.js';
 import { readPlan } from './plan.js';
-import { adjusted } from './rules-limits.js';
+import { withLastingLimits } from './rules-limits.js';
 import { description, isSame } from './rules.js';
 
 const COUPON_SETTINGS = ['valid_from', 'valid_until', 'valid_days', 'max_redemptions'];
@@ -72,7 +72,7 @@ export class Work {
   changePreview;
   /** What the user accepts with a yes to the latest question. @type {Hazards | undefined} */
   hazards;
-  /** The published event before and after these changes, with its restocks. @type {{ before: Campaign, after: Campaign } | undefined} */
+  /** The published event before and after these changes, with its lasting limits. @type {{ before: Campaign, after: Campaign } | undefined} */
   versions;
   // Coupons that customers have, as of the latest check.
   won = 0;
@@ -283,7 +283,7 @@ export class Work {
       daily_schedule: answer?.daily_schedule,
       adjusted: this.changePreview?.adjusted,
     };
-    this.versions = { before: adjusted(this.campaign), after: adjusted(after) };
+    this.versions = { before: withLastingLimits(this.campaign), after: withLastingLimits(after) };
   }
 
   /** A draft has no hazards or warnings before it is published. Only a mistake of its plan is reported at once.

@@ -75,6 +75,7 @@ const ko = {
   tooMany: '이 수량은 하위 줄의 수량을 더한 값보다 클 수 없습니다. 표에서 각 줄의 수량을 먼저 늘려 주세요.',
   /** @param {number} sum */
   raiseTotal: (sum) => `전체 수량도 ${count(sum)}장으로 늘리기`,
+  shutRound: '모두 0장으로 (휴무)',
   staysShut: '수량이 0장이면 오픈하지 않습니다. 나중에 다시 늘릴 수 있습니다.',
   waitlistFirst: '대기 중인 고객 가운데 조건이 맞는 고객이 순서대로 먼저 받습니다.',
   cannotChange: '이 수량은 더 이상 바꿀 수 없습니다. 화면을 새로고침해 주세요.',
@@ -130,6 +131,7 @@ const en = {
   tooFew: 'The quantity cannot go that low. Only unclaimed coupons can be removed.',
   tooMany: 'This quantity cannot exceed the sum of its rows. Raise those in the table first.',
   raiseTotal: (sum) => `Also raise the total to ${count(sum)}`,
+  shutRound: 'Set all to 0 (holiday)',
   staysShut: 'With 0 coupons, it does not open. You can raise it again later.',
   waitlistFirst: 'People on the waitlist come first, if their claims fit.',
   cannotChange: 'This quantity can no longer change. Reload the page.',

@@ -85,37 +85,23 @@ impl Model {
 
     /// Deploys the file, in which a developer has perhaps edited one setting.
     fn apply(&mut self, random: &mut Rng, event: &Event) {
-        let mut file = self.file.clone();
-        if self.today > 1 {
-            (file.first_day, file.has_sundays) = (self.campaign.first_day, self.campaign.has_sundays);
+        let mut edited = self.campaign.clone();
+        if random.bool() {
+            self.edit(random, &mut edited);
         }
-        let name = self.edit(random, &mut file);
-        if random.bool() || file.to_json()[name] == self.file.to_json()[name] {
-            file = self.file.clone();
-        } else {
-            let (edited, mut kept) = (file, self.file.clone());
-            for settings in [&mut kept, &mut self.campaign] {
-                match name {
-                    "limits" => settings.limit = edited.limit,
-                    "per_user_limit" => settings.per_user = edited.per_user,
-                    "stock" => settings.stock = edited.stock,
-                    _ => {
-                        (settings.first_day, settings.days, settings.has_sundays) =
-                            (edited.first_day, edited.days, edited.has_sundays)
-                    }
-                }
-            }
-            file = kept;
-        }
+
+        // She gives it a value that the campaign could take. If the file has that already, nothing changes.
+        let Model { campaign, file, .. } = self;
+        deploy(edited.first_day, &mut file.first_day, &mut campaign.first_day);
+        deploy(edited.days, &mut file.days, &mut campaign.days);
+        deploy(edited.has_sundays, &mut file.has_sundays, &mut campaign.has_sundays);
+        deploy(edited.limit, &mut file.limit, &mut campaign.limit);
+        deploy(edited.per_user, &mut file.per_user, &mut campaign.per_user);
+        deploy(edited.stock, &mut file.stock, &mut campaign.stock);
 
         let applied = event.post("apply", &file.to_json()).expect_status(200);
         let differing = applied["plan"]["mistakes"].to_string();
-        assert_eq!(
-            differing.contains("per_user_limit is"),
-            file.per_user != self.campaign.per_user,
-            "{applied}"
-        );
-        self.file = file;
+        assert_eq!(differing.contains("per_user_limit is"), file.per_user != campaign.per_user, "{applied}");
     }
 
     fn set_quantity(&mut self, random: &mut Rng, event: &Event) {
@@ -165,6 +151,12 @@ impl Model {
         for date in Vec::from_iter(self.campaign.dates().filter(|date| self.won() > 0 && is_fixed(date))) {
             self.fixed_limits.entry(date).or_insert(self.campaign.limit);
         }
+    }
+}
+
+fn deploy<T: Copy + PartialEq>(edited: T, in_file: &mut T, in_campaign: &mut T) {
+    if edited != *in_campaign && edited != *in_file {
+        (*in_file, *in_campaign) = (edited, edited);
     }
 }
 

@@ -189,18 +189,42 @@ fn a_day_with_0_and_a_closed_day_survive_other_limits_and_another_first_day() {
 }
 
 #[test]
+fn a_holiday_of_all_stores_holds_for_a_new_one() {
+    let event = Event::create(two_stores(99, json!([{"per": ["round", "store"], "max": 5}])));
+    event.set_date("2060-03-02", 0).expect_status(200);
+    event.set(json!({"round": 3, "store": "a"}), 0).expect_status(200);
+
+    event.post("change", &json!({"choices": {"store": ["c", "b", "a"]}})).expect_status(200);
+    assert_eq!(event.column("", "quantity"), json!([15, 0, 10, 15, 40]));
+}
+
+#[test]
+fn a_weekday_can_be_taken_out_of_rounds_that_have_lasted_overnight() {
+    let mut rounds = json!({"daily": ["11:00"], "zone": "UTC", "from": "2060-03-01", "days": 8});
+    let event = Event::create(json!({"rounds": rounds, "limits": [{"per": ["round"], "max": 1}]}));
+    event.advance_to(2, 10);
+    event.post("claims", &json!({"user": "kim"})).expect_status(201);
+    event.advance_to(3, 12);
+
+    rounds["weekdays"] = json!(["mon", "tue", "wed", "thu", "fri", "sat"]);
+    event.post("change", &json!({"rounds": rounds, "closes_at": null})).expect_status(200);
+    event.advance_to(7, 10);
+    assert_eq!(event.post("claims", &json!({"user": "lee"})).json()["opens_at"], "2060-03-08T11:00:00.000Z");
+}
+
+#[test]
 fn the_command_line_sets_a_quantity_by_its_date() {
     let event = Event::create(two_stores(40, json!([{"per": ["round", "store"], "max": 5}])));
     let set = |more: &[&str]| {
         let url = event.server.url();
-        run_dibs(&[&["campaign", "quantity", "e", "0", "--date", "2060-03-02", "--url", &url], more].concat())
+        run_dibs(&[&["campaign", "quantity", "e", "1", "--date", "2060-03-02", "--url", &url], more].concat())
             .status
             .code()
     };
     assert_eq!(set(&[]), Some(1));
     assert_eq!(set(&["--per", "store=b", "--dry-run"]), Some(0));
     assert_eq!(set(&["--per", "store=a"]), Some(0));
-    assert_eq!(event.column("round=2&rows=values", "quantity"), json!([0, 5, 5]));
+    assert_eq!(event.column("round=2&rows=values", "quantity"), json!([1, 5, 6]));
 }
 
 #[test]

@@ -6,7 +6,10 @@
 //! Claims find a counter by numbers, and those differ from one definition to the next. So an own quantity is
 //! stored by the names of its values and by its date. It stays while a definition lacks its row.
 
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
 
 use dibs_model::{
     Allotment, CampaignSpec, Keys, When, Zone,
@@ -197,12 +200,19 @@ impl Quantities {
         added.total += difference - added.by_combination.insert(combination, difference).unwrap_or(0);
     }
 
-    /// The same own quantities under another definition, whose rounds may have another zone.
-    pub(super) fn under(&self, spec: &CampaignSpec, zone: Option<&Zone>) -> Quantities {
+    /// The same own quantities after a change of the definition, whose rounds may have another zone.
+    pub(super) fn under(
+        &self,
+        before: &CampaignSpec,
+        spec: &CampaignSpec,
+        zone: Option<&Zone>,
+    ) -> Quantities {
         let zone = zone.or(self.zone());
-        let mut moved = Quantities { own: self.own.clone(), added: BTreeMap::new(), zone: zone.cloned() };
+        let mut moved = Quantities { zone: zone.cloned(), ..Quantities::default() };
+        let mut own = self.shut_rows(before, spec);
+        own.extend(self.own.clone());
 
-        for ((row, when), quantity) in &self.own {
+        for ((row, when), quantity) in &own {
             let found = row.limit_in(&spec.allotment).zip(row.combination_in(&spec.allotment));
             let Some((index, combination)) = found else { continue };
             let limit = &spec.allotment.limits()[usize::from(index)];
@@ -215,7 +225,38 @@ impl Quantities {
                 moved.set_counter(spec, (index, period, combination), *quantity);
             }
         }
-        moved
+        Quantities { own, ..moved }
+    }
+
+    /// The rows that `spec` has in the rounds that staff have left without any unit, each with 0. So a new
+    /// store does not open on a holiday.
+    fn shut_rows(&self, before: &CampaignSpec, spec: &CampaignSpec) -> BTreeMap<(Row, When), u64> {
+        let mut holidays = BTreeSet::new();
+        for ((row, when), _) in self.own.iter().filter(|(_, quantity)| **quantity == 0) {
+            let Some((old, new)) = row.limit_in(&before.allotment).zip(row.limit_in(&spec.allotment)) else {
+                continue;
+            };
+            let limit = &before.allotment.limits()[usize::from(old)];
+            let is_empty =
+                |round| limit.capacity(round).saturating_add_signed(self.added_to(old, round)) == 0;
+
+            let mut rounds = before.rounds_at(*when, self.zone());
+            if limit.is_per_round()
+                && !holidays.contains(&(new, *when))
+                && !rounds.is_empty()
+                && rounds.all(is_empty)
+            {
+                holidays.insert((new, *when));
+            }
+        }
+
+        let rows_of = |(index, when): (u8, When)| {
+            let combinations =
+                spec.allotment.limits()[usize::from(index)].combinations().into_iter().flatten();
+            combinations
+                .map(move |combination| ((Row::of(&spec.allotment, (index, 0, combination)), when), 0))
+        };
+        holidays.into_iter().flat_map(rows_of).collect()
     }
 
     /// Whether a row with 0 would open, because `changed` has its values and its rounds, but not its limit.

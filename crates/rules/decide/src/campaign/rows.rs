@@ -52,7 +52,7 @@ impl Campaign {
         if (&changed.allotment, changed.opens_at) == (&self.spec().allotment, self.spec().opens_at) {
             return renamed;
         }
-        Some(renamed.as_ref().unwrap_or(&self.quantities).under(changed, zone))
+        Some(renamed.as_ref().unwrap_or(&self.quantities).under(self.spec(), changed, zone))
     }
 
     /// The stock under the `changed` definition, with these own quantities. `has_new_stock` says whether the
@@ -134,7 +134,11 @@ impl Campaign {
             return Err(Futility::Keys(NO_STOCK.into()));
         }
 
-        let of_round = |round: &u32| self.spec().allotment.counters_of_row(values, *round);
+        let allotment = &self.spec().allotment;
+        let of_round = |round: &u32| match allotment.counters_of_row(values, *round) {
+            Err(_) if values.is_empty() && quantity == 0 => allotment.counters_of_round(*round),
+            counters => counters,
+        };
         let counters = rounds.iter().filter(|_| !is_total).map(of_round).collect::<Result<Vec<_>, String>>();
         let counters = counters.map_err(Futility::Keys)?.concat();
 
@@ -151,14 +155,15 @@ impl Campaign {
         Ok(QuantityEffect { stock, counters })
     }
 
-    /// The stock if these counters had this quantity. No two of them have the same limit and period.
+    /// The stock if these counters had this quantity.
     fn stock_with(&self, counters: &[CounterId], quantity: u64) -> u64 {
         if self.spec().stock.is_some() {
             return self.stock;
         }
-        let change_of =
-            |counter: &CounterId| ((counter.0, counter.1), quantity as i64 - self.max_of(*counter) as i64);
-        let changes = BTreeMap::from_iter(counters.iter().map(change_of));
+        let mut changes = BTreeMap::<_, i64>::new();
+        for counter @ (limit, period, _) in counters {
+            *changes.entry((*limit, *period)).or_default() += quantity as i64 - self.max_of(*counter) as i64;
+        }
         let added = |limit, period| {
             self.quantities.added_to(limit, period) + changes.get(&(limit, period)).unwrap_or(&0)
         };

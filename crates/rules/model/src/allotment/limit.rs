@@ -27,6 +27,8 @@ pub(super) const OTHERS: &str = "*";
 /// such a value.
 pub(super) const BY: &str = "by";
 const MOST_KEYS: usize = 8;
+/// Most counters of one period that are listed one by one. Verdicts depend on it.
+const LISTED_COUNTERS: u64 = 100_000;
 
 /// A counter for each combination of the values of some keys.
 #[derive(Debug)]
@@ -122,6 +124,24 @@ impl Limit {
         self.axes.iter().map(|(_, digit)| digit.index_in(combination) * digit.stride).sum()
     }
 
+    /// Number of its counters in one period.
+    pub fn combination_count(&self) -> u64 {
+        self.axes.iter().map(|(_, digit)| u64::from(digit.len)).product()
+    }
+
+    /// The combination of each of those counters. `None` if they are too many.
+    pub fn combinations(&self) -> Option<impl Iterator<Item = u32>> {
+        let count = Some(self.combination_count()).filter(|count| *count <= LISTED_COUNTERS)?;
+        Some((0..count as u32).map(|mut number| {
+            let mut combination = 0;
+            for (_, digit) in &self.axes {
+                combination += number % digit.len * digit.stride;
+                number /= digit.len;
+            }
+            combination
+        }))
+    }
+
     /// The maximum of all its counters, unless it differs by value.
     pub fn common_max(&self) -> Option<u32> {
         if let Max::Number(max) = self.max { Some(max) } else { None }
@@ -149,8 +169,7 @@ impl Limit {
 
     /// The sum of the maximums of a period, without restocks.
     pub fn capacity(&self, period: u32) -> u64 {
-        let combinations = self.axes.iter().map(|(_, digit)| u64::from(digit.len)).product();
-        self.capacity.unwrap_or_else(|| self.max.sum(period, combinations))
+        self.capacity.unwrap_or_else(|| self.max.sum(period, self.combination_count()))
     }
 
     /// What to do if `max` can be read in two ways.

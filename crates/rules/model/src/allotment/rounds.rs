@@ -107,6 +107,15 @@ impl Rounds {
         self.open_seconds.or(other.open_seconds).is_none() && self.midnight_zone == other.midnight_zone
     }
 
+    /// The end that a round of these would have if, like those of `other`, it ended at midnight.
+    pub(crate) fn end_with_midnight_of(&self, other: &Rounds, opens_at: Timestamp, round: u32) -> Timestamp {
+        let end = self.end(opens_at, round);
+        other
+            .midnight_zone
+            .as_ref()
+            .map_or(end, |zone| end.min(zone.end_of_days(self.start(opens_at, round), 1)))
+    }
+
     pub(crate) fn start(&self, opens_at: Timestamp, round: u32) -> Timestamp {
         match &self.starts {
             Starts::Every { seconds, .. } => {

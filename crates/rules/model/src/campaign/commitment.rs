@@ -94,8 +94,19 @@ impl<'a> Commitment<'a> {
         };
         start(changed) == start(self.spec)
             && (changed.round_end(round) >= self.spec.round_end(round)
-                || (self.is_open_until_next(changed, round) || self.lasts_until_closing(changed, round))
+                || (self.is_open_until_next(changed, round)
+                    || self.lasts_until_closing(changed, round)
+                    || self.lasts_until_midnight(changed, round))
                     && !changed.valid_for_round)
+    }
+
+    /// Rounds can begin to end at midnight, as they do when a weekday is taken out.
+    fn lasts_until_midnight(&self, changed: &CampaignSpec, round: u32) -> bool {
+        let rounds = self.spec.allotment.rounds().zip(changed.allotment.rounds());
+        self.spec.has(Rule::LateMidnight)
+            && rounds.is_some_and(|(old, new)| {
+                changed.round_end(round) >= old.end_with_midnight_of(new, self.spec.opens_at, round)
+            })
     }
 
     /// The last round of an ended campaign may have no end of its own. More rounds can follow it from

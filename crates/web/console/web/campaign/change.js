@@ -16,39 +16,43 @@ import { quantityWords } from '../quantities-words.js';
 function explain(campaign, problem, isLower) {
   const t = quantityWords();
   if (problem.name === 'no_effect' && problem.more.field === 'quantity') return isLower ? t.tooFew : t.tooMany;
-  return problem.name === 'no_effect' ? t.cannotChange : explainRefusal(campaign, problem);
+  return problem.name === 'no_effect' || problem.more.field === 'per'
+    ? t.cannotChange
+    : explainRefusal(campaign, problem);
 }
 
 /**
  * Asks for the new quantity, shows its dry run, and returns whether it was set.
- * @param {{ campaign: Campaign, page: Schemas['EventPage'], row: Row, by?: string }} subject `by` is the choice of the row's value
+ * @param {{ campaign: Campaign, page: Schemas['EventPage'], row: Row, by?: string, first?: number }} subject
+ * `by` is the choice of the row's value, and `first` the quantity that the dialog proposes
  */
-export async function askForQuantity({ campaign, page, row, by = '' }) {
+export async function askForQuantity({ campaign, page, row, by = '', first = row.quantity ?? 0 }) {
   const t = quantityWords();
   const { quantity: before = 0, round, value } = row;
   const names = [round && openingNames(campaign).long(row), value !== undefined && nameOf(page, value)];
   const isTotal = !round && value === undefined;
 
   const path = `${campaignPath(campaign.id)}/quantity`;
-  const body = { quantity: before, per: { round, ...(value !== undefined && { [by]: value }) } };
+  const body = { quantity: first, per: { round, ...(value !== undefined && { [by]: value }) } };
   // A repeated request has the same key, so it happens once.
   const key = randomKey();
   const totalKey = randomKey();
   const post = acceptingSender();
-  /** The sum of the rows, if the stock would hold them back. @type {number | undefined} */
-  let sum;
+  /** The stock with the added units, if it would hold them back. @type {number | undefined} */
+  let raised;
   /** The event after the row was set. @type {Campaign | undefined} */
   let changed;
 
   async function predict() {
-    if (body.quantity <= before) sum = undefined;
+    if (body.quantity <= before) raised = undefined;
     if (body.quantity === before) return { texts: [t.enterQuantity(before)] };
 
     const { quantity } = body;
     /** @type {{ preview?: Schemas['ChangePreview'] }} */
     const { preview } = await dryRun(path, body);
     const isRaised = !isTotal && quantity > before && quantity === body.quantity;
-    if (isRaised) sum = preview?.warnings.find(({ kind }) => kind === 'stock_holds_back')?.units;
+    const wanted = preview?.warnings.find(({ kind }) => kind === 'stock_holds_back')?.units;
+    if (isRaised) raised = wanted && Math.min(wanted, campaign.stock + quantity - before);
     const isServed = body.quantity > before && campaign.waitlisted > 0 && !campaign.draw;
     return { texts: [body.quantity === 0 && t.staysShut, isServed && t.waitlistFirst], preview };
   }
@@ -62,20 +66,20 @@ export async function askForQuantity({ campaign, page, row, by = '' }) {
     no: t.no,
     body: html`
       <p class="quote"><b>${campaign.title}</b>${names.filter(Boolean).join(' · ')}</p>
-      ${NumberField('quantity', t.newQuantity, before, isTotal ? 1 : 0)}
+      ${NumberField('quantity', t.newQuantity, first, isTotal ? 1 : 0)}
       ${Effects()}
-      <label class="check" id="raise" hidden><input type="checkbox" name="raisesTotal"><span></span></label>`,
+      <div id="raise" hidden><label class="check"><input type="checkbox" name="raisesTotal"><span></span></label></div>`,
     async onInput(form) {
       body.quantity = form.quantity.valueAsNumber;
       form.yes.disabled = body.quantity === before;
       await showEffects(form);
 
       const [offer, text] = form.querySelectorAll('#raise, #raise span');
-      offer.toggleAttribute('hidden', !sum);
-      if (sum) text.textContent = t.raiseTotal(sum);
+      offer.toggleAttribute('hidden', !raised);
+      if (raised) text.textContent = t.raiseTotal(raised);
     },
     async send(fields) {
-      const total = fields.has('raisesTotal') && sum;
+      const total = fields.has('raisesTotal') && raised;
       changed = await post(path, { key, body, unchangedSince: changed ?? campaign });
       if (total) await post(path, { key: totalKey, body: { quantity: total }, unchangedSince: changed });
       await updateDescription(campaign);

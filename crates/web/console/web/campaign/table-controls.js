@@ -117,16 +117,17 @@ async function breakDown(page, index, isChoosing = false) {
  * Asks for the new quantity of the row that `pick` finds in a fresh table.
  * @param {Page} page @param {string} buttonId @param {Selection} selection
  * @param {(table: Quantities['table']) => Row | undefined} pick
+ * @param {number} [first] the quantity to propose. Every day can get 0
  */
-async function change(page, buttonId, selection, pick) {
+async function change(page, buttonId, selection, pick, first) {
   // The revision is read before the quantity, so the server rejects the change if a colleague was faster.
   const campaign = await api(campaignPath(page.data.campaign.id));
   const row = pick(await readTable(campaign.id, selection));
-  if (!row?.can_change) return notice(quantityWords().cannotChange);
+  if (!row || !(row.can_change || first === 0)) return notice(quantityWords().cannotChange);
 
   const { quantities } = reportOf(page);
   const by = selection.by ?? quantities.selection.by;
-  if (!(await askForQuantity({ campaign, page: page.data.page, row, by }))) return undefined;
+  if (!(await askForQuantity({ campaign, page: page.data.page, row, by, first }))) return undefined;
 
   keepInAddress(quantities);
   await page.load();
@@ -152,6 +153,8 @@ export const tableActions = {
       rows.find(({ round, value }) => round === shown.round && value === shown.value),
     );
   },
+
+  shutRound: ({ id }, _, page) => change(page, id, reportOf(page).quantities.selection, ({ total }) => total, 0),
 
   changeTotal: ({ id }, _, page) => change(page, id, {}, rowOfTotal),
 };

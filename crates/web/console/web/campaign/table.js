@@ -39,6 +39,10 @@ function rowTitle({ campaign, page, quantities: { selection } }) {
   return selection.rows === 'rounds' ? openingNames(campaign).title : keyName(selection.by, page);
 }
 
+/** Whether the table has the stores of one day, each with a quantity of its own. @param {Quantities} quantities */
+const canShutRound = ({ selection, table: { total, rows } }) =>
+  canOperate() && Boolean(selection.round && total.quantity) && total.won === 0 && rows.some((row) => row.can_change);
+
 /** One row would only repeat the figures. @param {Quantities} quantities */
 export const hasTable = ({ selection, table, rounds }) =>
   Boolean(selection.rows) && (table.rows.length > 1 || rounds.length > 1 || Boolean(selection.by && rounds.length));
@@ -250,6 +254,7 @@ export function QuantityTable(data) {
       </div>
     </div>
     ${quantities.isChoosing && html`<p class="quote" id="choose-row" tabindex="-1">${t.chooseRow(rowTitle(data))}</p>`}
+    ${canShutRound(quantities) && html`<p><button class="button quiet" id="shut-round" data-do="shutRound">${t.shutRound}</button></p>`}
     <div id="quantity-rows">${QuantityRows(data)}</div>
     ${Notes(data)}`;
 }

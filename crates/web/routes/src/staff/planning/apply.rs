@@ -1,12 +1,13 @@
 //! `apply`: creates a campaign from a file, and later changes what has changed in that file.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use dibs_api::{
     campaigns::{Applied, ApplyResult},
     findings::{Finding, FindingKind},
     journal::Difference,
     plan::StatementValue,
+    rounds::RoundsSetting,
     settings::json_of,
 };
 use dibs_decide::Campaign;
@@ -39,14 +40,10 @@ pub(crate) async fn apply(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
         return Err(Problem::invalid("the path and the body name different campaigns").field("id"));
     }
 
-    let table = write.app.host.coupon_table.as_ref();
     match write.campaign(&request.id, |campaign| (campaign.id().clone(), Stored::new(campaign, now()))) {
-        Ok((id, stored)) => {
-            let file = request.file(&stored, table)?;
-            apply_to_existing(write, id, file, stored).await
-        }
+        Ok((id, stored)) => apply_to_existing(write, id, request, stored).await,
         Err(_) => {
-            let (id, wanted) = request.spec(None, table)?;
+            let (id, wanted) = request.spec(None, write.app.host.coupon_table.as_ref())?;
             apply_to_new(write, id, wanted).await
         }
     }
@@ -73,18 +70,27 @@ async fn apply_to_new(
 async fn apply_to_existing(
     write: Arc<Write>,
     id: CampaignId,
-    file: File,
+    request: Create,
     stored: Stored,
 ) -> Result<PreparedWrite, Problem> {
+    let table = write.app.host.coupon_table.as_ref();
+    let mut file = request.file(&stored, table)?;
     // Another node may have served the previous `apply`.
     write.app.flow.refresh_settings().await?;
     let previous = PreviousApply::read(&write, id.as_str(), &file.written)?;
     let this_apply = PreviousApply::of(&file.written);
 
-    let (Comparison { mut edited, kept }, stock, revision) = write.campaign(id.as_str(), |campaign| {
-        Comparison::new(&file, &previous, campaign)
-            .map(|compared| (compared, campaign.stock(), campaign.revision()))
-    })??;
+    let joined = join_rounds(&file.written, &previous, &stored.spec);
+    if let Some((rounds, _)) = &joined {
+        file = request.with_rounds(rounds.clone()).file(&stored, table)?;
+    }
+
+    let (Comparison { mut edited, mut kept }, stock, revision) =
+        write.campaign(id.as_str(), |campaign| {
+            Comparison::new(&file, &previous, campaign)
+                .map(|compared| (compared, campaign.stock(), campaign.revision()))
+        })??;
+    kept.extend(joined.into_iter().flat_map(|(_, kept)| kept));
     let kept_total = kept.iter().any(|kept| kept.field == Setting::Stock.name()).then_some(stock);
     let with_kept = |outline: Outline| {
         kept.iter().fold(outline, |outline, kept| outline.with_mistake(finding_of(kept).of(&write.variable)))
@@ -122,6 +128,30 @@ async fn apply_to_existing(
         Ok(answer.revision(write.revision(id.as_str())))
     });
     Ok(prepared.with_outline(outline))
+}
+
+/// If the file has changed daily rounds that staff have changed too, returns the rounds with both changes,
+/// and the fields that stay as staff have set them. So more `days` do not bring back a weekday.
+fn join_rounds(
+    file: &CampaignSpec,
+    previous: &PreviousApply,
+    campaign: &CampaignSpec,
+) -> Option<(Value, Vec<Difference>)> {
+    let fields_of = |spec: &CampaignSpec| RoundsSetting::find(&spec.values())?.daily_fields();
+    let (mut joined, own) = (fields_of(file)?, fields_of(campaign)?);
+    if previous.has(Setting::Rounds, &file.values()) {
+        return None;
+    }
+
+    let mut kept = Vec::new();
+    for field in BTreeSet::from_iter(joined.keys().chain(own.keys()).cloned()) {
+        if joined.get(&field) != own.get(&field) && previous.has_in_rounds(&field, joined.get(&field)) {
+            let (from, to) = (joined.remove(&field), own.get(&field).cloned());
+            joined.extend(to.clone().map(|value| (field.clone(), value)));
+            kept.push(Difference { field: format!("rounds.{field}"), from: from.into(), to: to.into() });
+        }
+    }
+    (!kept.is_empty()).then(|| (joined.into(), kept))
 }
 
 /// The settings in which a campaign differs from a file.

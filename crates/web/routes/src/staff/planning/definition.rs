@@ -89,6 +89,12 @@ impl Create {
         })
     }
 
+    /// Replaces its `rounds`.
+    pub(crate) fn with_rounds(mut self, rounds: serde_json::Value) -> Create {
+        self.members.insert(Setting::Rounds, Some(Member::Json(rounds)));
+        self
+    }
+
     /// Its values, with the past of the `stored` campaign in them.
     fn values(
         &self,

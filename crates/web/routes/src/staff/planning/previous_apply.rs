@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use data_encoding::HEXLOWER;
-use dibs_api::settings::json_of;
+use dibs_api::{rounds::RoundsSetting, settings::json_of};
 use dibs_decide::Campaign;
 use dibs_model::{
     CampaignId, CampaignSpec, Offset, Rule, Setting,
@@ -14,10 +14,11 @@ use dibs_model::{
 };
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
 
 use crate::{wire::problem::Problem, write::Write};
 
-/// A digest of each setting that has a value, by name.
+/// A digest of each setting that has a value, by name, and of each field of daily rounds.
 pub(super) struct PreviousApply(BTreeMap<String, String>);
 
 /// This is a stored format.
@@ -38,7 +39,12 @@ impl PreviousApply {
             .values()
             .into_iter()
             .map(|(setting, value)| (setting.name().into(), digest_of(setting, value)));
-        PreviousApply(digests.collect())
+        let rounds = RoundsSetting::find(&spec.values()).and_then(|rounds| rounds.daily_fields());
+        let of_rounds = rounds
+            .into_iter()
+            .flatten()
+            .map(|(field, json)| (format!("rounds.{field}"), digest_of_json(&json)));
+        PreviousApply(digests.chain(of_rounds).collect())
     }
 
     /// `file` is that of the present `apply`.
@@ -68,6 +74,11 @@ impl PreviousApply {
             == values.get(&setting).map(|value| digest_of(setting, value.clone())).as_ref()
     }
 
+    /// The same for a field of daily rounds.
+    pub(super) fn has_in_rounds(&self, field: &str, json: Option<&Json>) -> bool {
+        self.0.get(&format!("rounds.{field}")) == json.map(digest_of_json).as_ref()
+    }
+
     pub(super) async fn remember(self, write: &Write, id: &CampaignId) -> Result<(), Problem> {
         let stored =
             Stored { created: write.campaign(id.as_str(), Campaign::created)?, file: self.0, stock: None };
@@ -83,7 +94,11 @@ impl PreviousApply {
 }
 
 fn digest_of(setting: Setting, value: Value) -> String {
-    HEXLOWER.encode(&digest(&SHA256, json_of(setting, value).to_string().as_bytes()).as_ref()[..8])
+    digest_of_json(&json_of(setting, value))
+}
+
+fn digest_of_json(json: &Json) -> String {
+    HEXLOWER.encode(&digest(&SHA256, json.to_string().as_bytes()).as_ref()[..8])
 }
 
 fn storage_key(id: &str) -> String {

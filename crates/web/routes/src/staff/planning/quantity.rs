@@ -92,7 +92,7 @@ impl Row {
                 );
             }
 
-            let own = row::own_number(campaign, part).expect("the log would set it");
+            let own = row::own_number(campaign, part).or_else(|| forecast.quantity(part)).unwrap_or(quantity);
             if let Some(sum) = forecast.sum_of_rows(part).filter(|sum| quantity > *sum) {
                 return Err(no_effect(format!("its rows add up to only {sum} units. Raise them first"))
                     .field("quantity"));

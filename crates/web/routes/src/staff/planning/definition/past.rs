@@ -81,7 +81,9 @@ fn changed_rounds(
     if new.midnight_zone.as_deref().map(Zone::name_in) == old.midnight_zone.as_deref().map(Zone::name_in) {
         new.midnight_zone.clone_from(&old.midnight_zone);
     }
-    if new.is_equivalent(old) {
+    // A weekday that is taken out must be stored, even if none of the present days is one.
+    let has_new_schedule = new.daily.as_ref().zip(old.daily.as_ref()).is_some_and(|(new, old)| new != old);
+    if new.is_equivalent(old) && !has_new_schedule {
         return None;
     }
 

@@ -18,7 +18,7 @@ pub(super) fn limits_total(spec: &CampaignSpec, sum_of_rows: u64) -> Option<u64>
 pub(super) fn last_round_takes_the_rest(spec: &CampaignSpec, stock: u64) -> bool {
     let last = *spec.open_rounds().end();
     let mut shared = spec.allotment.limits().iter().filter(|limit| !limit.is_personal());
-    shared.all(|limit| limit.capacity(limit.period(last)) / combination_count(spec, limit) >= stock)
+    shared.all(|limit| limit.capacity(limit.period(last)) / limit.combination_count() >= stock)
 }
 
 pub(super) fn most_for_one_person(spec: &CampaignSpec) -> u64 {
@@ -34,7 +34,7 @@ pub(super) fn most_for_one_person(spec: &CampaignSpec) -> u64 {
     };
 
     let is_small =
-        |limit: &Limit| combination_count(spec, limit) * u64::from(period_count(spec, limit)) <= COUNTERS;
+        |limit: &Limit| limit.combination_count() * u64::from(period_count(spec, limit)) <= COUNTERS;
     let limits = (0..)
         .zip(spec.allotment.limits())
         .filter(|(_, limit)| limit.common_max().is_some() || is_small(limit));
@@ -44,11 +44,6 @@ pub(super) fn most_for_one_person(spec: &CampaignSpec) -> u64 {
 /// Number of rounds or periods that a limit counts separately.
 pub(super) fn period_count(spec: &CampaignSpec, limit: &Limit) -> u32 {
     limit.period(*spec.open_rounds().end()).max(1)
-}
-
-/// Number of combinations of the choices and listed facts that a limit counts by.
-pub(super) fn combination_count(spec: &CampaignSpec, limit: &Limit) -> u64 {
-    limit.axes().map(|axis| spec.allotment.axes()[axis].parts().count() as u64).product()
 }
 
 /// A person can take every choice, but has only one value of each fact.

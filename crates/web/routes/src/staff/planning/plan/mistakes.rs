@@ -179,7 +179,7 @@ struct StricterBound {
 }
 
 fn counter_count(spec: &CampaignSpec, limit: &Limit) -> u64 {
-    bounds::combination_count(spec, limit) * u64::from(bounds::period_count(spec, limit))
+    limit.combination_count() * u64::from(bounds::period_count(spec, limit))
 }
 
 /// Compares a limit with `per_user_limit` or `stock`, each of which is a single counter.

@@ -8,7 +8,7 @@ use dibs_model::{
 };
 use serde_json::{Value, json};
 
-use super::{Asked, Target, Twin, keys_of, max_of};
+use super::{Asked, Target, Twin, is_personal, keys_of, max_of};
 
 type Values = BTreeMap<String, String>;
 
@@ -87,21 +87,76 @@ impl Twin {
             keys.insert("round".into(), round.to_string());
         }
 
-        let target = self.target(keys.clone(), keys.keys().cloned().collect());
-        let Some(limit) = target.limits.iter().find(|limit| target.includes(&keys_of(limit))).cloned() else {
-            return "invalid_wish";
+        let shared = Vec::from_iter(
+            self.limits().into_iter().map(|(_, limit)| limit).filter(|limit| !is_personal(limit)),
+        );
+        let has_keys = |limit: &&Value| {
+            keys_of(limit).len() == keys.len() && keys_of(limit).iter().all(|key| keys.contains_key(*key))
         };
-        let asked = Asked { keys, key: String::new(), quantity: 1, number: 0 };
-        if quantity < self.counter(&limit, &asked).1 {
+        let per_round = shared
+            .iter()
+            .filter(|limit| keys_of(limit).contains(&"round") && per.is_empty() && quantity == 0);
+        let smallest = per_round.min_by_key(|limit| self.rows_of(limit, &keys).len());
+        let Some(limit) = shared.iter().find(has_keys).or(smallest) else { return "invalid_wish" };
+
+        let rows = self.rows_of(limit, &keys);
+        if rows.iter().any(|row| quantity < self.counter(limit, row).1) {
             return "conflict";
         }
-
         self.upgrade();
-        let difference = quantity as i64 - self.counter(&limit, &asked).0 as i64;
-        self.restocks.push((target, difference));
+        for row in rows {
+            self.set_row(limit, row, quantity);
+        }
         self.reached.insert("an own quantity");
         self.serve();
         "done"
+    }
+
+    /// The rows of a limit that have these values.
+    fn rows_of(&self, limit: &Value, given: &Values) -> Vec<Asked> {
+        let mut rows = vec![given.clone()];
+        for key in keys_of(limit).into_iter().filter(|key| !given.contains_key(*key)) {
+            let values = self.create["campaign_choices"][key].as_array().unwrap();
+            let with = |row: &Values, value: &Value| {
+                row.clone().into_iter().chain([(key.into(), value.as_str().unwrap().into())]).collect()
+            };
+            rows = rows.iter().flat_map(|row| values.iter().map(|value| with(row, value))).collect();
+        }
+        rows.into_iter().map(|keys| Asked { keys, key: String::new(), quantity: 1, number: 0 }).collect()
+    }
+
+    fn set_row(&mut self, limit: &Value, row: Asked, quantity: u64) {
+        let difference = quantity as i64 - self.counter(limit, &row).0 as i64;
+        self.restocks.push((self.target(row.keys.clone(), row.keys.into_keys().collect()), difference));
+    }
+
+    fn has_own_quantity(&self, limit: &Value, row: &Asked) -> bool {
+        let is_of_row = |target: &Target| {
+            target.includes(&keys_of(limit))
+                && row.keys.iter().all(|(key, value)| target.keys.get(key) == Some(value))
+        };
+        self.is_upgraded && self.restocks.iter().any(|(target, _)| is_of_row(target))
+    }
+
+    /// The keys of each limit per round, with the rounds that an own quantity has left without units.
+    fn holidays(&self) -> Vec<(Value, Values)> {
+        let mut holidays = Vec::new();
+        for (_, limit) in self
+            .limits()
+            .into_iter()
+            .filter(|(_, limit)| !is_personal(limit) && keys_of(limit).contains(&"round"))
+        {
+            for round in 1..=self.number("/campaign_rounds/count") {
+                let keys = Values::from([("round".into(), round.to_string())]);
+                let rows = self.rows_of(&limit, &keys);
+                if rows.iter().all(|row| self.counter(&limit, row).0 == 0)
+                    && rows.iter().any(|row| self.has_own_quantity(&limit, row))
+                {
+                    holidays.push((limit["per"].clone(), keys));
+                }
+            }
+        }
+        holidays
     }
 
     /// Turns what differs from its limit into own quantities.
@@ -157,7 +212,18 @@ impl Twin {
         let is_new_limit = changed["campaign_limits"] != self.create["campaign_limits"];
         let has_own = self.is_upgraded && self.restocks.iter().any(|(target, _)| !target.required.is_empty());
         self.reached.extend((is_new_limit && has_own).then_some("an own quantity under a new limit"));
+        let holidays = if changed == self.create { Vec::new() } else { self.holidays() };
         self.create = changed;
+        for (per, round) in holidays {
+            let Some((_, limit)) = self.limits().into_iter().find(|(_, limit)| limit["per"] == per) else {
+                continue;
+            };
+            for row in self.rows_of(&limit, &round) {
+                if !self.has_own_quantity(&limit, &row) {
+                    self.set_row(&limit, row, 0);
+                }
+            }
+        }
         for index in (0..self.restocks.len()).filter(|_| !self.is_upgraded).collect::<Vec<_>>() {
             if self.restocks[index].0.keys.get("store").is_some_and(|store| !self.has_store(store)) {
                 self.restocks[index].0.keys.remove("store");
