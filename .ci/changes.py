@@ -37,7 +37,7 @@ PATHS = {
     # Rust code reads these files.
     "docs/events.md docs/failure-model.md docs/reference/api.md": "page-tests",
     "docs/saga*.md docs/from-redis-and-kafka*.md docs/tutorial.md docs/first-coupon.md": "page-tests",
-    "docs/reference/failures.md": "page-tests",
+    "docs/reference/failures.md docs/reference/health.md": "page-tests",
     "docs/relay.md docs/database-log*.md": "databases",
     "docs/database-log.md": "containers",
     "docs/events/*": "tests reference",
