@@ -169,10 +169,11 @@ names! {
     /// `round_keeps_quantity`: new limits apply only after the open round or period.
     /// `stock_holds_back`: the rows add up to more than the stock.
     /// `rows_keep_quantities`: new limits leave the rows with their own quantity as they are.
+    /// `open_overnight`: a day gets 0, but the round of the day before stays open into it.
     WarningKind {
         OpensNow = "opens_now", EndsNow = "ends_now", FirstRoundSkipped = "first_round_skipped",
         RoundKeepsQuantity = "round_keeps_quantity", ReservationsKeepDeadlines = "reservations_keep_deadlines",
-        StockHoldsBack = "stock_holds_back", RowsKeepQuantities = "rows_keep_quantities",
+        StockHoldsBack = "stock_holds_back", RowsKeepQuantities = "rows_keep_quantities", OpenOvernight = "open_overnight",
     }
 }
 

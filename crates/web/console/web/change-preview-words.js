@@ -29,6 +29,7 @@ const ko = {
     reservations_keep_deadlines: ({ units }) => `결제를 기다리는 ${count(units)}장의 결제 기한은 바뀌지 않습니다.`,
     stock_holds_back: ({ units }) =>
       `각 줄의 수량을 더하면 ${count(units)}장이지만, 전체 수량이 이보다 적어 모두 나가지는 않습니다.`,
+    open_overnight: () => '전날 회차가 자정을 넘겨 열려 있어, 전날 남은 쿠폰은 이날 오픈 시각까지 받을 수 있습니다.',
     rows_keep_quantities: ({ units }) =>
       `수량을 따로 정한 ${count(units)}곳은 바뀌지 않습니다. 이 수량은 이벤트 화면의 표에서 변경해 주세요.`,
   },
@@ -59,6 +60,7 @@ const en = {
     reservations_keep_deadlines: ({ units }) =>
       `The time to pay stays the same for ${count(units)} reserved ${units === 1 ? 'coupon' : 'coupons'}.`,
     stock_holds_back: ({ units }) => `The rows add up to ${count(units)}, but the total quantity allows fewer.`,
+    open_overnight: () => 'The day before stays open past midnight, so what it has left can still be won that morning.',
     rows_keep_quantities: ({ units }) =>
       `Rows with a quantity of their own (${count(units)}) keep it. You can change them in the table of the overview.`,
   },

@@ -101,6 +101,7 @@ impl Model {
 
         let applied = event.post("apply", &file.to_json()).expect_status(200);
         let differing = applied["plan"]["mistakes"].to_string();
+        assert_eq!(differing.contains("rounds.days is"), file.days != campaign.days, "{applied}");
         assert_eq!(differing.contains("per_user_limit is"), file.per_user != campaign.per_user, "{applied}");
     }
 

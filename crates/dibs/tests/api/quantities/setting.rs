@@ -205,6 +205,10 @@ fn a_weekday_can_be_taken_out_of_rounds_that_have_lasted_overnight() {
     event.advance_to(2, 10);
     event.post("claims", &json!({"user": "kim"})).expect_status(201);
     event.advance_to(3, 12);
+    assert_eq!(
+        event.warnings("quantity", &json!({"date": "2060-03-05", "quantity": 0})),
+        json!(["open_overnight"])
+    );
 
     rounds["weekdays"] = json!(["mon", "tue", "wed", "thu", "fri", "sat"]);
     event.post("change", &json!({"rounds": rounds, "closes_at": null})).expect_status(200);

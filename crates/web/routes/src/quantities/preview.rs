@@ -38,10 +38,13 @@ pub(crate) fn compute(
     let by_value = |table: &QuantityTable| {
         Vec::from_iter(table.rows.iter().filter_map(|row| Some((row.value.clone()?, row.clone()))))
     };
+    let rounds = changed_rows(old_rounds, new_rounds);
+    let mut warnings = find_warnings(&before, &after, now);
+    warnings.extend(open_overnight(&after.spec, &rounds));
     Ok(ChangePreview {
-        warnings: find_warnings(&before, &after, now),
+        warnings,
         by: after.by.or(before.by),
-        rounds: changed_rows(old_rounds, new_rounds),
+        rounds,
         values: changed_rows(by_value(&before.values), by_value(&after.values)),
         total: RowChange { before: Some(before.values.total), after: Some(after.values.total) },
         adjusted: adjusted::limits(copy.at(0), now),
@@ -199,6 +202,21 @@ fn stock_holds_back(before: &Version, after: &Version) -> Option<ChangeWarning> 
         "The rows add up to {sum}, but the stock allows only {stock}. To give each its quantity, raise or remove the stock."
     );
     Some(about_units(WarningKind::StockHoldsBack, text, sum))
+}
+
+fn open_overnight(spec: &CampaignSpec, rounds: &[RowChange]) -> Option<ChangeWarning> {
+    let zone = zone_of_rounds(spec)?;
+    let is_shut = |row: &Option<QuantityRow>| row.as_ref().is_some_and(|row| row.counts.quantity == Some(0));
+    let newly_shut = rounds.iter().filter(|row| is_shut(&row.after) && !is_shut(&row.before));
+
+    let mut earlier =
+        newly_shut.filter_map(|row| row.after.as_ref()?.round?.checked_sub(1)).filter(|round| *round > 0);
+    earlier.any(|round| spec.round_end(round) > zone.end_of_days(spec.round_start(round), 1)).then(|| ChangeWarning {
+        kind: WarningKind::OpenOvernight,
+        text: "The round before lasts past midnight, so what it has left can still be won that morning. To prevent it, set midnight_zone in rounds.".into(),
+        needs_confirmation: false,
+        units: None,
+    })
 }
 
 fn to_confirm(kind: WarningKind, text: &str) -> ChangeWarning {

@@ -91,9 +91,9 @@ fn definitions() -> Vec<Route> {
             .problems(&[TooLate, DrawPending, Closed, CodesMissing, Hazardous, StockLimit, WinsMayBeMissing, LedgerUnavailable]),
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/apply", apply::apply)
             .up_to(DEFINITION_BYTES)
-            .named("campaigns", "applyCampaign", "Create a campaign, or change it until it equals this definition. Safe to repeat")
-            .note("A field that the definition leaves out gets its default. A pause and a publication stay. So does the total, unless \
-                 `stock` differs from that of the previous `apply`, or of the creation.")
+            .named("campaigns", "applyCampaign", "Create a campaign, or change what has changed in this definition. Safe to repeat")
+            .note("It changes only the settings that differ from the previous `apply`, or from the creation. A field that the definition \
+                 leaves out counts as its default. A pause and a publication stay.")
             .body::<CreateCampaign>()
             .answers::<Applied>()
             .with_revision()
@@ -144,8 +144,8 @@ fn running() -> Vec<Route> {
             .appends_command()
             .problems(&[DrawPending, Closed, CodesMissing, StockLimit, NoEffect]),
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/quantity", quantity::set)
-            .named("campaigns", "setQuantity", "Set the quantity of one round, one value, or the whole campaign")
-            .note("It works before and after the opening. The total follows a row, unless the rows share it.")
+            .named("campaigns", "setQuantity", "Give one day, round or value its own quantity, or set the stock")
+            .note("It works before and after the opening. A row changes neither the stock nor another row.")
             .body::<NewQuantity>()
             .answers::<Campaign>()
             .with_revision()

@@ -80,8 +80,11 @@ async fn apply_to_existing(
     let previous = PreviousApply::read(&write, id.as_str(), &file.written)?;
     let this_apply = PreviousApply::of(&file.written);
 
+    // Rounds that the file leaves as they were must not count as edited because of what staff did to them.
     let joined = join_rounds(&file.written, &previous, &stored.spec);
-    if let Some((rounds, _)) = &joined {
+    if let Some((rounds, _)) =
+        joined.as_ref().filter(|_| !previous.has(Setting::Rounds, &file.written.values()))
+    {
         file = request.with_rounds(rounds.clone()).file(&stored, table)?;
     }
 
@@ -90,7 +93,11 @@ async fn apply_to_existing(
             Comparison::new(&file, &previous, campaign)
                 .map(|compared| (compared, campaign.stock(), campaign.revision()))
         })??;
-    kept.extend(joined.into_iter().flat_map(|(_, kept)| kept));
+    if let Some((_, fields)) = joined {
+        let is_of_rounds = |setting| setting == Setting::Rounds || file.follows_rounds(setting);
+        kept.retain(|kept| !Setting::parse(&kept.field).is_some_and(is_of_rounds));
+        kept.extend(fields);
+    }
     let kept_total = kept.iter().any(|kept| kept.field == Setting::Stock.name()).then_some(stock);
     let with_kept = |outline: Outline| {
         kept.iter().fold(outline, |outline, kept| outline.with_mistake(finding_of(kept).of(&write.variable)))
@@ -130,8 +137,8 @@ async fn apply_to_existing(
     Ok(prepared.with_outline(outline))
 }
 
-/// If the file has changed daily rounds that staff have changed too, returns the rounds with both changes,
-/// and the fields that stay as staff have set them. So more `days` do not bring back a weekday.
+/// If staff have changed fields of daily rounds that the file has not, returns the file's rounds with their
+/// changes, and those fields. So more `days` do not bring back a weekday.
 fn join_rounds(
     file: &CampaignSpec,
     previous: &PreviousApply,
@@ -139,9 +146,6 @@ fn join_rounds(
 ) -> Option<(Value, Vec<Difference>)> {
     let fields_of = |spec: &CampaignSpec| RoundsSetting::find(&spec.values())?.daily_fields();
     let (mut joined, own) = (fields_of(file)?, fields_of(campaign)?);
-    if previous.has(Setting::Rounds, &file.values()) {
-        return None;
-    }
 
     let mut kept = Vec::new();
     for field in BTreeSet::from_iter(joined.keys().chain(own.keys()).cloned()) {

@@ -3,7 +3,7 @@
 
 use std::ops::RangeInclusive;
 
-use dibs_api::{Time, campaigns::ChangeObstacle};
+use dibs_api::{Time, campaigns::ChangeObstacle, rounds::RoundsSetting};
 use dibs_model::{
     CampaignSpec, Rule, Setting, Timestamp,
     allotment::{Limit, Rounds},
@@ -252,7 +252,12 @@ impl Changed<'_> {
         if count > earlier {
             return rounds.end() <= self.remaining_rounds(before).end();
         }
+        // A daily schedule with the same rounds still decides which days a later extension gets.
+        let [new, old] = [spec, before].map(|spec| RoundsSetting::find(&spec.values()));
+        let is_only_schedule =
+            new.zip(old).is_some_and(|(new, old)| new.starts == old.starts && new.daily != old.daily);
         count == earlier
+            && !is_only_schedule
             && self.openings(spec).eq(self.openings(before))
             && spec.allotment.has_limits_in(&before.allotment, &rounds)
     }
