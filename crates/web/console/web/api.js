@@ -39,6 +39,8 @@ export const adoptRevision = (subject, answer) => revisions.set(subject, revisio
 export async function api(path, { method, body, key, unchangedSince, isFresh } = {}) {
   const [pass, revision] = [params().get('pass'), unchangedSince && revisionOf(unchangedSince)];
   const headers = {
+    // Without it, the session's cookie would count as a customer on the routes that customers call.
+    'dibs-console': 'true',
     ...(pass && { authorization: `Wall ${pass}` }),
     ...(key && { 'idempotency-key': key }),
     ...(revision && { 'if-match': revision }),

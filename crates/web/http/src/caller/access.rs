@@ -209,12 +209,12 @@ impl App {
                 Ok(Caller { user: Some(user), only_campaign: Some(campaign), ..Caller::default() })
             }
             Access::User(permitted) => {
-                // A backend or staff member acts for a user. Staff who have only the console's cookie count
-                // as customers.
+                // A backend or staff member acts for a user. Outside the console, staff who have only its
+                // cookie count as customers.
                 if let Some(key_holder) = self.key_holder(headers)
                     && !self.is_staff_as_customer(headers)
                 {
-                    let user = self.user_beside_key(headers)?;
+                    let user = if is_from_console(headers) { None } else { self.user_beside_key(headers)? };
                     return Ok(Caller { user, ..key_holder.must_be(permitted)? });
                 }
 
@@ -276,7 +276,7 @@ impl App {
     /// Whether only the console's cookie has a key, on a server whose pages name their users. Staff press
     /// like everybody else.
     fn is_staff_as_customer(&self, headers: &HeaderMap) -> bool {
-        bearer(headers).is_none() && self.page_users() != Users::Body
+        bearer(headers).is_none() && !is_from_console(headers) && self.page_users() != Users::Body
     }
 
     /// Whether the sender of a request that everybody may send could also read the data of customers.
@@ -311,6 +311,11 @@ impl App {
         let key = self.flow.settings().key_of(hash)?;
         Some(Caller { key: key.name.as_str().into(), role: Some(key.role), ..Caller::default() })
     }
+}
+
+/// Whether a page of the console has sent the request. It grants nothing: the key's role still decides.
+fn is_from_console(headers: &HeaderMap) -> bool {
+    headers.contains_key("dibs-console")
 }
 
 /// Name of the key that `--admin-key` configures.
