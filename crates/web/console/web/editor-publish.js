@@ -147,9 +147,11 @@ function changeEffects(t, work, offer) {
   return effects.length || listed.length < changes.length ? effects : [t.effects.nothing];
 }
 
-// A dry run accepts each hazard. It has a box to tick, or was accepted earlier.
-const planWithoutHazards = ({ outline }) =>
-  outline && { ...outline, mistakes: outline.mistakes.filter(({ accepted }) => !accepted) };
+// A hazard has a box to tick, or was accepted earlier.
+function planWithoutHazards({ outline, hazards }) {
+  const isHazard = ({ kind, accepted }) => accepted || hazards?.names.includes(kind);
+  return outline && { ...outline, mistakes: outline.mistakes.filter((finding) => !isHazard(finding)) };
+}
 
 function confirm(t, work) {
   const [campaign, offer] = [work.preliminary, offerOf(work.answers)];

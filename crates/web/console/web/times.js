@@ -15,15 +15,6 @@ export const day = (text, lang = locale()) =>
     day: 'numeric',
     ...(new Date(text).getFullYear() !== new Date().getFullYear() && { year: 'numeric' }),
   });
-export const dayAndTime = (text) =>
-  new Date(text).toLocaleString(locale(), {
-    month: 'short',
-    day: 'numeric',
-    weekday: 'short',
-    hour: '2-digit',
-    minute: '2-digit',
-    hour12: false,
-  });
 
 // As the input of a form needs it: `2026-08-03T10:00:00`.
 export function inputTime(text) {
