@@ -260,7 +260,7 @@ await test('a copy made abroad, across a change of the clocks, keeps hours, zone
 await test('after the opening, the editor changes hours and limits from the next round on, again and again', async () => {
   const rounds = { daily: ['00:00'], zone: 'UTC', from: dateIn(0), days: 4 };
   const limits = [{ per: ['round', 'store'], max: 2 }];
-  await create(server, { id: 'ahead', stock: 16, rounds, choices: STORES, limits }, NAMES);
+  await create(server, { id: 'ahead', rounds, choices: STORES, limits }, NAMES);
   await inStore('ahead', 'first', 'seongsu');
   for (const [hour, most] of [
     ['00:00', 1],

@@ -81,7 +81,7 @@ for (const size of ['desk', 'phone']) {
     await see(page, size === 'desk' ? '링크가 이 이벤트로 연결되지 않습니다' : '점검을 통과했습니다');
     await lacks(page, '디스크');
     await page.getByText('개발팀용 점검 내역').click();
-    await see(page, '버튼 있음');
+    await see(page.locator('.checks'), 'no_backup');
     await inspect(page, `campaign-${size}`);
     await page.finish();
   });
@@ -187,7 +187,7 @@ await test('a draft whose end has passed is not published, and the dialog says w
   const times = { opens_at: '2020-01-01T00:00:00Z', closes_at: '2020-01-02T00:00:00Z' };
   await server.api('campaigns', { id: 'stale', stock: 3, hold_seconds: 600, draft: true, ...times });
   const page = await open(at('campaigns#campaign=stale'), { ignore: /422/ });
-  await seen(page, '결제 버튼이 나오지 않습니다');
+  await seen(page, '이미 지나서 아무도 받을 수 없습니다');
   await press(page, '게시');
   await press(page.getByRole('dialog'), '게시');
   await seen(page, '종료 시각이 이미 지났습니다');

@@ -167,7 +167,7 @@ await test('Change leads to the store, previews its new quantity, and offers to 
   await goTo(page, 'campaigns#campaign=change&rows=values&round=3');
   await page.reload();
   await press(page, '모두 0장으로 (휴무)');
-  await lacks(page.getByRole('dialog'), '전체 수량도');
+  equal(await page.getByRole('dialog').getByRole('checkbox').count(), 0, 'no offer to raise the total');
   await confirm(page, '0장이면 오픈하지 않습니다');
   equal(await quantitiesOf('change'), [6, 6, 0]);
   await page.finish();
@@ -278,12 +278,18 @@ await test('a late cancellation leaves the time of the sell-out, and the end nam
 });
 
 await test('Overview, Share and Live show the same problems', async () => {
-  await createDaily('unpaid', { from: '10-01', days: 2, stock: 50, hold_seconds: 600, service_confirms: false });
+  await createDaily('unpaid', {
+    from: '10-01',
+    days: 2,
+    stock: 50,
+    per_user_limit: 1,
+    valid_until: '2060-10-02T00:00:00Z',
+  });
   const page = await visit('campaigns');
   const lists = [];
   for (const address of ['campaigns#', 'live#', 'campaigns#tab=share&']) {
     await goTo(page, `${address}campaign=unpaid`);
-    await see(page, '고객이 결제 없이 확정할 수 있습니다');
+    await see(page, '한도 때문에 50장 중');
     await lacks(page, '모두 정상');
     lists.push(await page.locator('.problems p').allInnerTexts());
     await inspect(page, `days-problems-${lists.length}`);

@@ -127,7 +127,7 @@ await test('the history names both benefits, and an ended event has no opening i
 await test('an event that needs facts says why it has no links', async () => {
   await create(server, { id: 'gold', stock: 1, require: { grade: ['gold'] } }, { url: `${server.url}/e/gift` });
   const page = await at('campaigns#campaign=gold', { lang: 'en', size: 'phone' });
-  await see(page, 'does not lead to this event');
+  await see(page, 'does not lead to the event');
   await see(page, 'Nobody can take part');
   await press(page, 'Share');
   await page.getByLabel('paste one phone number').fill('kim');

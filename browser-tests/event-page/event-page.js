@@ -337,7 +337,7 @@ await test('after an expired reservation, a new press gets a new one', async () 
   await press(page, '다시 받기');
   await state(page, 'held');
   equal(new Set(front.claims).size, 2, 'keys of two presses');
-  await server.api('campaigns/held/claims/payer/confirm', {});
+  await server.api('campaigns/held/claims/payer/confirm', { rank: 2 });
   await comeBack(page);
   await state(page, 'won');
   await page.finish();

@@ -282,7 +282,9 @@ fn one_node_erases_for_all_after_the_retention_period() {
     let nodes =
         ["a", "b"].map(|name| cluster.start_node(name, &["--erase-after-days", "0", "--events", "off"]));
     two_winners(&nodes[0]);
-    ready(&nodes[0]).post("/v1/campaigns", &json!({"id": "runs", "stock": 1})).expect_status(201);
+    ready(&nodes[0])
+        .post("/v1/campaigns", &json!({"id": "runs", "stock": 1, "accept": ["never_erased"]}))
+        .expect_status(201);
     claim(&nodes[0], "runs", "winner");
     cluster.wait_for_record("dibs.presses", "winner");
     ready(&nodes[1]).post("/v1/campaigns/c/close", &Value::Null).expect_status(200);

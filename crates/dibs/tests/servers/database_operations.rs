@@ -211,9 +211,9 @@ fn a_node_without_ddl_rights_follows_a_new_password_and_notices_a_read_only_serv
     admin("SET GLOBAL innodb_flush_log_at_trx_commit = 1");
     seen.ends(&node);
 
-    admin("ALTER USER dibs WITH MAX_USER_CONNECTIONS 1");
+    admin("ALTER USER 'app'@'127.0.0.1' WITH MAX_USER_CONNECTIONS 1");
     let seen = see(&node, Kind::FewConnections).saying("max_user_connections");
-    admin("ALTER USER dibs WITH MAX_USER_CONNECTIONS 0");
+    admin("ALTER USER 'app'@'127.0.0.1' WITH MAX_USER_CONNECTIONS 0");
     seen.ends(&node);
 
     admin("SET GLOBAL read_only = 1");

@@ -54,18 +54,20 @@ class ContractTest {
     }
 
     @Test
-    void aDayKeepsItsOwnQuantityAndADeploymentKeepsWhatStaffHaveChanged() {
+    void a_day_keeps_its_own_quantity_and_a_deployment_keeps_what_staff_have_changed() {
         Campaign daily = Campaign.of("days").set("limits", List.of(Map.of("per", List.of("round"), "max", 10)))
                 .set("rounds", Map.of("daily", List.of("11:00"), "zone", "Asia/Seoul", "from", "2060-03-01", "days", 3));
-        dibs.apply(daily);
-        assertThat(dibs.setQuantity("days", 0, LocalDate.of(2060, 3, 2)).stock()).isEqualTo(20);
-        assertThat(dibs.setQuantity("days", 4, Map.of("round", "3")).stock()).isEqualTo(14);
+        try (Dibs dibs = Node.client(node.url()).build()) {
+            dibs.apply(daily);
+            assertThat(dibs.setQuantity("days", 0, LocalDate.of(2060, 3, 2)).stock()).isEqualTo(20);
+            assertThat(dibs.setQuantity("days", 4, Map.of("round", "3")).stock()).isEqualTo(14);
 
-        // The developer copies the new title into the definition, and staff then change it again.
-        dibs.change(Change.of("days").title("Spring"));
-        dibs.apply(daily.title("Spring"));
-        dibs.change(Change.of("days").title("Spring week"));
-        assertThat(dibs.applyAndReport(daily.title("Spring")).result()).isEqualTo(Applied.Result.UNCHANGED);
+            // The developer copies the new title into the definition, and staff then change it again.
+            dibs.change(Change.of("days").title("Spring"));
+            dibs.apply(daily.title("Spring"));
+            dibs.change(Change.of("days").title("Spring week"));
+            assertThat(dibs.applyAndReport(daily.title("Spring")).result()).isEqualTo(Applied.Result.UNCHANGED);
+        }
     }
 
     @Test
