@@ -47,6 +47,7 @@ impl Campaign {
 
         // `per` names the part of the campaign that the history records. It is empty for the whole campaign.
         let no_keys = &Keys::new();
+        // The keys of a `set_quantity` must outlive its arm of the match.
         let row;
         let (is_changed, kind, per) = match brake {
             Brake::StopRedemptions => (self.stop_redemptions(true), ChangeKind::StopRedemptions, no_keys),

@@ -89,13 +89,16 @@ impl Campaign {
         }
 
         // Round 0 stands for all rounds, so it has no number to keep.
-        let stopped_rounds = self.stopped_parts().map(|(part, _)| part.round);
-        let has_dates = change.zone().or(self.quantities.zone()).is_some();
-        let mut adjusted_rounds =
-            stopped_rounds.chain(self.restocked_rounds(rounds).take_while(|_| !has_dates));
-        if adjusted_rounds.any(|round| round > 0 && !spec.keeps_round(changed, round)) {
+        let loses_number = |round| round > 0 && !spec.keeps_round(changed, round);
+        if self.stopped_parts().any(|(part, _)| loses_number(part.round)) {
             return Some(Setting::Rounds);
         }
+
+        let has_dates = change.zone().or(self.quantities.zone()).is_some();
+        if !has_dates && self.restocked_rounds(rounds).any(loses_number) {
+            return Some(Setting::Rounds);
+        }
+
         self.shortens_early_coupon(&changed.allotment, now).then_some(Setting::ChoiceTimes)
     }
 }

@@ -115,7 +115,7 @@ impl Campaign {
         let is_unchanged = spec == *self.spec() && stock == self.stock;
         self.adopt_quantities(moved);
         if !is_unchanged {
-            self.replace_definition(context, spec, (stock, change.has(Setting::Stock)), emit);
+            self.replace_definition(context, spec, stock, change.has(Setting::Stock), emit);
         }
         if change.upgrades() {
             self.upgrade();
@@ -127,13 +127,14 @@ impl Campaign {
         &mut self,
         context: Context<'_>,
         spec: CampaignSpec,
-        (stock, is_named): (u64, bool),
+        stock: u64,
+        has_new_stock: bool,
         emit: &mut impl FnMut(Event),
     ) {
         let was_committed = self.is_committed(context.now);
         let draw_before = self.draw_schedule();
         self.set_stock(stock, context.now);
-        if is_named {
+        if has_new_stock {
             self.drop_differences(context.now);
         }
         self.replace_spec(spec, was_committed, context.now);

@@ -209,6 +209,8 @@ impl Quantities {
     ) -> Quantities {
         let zone = zone.or(self.zone());
         let mut moved = Quantities { zone: zone.cloned(), ..Quantities::default() };
+
+        // What staff have set comes second, so that it replaces the 0 of a holiday.
         let mut own = self.shut_rows(before, spec);
         own.extend(self.own.clone());
 

@@ -29,8 +29,8 @@ impl Campaign {
         self.quantities.differences().filter(|(_, units)| *units != 0)
     }
 
-    /// The own quantities, stored anew if the campaign is not upgraded or its rounds get their first zone.
-    /// Otherwise `None`.
+    /// Converts the own quantities when the campaign is upgraded, or when its rounds get their first zone and
+    /// so their dates. `None` if they need no conversion.
     pub(super) fn renamed_quantities(&self, zone: Option<&Zone>) -> Option<Quantities> {
         let gets_dates = zone.is_some() && self.quantities.zone().is_none();
         if self.is_upgraded() && !gets_dates {

@@ -47,7 +47,7 @@ pub(super) async fn find_all(app: &Arc<RouteState>, may_see_causes: bool) -> Vec
     finish(app, [find_now(app).await, surveyed].concat())
 }
 
-/// The findings of this node and of one campaign, whose opening is checked whenever it is.
+/// The findings of this node and of one campaign. Unlike a survey, it always checks the campaign's opening.
 pub(super) async fn find_for(app: &Arc<RouteState>, subject: &Subject, may_see_causes: bool) -> Vec<Finding> {
     let (in_services, in_intake, in_opening) = tokio::join!(
         find_in_services(app, may_see_causes),
@@ -147,7 +147,7 @@ fn finish(app: &RouteState, mut found: Vec<Finding>) -> Vec<Finding> {
     found
 }
 
-/// A finding whose message goes on with a number.
+/// A finding with a count, both in its message and in its value.
 fn counted(kind: FindingKind, count: u64) -> Finding {
     let mut finding = kind.with(count);
     finding.value.count = Some(count);
