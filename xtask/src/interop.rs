@@ -50,6 +50,13 @@ impl Service {
         Service::launch("database", &["start", "mariadb"], folder)
     }
 
+    /// Its settings last until it is stopped.
+    pub(crate) fn mariadb_with(folder: PathBuf, settings: &[&str]) -> anyhow::Result<Service> {
+        let start = &["start", "mariadb"];
+        let url = run("database", start, &folder, settings)?;
+        Ok(Service { script: "database", start, folder, url })
+    }
+
     pub(crate) fn mysql(folder: PathBuf) -> anyhow::Result<Service> {
         Service::launch("database", &["start", "mysql"], folder)
     }

@@ -137,7 +137,7 @@ impl Judge {
             wait_for_issuers(&mut connection)?;
         }
         let audit = connection.audit()?;
-        ensure!(audit.body["exact"] == true, "the audit found differences: {}", audit.body);
+        ensure!(audit.body["differences"] == 0, "the audit found differences: {}", audit.body);
         ensure!(
             !all_issued || audit.body["not_yet_issued"] == 0,
             "the issuers are finished, but coupons are missing in the ledger: {}",

@@ -6,6 +6,7 @@ use std::{
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
 use dibs_api::{findings::Finding, live::RehearsalResult};
@@ -14,7 +15,7 @@ use dibs_broker::{Broker, LagMetrics};
 use dibs_cluster::DatabaseLog;
 use dibs_flow::{BoxFuture, Flow};
 use dibs_ledger::{
-    AnyLedger, CampaignKeys, Coupon, EventKind, Insertion, Ledger, OpenError, OwnRows, Poison,
+    AnyLedger, Coupon, EventKind, Insertion, KeyRows, Ledger, Metered, OpenError, OwnRows, Poison,
     TableComparison, event_id,
 };
 use dibs_log::folder::{LOCK_FILE, OTHER_NODES_FILE, TOPICS_FILE};
@@ -139,23 +140,29 @@ impl ShopTable for TableInLedger {
         })
     }
 
-    fn has_rows(&self, keys: CampaignKeys) -> BoxFuture<'_, Result<bool, Unavailable>> {
-        Box::pin(async move { self.ledger.has_rows(keys).await.map_err(Unavailable::new) })
+    fn read_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Metered<TableComparison>> {
+        self.ledger.read_rows(coupons)
     }
 
-    fn compare_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Result<TableComparison, Unavailable>> {
-        Box::pin(async move { self.ledger.compare_table(coupons).await.map_err(Unavailable::new) })
+    fn count_key_rows(
+        &self,
+        own: OwnRows,
+        limit: Option<Duration>,
+    ) -> BoxFuture<'_, Metered<BTreeMap<Arc<str>, KeyRows>>> {
+        Box::pin(
+            async move { self.ledger.count_key_rows(&own, limit.unwrap_or(AnyLedger::QUERY_LIMIT)).await },
+        )
     }
 
-    fn count_other_rows(&self, own: OwnRows) -> BoxFuture<'_, Result<BTreeMap<Arc<str>, u64>, Unavailable>> {
-        Box::pin(async move { self.ledger.count_other_rows(&own).await.map_err(Unavailable::new) })
+    fn find_missing_index(&self) -> BoxFuture<'_, Result<Option<String>, Unavailable>> {
+        Box::pin(async move { self.ledger.find_missing_index().await.map_err(Unavailable::new) })
     }
 
     fn count_undecided_rows<'a>(
         &'a self,
         campaign: Option<&'a str>,
-    ) -> BoxFuture<'a, Result<BTreeMap<Arc<str>, u64>, Unavailable>> {
-        Box::pin(async move { self.ledger.count_undecided_rows(campaign).await.map_err(Unavailable::new) })
+    ) -> BoxFuture<'a, Metered<BTreeMap<Arc<str>, u64>>> {
+        self.ledger.count_undecided_rows(campaign)
     }
 
     fn leave_out_rows<'a>(&'a self, campaign: &'a str) -> BoxFuture<'a, Result<(), Unavailable>> {

@@ -1,9 +1,11 @@
 //! `cargo xtask bench routes`: measures how the cost of each route grows at ten times the size.
 //!
 //! `table` makes requests from the server's OpenAPI document, so a new route is measured or named as left
-//! out. `world` builds a small and a large server for each dimension, and `cost` measures them.
+//! out. `world` builds a small and a large server for each dimension, and `cost` measures them. `shop_table`
+//! measures the work of the database instead.
 
 mod cost;
+mod shop_table;
 mod table;
 mod world;
 
@@ -40,8 +42,8 @@ pub(crate) struct Args {
     /// Measure this program instead of building one
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
-    /// Only measure and print rows whose "WORK, by DIMENSION" contains this text, such as "by stores" or
-    /// "/winners"
+    /// Only measure and print rows whose "WORK, by DIMENSION" contains this text, such as "by stores",
+    /// "by foreign rows" or "/winners"
     #[arg(long, value_name = "TEXT")]
     only: Option<String>,
     /// Also print the rows that grow by a factor of 2 or less
@@ -54,7 +56,11 @@ pub(crate) struct Args {
 
 impl Args {
     fn wants(&self, work: &str, dimension: Dimension) -> bool {
-        self.only.as_ref().is_none_or(|text| format!("{work}, by {}", dimension.name()).contains(text))
+        self.wants_by(work, dimension.name())
+    }
+
+    fn wants_by(&self, work: &str, dimension: &str) -> bool {
+        self.only.as_ref().is_none_or(|text| format!("{work}, by {dimension}").contains(text))
     }
 }
 
@@ -97,6 +103,9 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         }
     }
     print_rows(args, &results);
+    if table.routes.iter().any(|route| args.wants_by(&route.name(), shop_table::NAME)) {
+        shop_table::run(args, &binary, &table).context(shop_table::NAME)?;
+    }
     print_gaps(&table, &results.rows);
     Ok(())
 }

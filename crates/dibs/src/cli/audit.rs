@@ -120,6 +120,9 @@ fn print_report(report: &operations::Audit) {
             println!("coupon table: {rows}");
         }
     }
+    for part in &report.left_out {
+        println!("left out: {part}");
+    }
     for part in &report.not_compared {
         println!("not compared: {part}");
     }
@@ -148,7 +151,7 @@ fn describe_table(campaigns: &[TableRows]) -> String {
 }
 
 fn describe_ledger(report: &operations::Audit) -> String {
-    if !report.exact {
+    if report.differences > 0 {
         format!("NOT exact: {} differences", report.differences)
     } else if !report.beyond_limits.is_empty() {
         "no differences, but coupons exceed a limit".into()
@@ -204,7 +207,7 @@ fn audit_folder(command: &AuditCommand, folder: &Path) -> anyhow::Result<Audit> 
         check_receipts(&store, text.lines(), &key, &mut result)?;
     }
 
-    if !result.is_exact() && data::needs_tail(folder) {
+    if !result.agrees() && data::needs_tail(folder) {
         eprintln!(
             "This folder is a backup, so its ledger can have later wins, which show as differences. \
              Start the server, which recovers them from the ledger, and then audit again"
@@ -226,7 +229,7 @@ pub(super) fn audit_scratch(store: &Arc<Store>, secret: &Secret, folder: &Path) 
     })?;
 
     let mut report = audit.shown();
-    if !has_ledger && report.exact {
+    if !has_ledger && audit.agrees() {
         println!(
             "The log in the backup has {} records and {} coupons",
             report.records, report.not_yet_issued
@@ -265,10 +268,10 @@ fn compare(
 
 /// Counts the rows of the shop's table that belong to no coupon. A failure leaves them unknown.
 async fn add_other_rows(audit: &mut Audit, ledger: &AnyLedger) {
-    let others = ledger.count_other_rows(&audit.own_rows).await;
+    let others = ledger.count_key_rows(&audit.own_rows, AnyLedger::QUERY_LIMIT).await.result;
     for rows in &mut audit.table_rows {
         match &others {
-            Ok(others) => rows.other_rows = others.get(&*rows.campaign).copied(),
+            Ok(others) => rows.other_rows = others.get(&*rows.campaign).map(|rows| rows.others),
             Err(error) => rows.not_counted = Some(error.to_string()),
         }
     }

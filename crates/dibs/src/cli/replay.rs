@@ -91,7 +91,7 @@ async fn rebuild_ledger(
 
     let written = coupons - rejected.len() as u64;
     println!("{written} coupons of {} partitions written into {}", places(store).count(), command.into);
-    let undecided = ledger.count_undecided_rows(None).await?;
+    let undecided = ledger.count_undecided_rows(None).await.result?;
     ledger.close().await;
 
     if let Some(Waiting { campaign, rank, reason }) = rejected.first() {

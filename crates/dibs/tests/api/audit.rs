@@ -189,7 +189,7 @@ fn audit_names_a_limit_that_a_recovered_win_exceeds() {
 
 /// Claims, redemptions and cancellations during an audit are not reported as differences.
 #[test]
-fn audit_is_exact_while_claims_are_written() {
+fn audit_finds_no_difference_while_claims_are_written() {
     let server = Server::start(&[]);
     let api = Api::new(&server.address);
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 1_000_000})).expect_status(201);
@@ -225,7 +225,7 @@ fn audit_is_exact_while_claims_are_written() {
         stop.store(true, Ordering::Relaxed);
         for audit in audits {
             let found = audit.expect_status(200);
-            assert_eq!(found["exact"], true, "{found}");
+            assert_eq!(found["differences"], 0, "{found}");
         }
     });
 }

@@ -206,7 +206,10 @@ fn copies_of_an_earlier_release_are_restored_and_continued() {
     place.run("restore 3.dibs --data restored", 0, "7 records");
     place.run("backup --data data --to folder", 0, "complete");
     for folder in ["all", "restored", "folder"] {
-        place.run(&format!("audit --data {folder}"), 0, "rows             6");
+        // No server has written the rows of the upgraded ledger again, so the audit is incomplete.
+        let audit = format!("audit --data {folder}");
+        place.run(&audit, 1, "rows             6");
+        place.run(&audit, 1, "no differences, but");
     }
 }
 
@@ -278,7 +281,7 @@ fn a_standby_continues_after_its_pipe_broke_twice() {
     place.claim("data", "later");
     let second = place.follow("data");
     place.pipe(&second[..second.len() - 1], "restore - --data standby", 3, "is truncated");
-    place.run("audit --data standby", 0, "coupons          6");
+    place.run("audit --data standby", 1, "coupons          6");
     place.pipe(&second, "restore - --data standby", 0, "8 records");
 }
 
@@ -292,7 +295,7 @@ fn looking_at_a_copy_does_not_change_it() {
         "backup --verify folder",
         "backup --data folder --to second/",
     ] {
-        place.run(line, 0, "");
+        place.run(line, i32::from(line.starts_with("audit")), "");
         assert!(before == contents(&place.path("folder")), "dibs {line}");
     }
     let ledger = rusqlite::Connection::open(place.path("folder/ledger.db")).unwrap();

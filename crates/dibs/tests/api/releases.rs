@@ -56,6 +56,7 @@ fn a_server_gives_the_answers_of_earlier_releases() {
             lags.all(|line| line.ends_with(" 0")).then_some(())
         });
         expect_answers(&server, &release.answers);
+        assert_eq!(crate::support::contract::Api::new(&server.address).audit()["exact"], true);
         assert!(server.stop().success());
         let (data, rebuilt) = (data.to_str().unwrap(), data.join("rebuilt.db"));
         let rebuilt = rebuilt.to_str().unwrap();
@@ -108,7 +109,7 @@ fn users_of_earlier_releases_can_be_erased() {
         erase(&data, &["--user", "kim", "--user", "quitter"], 1);
         assert_eq!(files_with(&data, "kim"), files_with(&data.join("presses-0"), "kim"));
         assert!(files_with(&data, "quitter").is_empty());
-        let audit = run_dibs(&["audit", "--data", data.to_str().unwrap()]);
-        assert!(audit.status.success(), "{audit:?}");
+        let audit = run_dibs(&["audit", "--data", data.to_str().unwrap(), "--json"]);
+        assert_eq!(serde_json::from_slice::<Value>(&audit.stdout).unwrap()["differences"], 0, "{audit:?}");
     }
 }

@@ -14,6 +14,7 @@ mod keys;
 mod missing_rows;
 mod refunds;
 mod repairs;
+mod reused_keys;
 mod statuses;
 mod unmapped_use;
 mod versions;

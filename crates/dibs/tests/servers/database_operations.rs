@@ -21,17 +21,26 @@ use crate::{
 };
 
 /// A database server whose global settings a test may change.
-struct OwnServer {
-    url: String,
+pub(crate) struct OwnServer {
+    pub(crate) url: String,
     admin: Installation,
     folder: TempDir,
 }
 
 impl OwnServer {
     fn start(kind: &str) -> OwnServer {
+        OwnServer::start_with(kind, &[])
+    }
+
+    pub(crate) fn start_with(kind: &str, settings: &[&str]) -> OwnServer {
         let folder = tempfile::tempdir().unwrap();
         fs::set_permissions(&folder, fs::Permissions::from_mode(0o755)).unwrap();
-        let started = database_script().args(["start", kind]).arg(folder.path().join("db")).output().unwrap();
+        let started = database_script()
+            .args(["start", kind])
+            .arg(folder.path().join("db"))
+            .args(settings)
+            .output()
+            .unwrap();
         let url = expect_exit(&started, 0).0.lines().last().unwrap().to_owned();
         let admin =
             Installation::at(&url.replace("dibs@", if kind == "postgres" { "postgres@" } else { "root@" }));

@@ -12,6 +12,7 @@ mod findings;
 mod gate;
 mod health;
 mod log_storage;
+mod manners;
 mod newer_records;
 mod nodes;
 mod pgbouncer;

@@ -25,8 +25,9 @@ pub(crate) fn claim(node: &Server, campaign: &str, user: &str) -> Value {
 pub(crate) fn wait_for_exact_ledger(node: &Server) {
     wait_until("the ledger has all coupons", || {
         let audit = ready(node).post("/v1/audit", &Value::Null);
-        (audit.status == 200 && audit.json()["not_yet_issued"] == 0)
-            .then(|| assert_eq!(audit.json()["exact"], true))
+        let audit = (audit.status == 200).then(|| audit.json())?;
+        assert_eq!(audit["differences"], 0, "{audit}");
+        (audit["exact"] == true).then_some(())
     });
 }
 

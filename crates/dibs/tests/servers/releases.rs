@@ -98,7 +98,10 @@ async fn audit_releases(variable: &str, dump: &str, place: &str) {
                 .arg(folder.path().join("data"))
                 .output()
                 .unwrap();
-            assert!(output.status.success(), "{output:?}");
+            // An audit is incomplete until a server has written the rows of an upgraded ledger again.
+            let agrees =
+                String::from_utf8_lossy(&output.stdout).contains("no differences, but not everything");
+            assert!(output.status.success() || agrees, "{output:?}");
         }
         assert_eq!(db.query_texts(&coupons_where("user_id LIKE 'erased:%'")).await.unwrap(), selected);
     }

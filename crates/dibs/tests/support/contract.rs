@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::{
     http::{Connection, Response},
-    server::{ADMIN_KEY, wait_for_issuer},
+    server::{ADMIN_KEY, wait_for_issuer, wait_until},
 };
 
 pub(crate) static OPENAPI: LazyLock<Value> =
@@ -81,7 +81,10 @@ impl<'a> Api<'a> {
     #[track_caller]
     pub(crate) fn audit(&self) -> Value {
         wait_for_issuer(&self.address);
-        self.post("/v1/audit", &Value::Null).expect_status(200)
+        wait_until("the audit is complete", || {
+            let audit = self.post("/v1/audit", &Value::Null).expect_status(200);
+            (audit["exact"] == true || audit["differences"] != 0).then_some(audit)
+        })
     }
 
     /// Fails if `openapi.json` does not document the operation, the status, the headers or the fields of the

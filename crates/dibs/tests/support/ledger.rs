@@ -29,8 +29,8 @@ pub(crate) const CREATE: &str =
 pub(crate) fn wait_for_exact_ledger(api: &Api<'_>) -> Value {
     wait_until("all coupons are written", || {
         let audit = api.post("/v1/audit", &Value::Null).expect_status(200);
-        assert_eq!(audit["exact"], true, "{audit}");
-        (audit["not_yet_issued"] == 0).then_some(audit)
+        assert_eq!(audit["differences"], 0, "{audit}");
+        (audit["exact"] == true).then_some(audit)
     })
 }
 

@@ -214,19 +214,22 @@ impl<'a> CouponComparison<'a> {
         let withdrawing =
             self.replay.state.withdrawing().map(|campaign| campaign.withdrawals().count() as u64).sum();
 
-        let parts = [
+        let describe = |(count, which): (u64, &str)| {
+            (count > 0).then(|| format!("partition {number}: {count} coupons {which}"))
+        };
+        let for_now = [
             (withdrawing, "with the coupon table, which has yet to cancel them"),
             (self.newer, "that were redeemed or changed meanwhile"),
+        ];
+        self.audit.not_compared.extend(for_now.into_iter().filter_map(describe));
+
+        let for_good = [
             (
                 self.skipped,
-                "with the coupon table, because their campaign has no data or their winner was erased",
+                "in the coupon table, because their campaign has no data or their winner was erased",
             ),
             (self.unwritten, "that are cancelled, and whose rows the database has never accepted"),
         ];
-        for (count, which) in parts {
-            if count > 0 {
-                self.audit.not_compared.push(format!("partition {number}: {count} coupons {which}"));
-            }
-        }
+        self.audit.left_out.extend(for_good.into_iter().filter_map(describe));
     }
 }

@@ -64,8 +64,10 @@ pub struct Audit {
     pub differences: u64,
     /// Descriptions of the first 1000 differences.
     pub named: Vec<String>,
-    /// Descriptions of what was not compared, each with its reason.
+    /// Descriptions of what was not compared, each with its reason. Another audit can compare it.
     pub not_compared: Vec<String>,
+    /// Descriptions of what has nothing to be compared with, such as the rows of erased winners.
+    pub left_out: Vec<String>,
     /// Descriptions of the first 1000 rows that exceed a limit after a failover. Recovered wins may do so
     /// (invariant 5).
     pub beyond_limits: Vec<String>,
@@ -94,13 +96,14 @@ impl Audit {
             differences,
             named,
             not_compared,
+            left_out,
             beyond_limits,
             own_rows: _,
             table_rows,
         } = self.clone();
 
         dibs_api::operations::Audit {
-            exact: self.is_exact(),
+            exact: self.agrees() && not_yet_issued == 0 && not_compared.is_empty(),
             records,
             campaigns,
             coupons,
@@ -116,13 +119,14 @@ impl Audit {
             differences,
             named,
             not_compared,
+            left_out,
             beyond_limits,
             table_rows,
         }
     }
 
     /// Whether the log, the ledger and the receipts agree in all that was compared.
-    pub fn is_exact(&self) -> bool {
+    pub fn agrees(&self) -> bool {
         self.differences == 0
     }
 
@@ -220,6 +224,7 @@ pub fn show_rows(campaign: &str, rows: CouponRows) -> TableRows {
         rows_found: Some(rows.found),
         erased: (rows.erased > 0).then_some(rows.erased),
         revived: (rows.revived > 0).then_some(rows.revived),
+        spent: (rows.spent > 0).then_some(rows.spent),
         ..TableRows::default()
     }
 }

@@ -112,7 +112,7 @@ impl RowCount {
 
     pub(super) fn finish(self, campaign: &Campaign, audit: &mut Audit) {
         if self.uncounted > 0 {
-            audit.not_compared.push(format!(
+            audit.left_out.push(format!(
                 "{}: {} coupons with its limits, because they lack a fact or a choice, as recovered wins can",
                 campaign.id().as_str(),
                 self.uncounted

@@ -291,6 +291,11 @@ impl Flow {
         self.throttle.read(read).await
     }
 
+    /// This node's part of the time for which all nodes may use the ledger's database, at most 1.
+    pub fn share_of_database(&self) -> f64 {
+        self.throttle.own_share()
+    }
+
     /// The largest number of rows that the rate limits allow in one transaction, at most `max`.
     pub fn max_rows_at_once(&self, max: usize) -> usize {
         self.throttle.max_coupons(max)

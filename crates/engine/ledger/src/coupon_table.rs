@@ -2,8 +2,8 @@
 //!
 //! In reading order: `source`, `key` and `settings` are what the shop has configured, `layout`
 //! checks them against the database, `column` converts values, `life` tries them all, `rows` writes coupons,
-//! `written` remembers that, `identity` recognises their rows, `usage` reads and withdraws a use, and
-//! `comparison` tells what the rows say. `count` counts them, and `missing` inserts lost ones. They only
+//! `written` remembers that, `identity` and `reuse` recognise their rows, `usage` reads and withdraws a use,
+//! and `comparison` tells what the rows say. `count` counts them, and `missing` inserts lost ones. They only
 //! build statements, so all databases share them.
 //!
 //! The statements have literals instead of parameters. PostgreSQL gives a literal the type of its column,
@@ -20,6 +20,7 @@ mod listed;
 mod missing;
 mod placement;
 mod reading;
+mod reuse;
 mod rows;
 mod sequence;
 mod settings;
@@ -29,12 +30,13 @@ mod usage;
 mod written;
 
 pub use comparison::TableComparison;
-pub use count::{CouponRows, OwnRows};
+pub use count::{CouponRows, KeyRows, OwnRows};
 pub use key::{CampaignKeys, TableKey};
 pub(crate) use layout::{TableLayout, catalog_query};
 pub use missing::Insertion;
 pub(crate) use missing::read_undecided;
 pub use reading::{Reading, RowState};
+pub(crate) use reuse::WINS;
 pub(crate) use rows::{Before, Lookup, ROWS_PER_STATEMENT, Updates};
 pub use settings::{Checkout, CouponTable};
 pub use uncancelled::UncancelledRows;

@@ -24,6 +24,7 @@ pub(crate) fn transient_kind(cause: TransientCause, detail: &str) -> &'static st
         TransientCause::DiskFull => "disk full",
         TransientCause::Io => "not available",
         TransientCause::Denied => "access denied",
+        TransientCause::TooLarge => "too large",
     }
 }
 

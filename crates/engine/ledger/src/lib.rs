@@ -37,6 +37,7 @@ mod coupon_table;
 mod diagnostics;
 pub mod error;
 mod ledger;
+mod metered;
 pub mod outbox;
 mod priority;
 mod release_fence;
@@ -54,15 +55,16 @@ pub use any::AnyLedger;
 pub use audit::{WINDOW_OFFSETS, Window, coupon_hash, window_start};
 pub use change::{Change, Lease, LedgerBatch, MAX_OFFSET, Renumberings, Repeat, Traces};
 pub use coupon_table::{
-    CampaignKeys, Checkout, CouponRows, CouponTable, Insertion, OwnRows, Reading, RowState, TableComparison,
-    TableKey, UncancelledRows, Usage, Withdrawal,
+    CampaignKeys, Checkout, CouponRows, CouponTable, Insertion, KeyRows, OwnRows, Reading, RowState,
+    TableComparison, TableKey, UncancelledRows, Usage, Withdrawal,
 };
 pub use dibs_sql::TransientCause;
 pub use error::{LedgerError, OpenError, Poison, Position};
 pub use ledger::{Ledger, LedgerFuture};
+pub use metered::Metered;
 pub use outbox::{EventKind, OutboxRow, Renumbering, event_id};
 pub use priority::lower_thread_priority;
-pub use remote::{clearing_statements, migration_statements};
+pub use remote::{TABLES, clearing_statements, migration_statements};
 pub use rename::Renamer;
 pub use rewind::Rewind;
 pub use rows::{Campaign, CampaignState, ChangeDetails, Counts, Coupon, CouponStatus, Identity};

@@ -32,6 +32,7 @@ use crate::{
     diagnostics,
     error::{LedgerError, OpenError, Poison},
     ledger::{Ledger, LedgerFuture},
+    metered::Metered,
     outbox::{OutboxRow, id_range},
     priority::lower_thread_priority,
     rows::{Campaign, Counts, Coupon, Identity},
@@ -40,11 +41,13 @@ use crate::{
     waiting::Waiting,
 };
 use migrate::Migration;
-pub use migrate::{clearing_statements, migration_statements};
+pub use migrate::{TABLES, clearing_statements, migration_statements};
 use tables::{CAMPAIGNS, Columns, IDENTITY, OUTBOX, WAITING, bound, quoted, select_coupons};
 
 /// Time limit of a call. Only a lost connection takes that long.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time limit of a query of the shop's table. The server ends it before the call is given up.
+pub(crate) const QUERY_LIMIT: Duration = Duration::from_secs(50);
 
 /// A [`Ledger`] in a database server.
 pub(crate) struct RemoteLedger {
@@ -117,9 +120,19 @@ impl RemoteLedger {
     }
 
     /// Runs queries in their order, as the shop's application would. Returns the result of each.
-    pub(crate) fn query_as_shop(&self, queries: Vec<String>) -> LedgerFuture<'_, Vec<Vec<TextRow>>> {
+    pub(crate) fn query_as_shop(
+        &self,
+        queries: Vec<String>,
+        limit: Duration,
+    ) -> LedgerFuture<'_, Metered<Vec<Vec<TextRow>>>> {
         let core = self.core.clone();
-        self.run(Box::pin(async move { core.query_as_shop(&queries).await }))
+        self.run(Box::pin(async move { core.query_as_shop(&queries, limit).await }))
+    }
+
+    /// See [`crate::AnyLedger::read_rows`].
+    pub(crate) fn read_rows(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, Metered<TableComparison>> {
+        let core = self.core.clone();
+        self.run(Box::pin(async move { core.read_rows(coupons).await }))
     }
 
     pub(crate) fn execute(&self, statement: String) -> LedgerFuture<'_, ()> {
@@ -366,8 +379,7 @@ impl Ledger for RemoteLedger {
     }
 
     fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison> {
-        let core = self.core.clone();
-        self.run(Box::pin(async move { core.compare_table(coupons).await }))
+        Box::pin(async move { self.read_rows(coupons).await?.result })
     }
 
     fn withdraw(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, Vec<Withdrawal>> {

@@ -35,6 +35,7 @@ use crate::{
     diagnostics,
     error::{LedgerError, OpenError, Poison},
     ledger::{Ledger, LedgerFuture},
+    metered::Metered,
     outbox::OutboxRow,
     rows::{Campaign, Counts, Coupon, Identity},
     tail::{self, Piece, Pieces, TailChange, Track},
@@ -152,9 +153,33 @@ impl SqliteLedger {
         self.writer.run(inspect).await.map_err(|error| OpenError::Prepare { ledger, error })?
     }
 
-    /// Runs queries in their order, and returns the result of each.
-    pub(crate) fn query_texts(&self, queries: Vec<String>) -> LedgerFuture<'_, Vec<Vec<TextRow>>> {
-        self.read(move |db| queries.iter().map(|query| coupon_table::query_texts(db, query)).collect())
+    pub(crate) fn query_texts(&self, queries: Vec<String>) -> LedgerFuture<'_, Metered<Vec<Vec<TextRow>>>> {
+        self.read_metered(move |db| {
+            queries.iter().map(|query| coupon_table::query_texts(db, query)).collect()
+        })
+    }
+
+    /// See [`crate::AnyLedger::read_rows`].
+    pub(crate) fn read_rows(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, Metered<TableComparison>> {
+        Box::pin(async move {
+            self.ready().await?;
+            let table = self.table.clone();
+            let compare = move |db: &Connection| match table.get() {
+                Some(layout) => coupon_table::compare(db, layout, coupons),
+                None => Ok(TableComparison::default()),
+            };
+            self.read_metered(compare).await
+        })
+    }
+
+    fn read_metered<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Connection) -> rusqlite::Result<T> + Send + 'static,
+    ) -> LedgerFuture<'_, Metered<T>> {
+        self.read(move |db| {
+            let start = std::time::Instant::now();
+            Ok(Metered::since(start, read(db).map_err(sql_error)))
+        })
     }
 
     pub(crate) fn execute(&self, statement: String) -> LedgerFuture<'_, ()> {
@@ -362,15 +387,7 @@ impl Ledger for SqliteLedger {
     }
 
     fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison> {
-        Box::pin(async move {
-            self.ready().await?;
-            let table = self.table.clone();
-            let compare = move |db: &Connection| match table.get() {
-                Some(layout) => coupon_table::compare(db, layout, coupons),
-                None => Ok(TableComparison::default()),
-            };
-            self.read(compare).await
-        })
+        Box::pin(async move { self.read_rows(coupons).await?.result })
     }
 
     fn withdraw(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, Vec<Withdrawal>> {

@@ -71,8 +71,7 @@ async fn lock(db: &mut Connection, outbox: &Outbox) -> Result<Option<Lock>, Rela
 /// Proxies for MySQL do not share a session that has called `GET_LOCK`.
 async fn lock_session(db: &mut Connection, outbox: &Outbox) -> Result<bool, SqlError> {
     let name = fetch_lock_name(db, outbox).await?;
-    let limit = if db.dialect() == Dialect::Mysql { "max_execution_time" } else { "max_statement_time" };
-    db.run(&format!("SET SESSION wait_timeout = 5, {limit} = 0")).await?;
+    db.run(&db.dialect().relay_settings()).await?;
     Ok(db.query(&Sql::new("SELECT GET_LOCK(").param(name).text(", 0)")).await? == [[Value::Int(1)]])
 }
 

@@ -11,15 +11,11 @@ use tokio::time::Instant;
 
 use crate::{Outbox, zone::set_zone_statement};
 
-/// Settings of each transaction.
+/// How each transaction runs its statements.
 ///
-/// - The server ends the session of a suspended relay, and with it the lock.
-/// - A statement that waits for events lasts two seconds. `transaction_timeout` exists since PostgreSQL 17.
 /// - The planner underestimates how fast a few thousand rows of a large outbox are found.
 /// - A deferred constraint would let a commit fail while the session has the lock.
-const SETTINGS: &str = "\
-    SET LOCAL idle_in_transaction_session_timeout = '5s'; SET LOCAL statement_timeout = 0; \
-    SELECT set_config('transaction_timeout', '0', true) WHERE current_setting('transaction_timeout', true) <> '0'; \
+const PLANNING: &str = "\
     SET LOCAL enable_seqscan = off; SET LOCAL enable_mergejoin = off; SET LOCAL enable_hashjoin = off; \
     SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; SET LOCAL jit = off; SET CONSTRAINTS ALL IMMEDIATE";
 /// Age at which a transaction is committed without a change. Its table locks would hold up `ALTER TABLE`.
@@ -41,7 +37,8 @@ impl Transaction {
         let key =
             format!("hashtextextended({}, 0)", Dialect::Postgres.quote_text(&lock_name(&outbox.place())));
         let zone = set_zone_statement(Dialect::Postgres, outbox).unwrap_or_default();
-        db.run(&format!("BEGIN ISOLATION LEVEL READ COMMITTED; {SETTINGS}; {zone}")).await?;
+        let settings = format!("{}; {PLANNING}; {zone}", Dialect::Postgres.relay_settings());
+        db.run(&format!("BEGIN ISOLATION LEVEL READ COMMITTED; {settings}")).await?;
         if db.query(&Sql::new(format!("SELECT pg_try_advisory_xact_lock({key})"))).await? != [[Value::Int(1)]]
         {
             // PgBouncer would close a session that its client leaves in a transaction.
@@ -53,7 +50,7 @@ impl Transaction {
         // The session has the lock during the commit. All of this is one message, so no other client gets the
         // session meanwhile.
         let chain = format!(
-            "RELEASE locked; SELECT pg_advisory_lock({key}); COMMIT AND CHAIN; {SETTINGS}; {zone}; \
+            "RELEASE locked; SELECT pg_advisory_lock({key}); COMMIT AND CHAIN; {settings}; \
              SELECT pg_advisory_xact_lock({key}); SELECT pg_advisory_unlock({key}); SAVEPOINT locked"
         );
         Ok(Some(Transaction { chain, began_at: Instant::now(), locked_at: Instant::now() }))

@@ -43,8 +43,8 @@ pub struct MovedClock {
 /// The result of an audit.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Audit {
-    /// Whether the ledger matches the log, in all that was compared. See `not_yet_issued` and `not_compared`
-    /// for the rest.
+    /// Whether the ledger matches the log, and the comparison is complete: `not_yet_issued` is 0, and
+    /// `not_compared` is empty.
     pub exact: bool,
     /// Number of records in the log.
     pub records: u64,
@@ -79,8 +79,11 @@ pub struct Audit {
     pub differences: u64,
     /// Descriptions of the first 1,000 differences.
     pub named: Vec<String>,
-    /// Parts that were not compared, each with its reason.
+    /// Parts that were not compared, each with its reason. Another audit can compare them.
     pub not_compared: Vec<String>,
+    /// Parts that have nothing to be compared with, such as a sale without rows or an erased winner's row.
+    #[serde(default)]
+    pub left_out: Vec<String>,
     /// The first 1,000 coupons that exceed a limit since a failover has recovered wins. They are no
     /// differences.
     #[serde(default)]

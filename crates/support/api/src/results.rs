@@ -147,6 +147,8 @@ pub struct WinnerPage {
     pub matching: u64,
     /// Use as `after` for the next page. Absent on the last page.
     pub next: Option<u32>,
+    /// With `state`: when Dibs began to read the uses by which it has filtered. Absent if the log has them.
+    pub uses_read_at: Option<Time>,
 }
 
 /// A win as staff see it.

@@ -28,6 +28,8 @@ pub struct TableRows {
     /// Number of cancelled coupons whose rows are usable again, as after a restore of your table.
     /// Absent if there are none.
     pub revived: Option<u64>,
+    /// Number of cancelled coupons whose rows show a use. Absent if there are none.
+    pub spent: Option<u64>,
     /// Time of the count, if it is older than this request.
     pub counted_at: Option<Time>,
     /// Why a number is old or unknown.
@@ -89,7 +91,10 @@ pub struct DecidedRows {
     pub marked: u64,
     /// Number of rows that stay missing, because your table rejects them or another row has their key.
     pub rejected: u64,
-    /// Why the first of these was rejected.
+    /// With `insert`: number of valid wins whose rows Dibs has yet to write, such as reservations.
+    #[serde(default)]
+    pub waiting: u64,
+    /// Why the first rejected row was rejected.
     pub reason: Option<String>,
     /// Present if the campaign has more coupons. Send it as `after`, with a new idempotency key.
     pub next: Option<Rank>,

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use futures_util::future::BoxFuture;
-use jiff::tz::TimeZone;
 use tokio::time::Instant;
 
 use crate::{
@@ -13,6 +12,7 @@ use crate::{
     mysql::{MysqlOptions, MysqlSession},
     password::Password,
     postgres::{PostgresOptions, PostgresSession},
+    session::{self, Application},
     sqlite::SqliteFile,
     statement::Sql,
     url::DatabaseUrl,
@@ -77,9 +77,6 @@ enum Inner {
 /// Key of PostgreSQL's advisory lock for creating and migrating the tables of Dibs: "dibs" in ASCII.
 pub const MIGRATION_LOCK: i64 = 0x6469_6273;
 
-/// How long a MySQL session may be idle, in seconds. It waits while another database scans a large table.
-const MYSQL_IDLE_SECONDS: u32 = 8 * 3_600;
-
 impl Connection {
     /// Connects for a task that can leave the connection idle for hours.
     ///
@@ -94,7 +91,7 @@ impl Connection {
             let options = ConnectOptions::new(url, password).map_err(|why| SqlError::Broken(why.into()))?;
             let mut connection = Connection::connect(&options).await?;
             if connection.dialect.is_mysql() {
-                connection.run(&format!("SET SESSION wait_timeout = {MYSQL_IDLE_SECONDS}")).await?;
+                connection.run(&session::mysql_long_idle()).await?;
             }
             Ok(connection)
         })
@@ -229,27 +226,18 @@ impl Connection {
         })
     }
 
-    /// Starts a transaction that waits at most 5 s for a lock. If this process is suspended, the server ends
-    /// the transaction after 7 s, so that another node can write its coupons within 10 s. Finish it with
-    /// `run("COMMIT")` or `run("ROLLBACK")`.
+    /// Starts a transaction with the limits of `session`. Finish it with `run("COMMIT")` or
+    /// `run("ROLLBACK")`.
     ///
     /// # Errors
     ///
     /// See [`Connection::query`].
     pub fn begin(&mut self) -> BoxFuture<'_, Result<(), SqlError>> {
-        self.run(match self.dialect {
-            Dialect::Postgres => {
-                "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '5s'; \
-                 SET LOCAL idle_in_transaction_session_timeout = '7s'"
-            }
-            // The session has the limits already.
-            Dialect::Mysql | Dialect::MariaDb => "START TRANSACTION",
-            Dialect::Sqlite => "BEGIN IMMEDIATE",
-        })
+        Box::pin(async move { self.run(&session::begin(self.dialect)).await })
     }
 
     /// Lets the rest of a transaction run as that of an application would, so that defaults and triggers see
-    /// its time. It waits at most 1 s for the lock of a row. Call [`Connection::stop_acting`] before the
+    /// its time. It waits at most 1 s for a lock. Call [`Connection::stop_acting`] before the
     /// connection is used again.
     ///
     /// PostgreSQL's JDBC driver gives a session the `zone` of its application. MySQL's drivers keep the zone
@@ -265,7 +253,7 @@ impl Connection {
         Box::pin(async move {
             match &mut self.inner {
                 Inner::Postgres(session) => session.run(&application.postgres_settings()).await,
-                Inner::Mysql(session) => session.act_as_application().await,
+                Inner::Mysql(session) => session.act_as_application(application).await,
                 Inner::Sqlite(_) => Ok(()),
             }
         })
@@ -302,37 +290,5 @@ impl Connection {
             }
             self.run("COMMIT").await
         })
-    }
-}
-
-/// What the sessions of another application have set, in PostgreSQL.
-#[derive(Clone, Copy)]
-pub struct Application<'a> {
-    /// Its time zone, which the JDBC driver gives each session.
-    pub zone: Option<&'a TimeZone>,
-    /// A schema that comes before the search path of the role.
-    pub first_schema: Option<&'a str>,
-    /// A schema that comes after it.
-    pub last_schema: Option<&'a str>,
-}
-
-impl Application<'_> {
-    /// Statements whose effect ends with the transaction.
-    fn postgres_settings(self) -> String {
-        let text = |text: &str| Dialect::Postgres.quote_text(text);
-        let mut statements = "SET LOCAL lock_timeout = '1s'".to_owned();
-        statements.extend(
-            self.zone
-                .and_then(TimeZone::iana_name)
-                .map(|name| format!("; SET LOCAL TIME ZONE {}", text(name))),
-        );
-        if self.first_schema.or(self.last_schema).is_some() {
-            let [first, last] = [self.first_schema, self.last_schema]
-                .map(|name| name.map_or("NULL".into(), |name| text(&Dialect::Postgres.quote(name))));
-            let path =
-                format!("concat_ws(', ', {first}, nullif(current_setting('search_path'), ''), {last})");
-            statements.extend(["; SELECT set_config('search_path', ", &path, ", true)"]);
-        }
-        statements
     }
 }

@@ -44,6 +44,8 @@ pub enum TransientCause {
     Io,
     /// The server rejects the login, or the user lacks a privilege. The detail says what to do.
     Denied,
+    /// The statement is larger than the server allows, and was not sent.
+    TooLarge,
 }
 
 impl fmt::Display for TransientCause {
@@ -54,6 +56,7 @@ impl fmt::Display for TransientCause {
             TransientCause::DiskFull => "the disk is full",
             TransientCause::Io => "the database is not available",
             TransientCause::Denied => "the database denies access",
+            TransientCause::TooLarge => "the write is too large for the database",
         })
     }
 }

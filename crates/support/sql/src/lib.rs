@@ -4,7 +4,7 @@
 //!
 //! - [`DatabaseUrl`]: where a database is, and how the connection is protected (`tls`).
 //! - [`Connection`]: runs statements. There is one type for all databases. [`Pool`] limits the connections of
-//!   a process.
+//!   a process. `session` has the limits and settings of all sessions.
 //! - [`Sql`]: a statement with its parameters. Values are never part of its text.
 //! - [`Dialect`]: what differs between the databases. It is the only place that quotes names and strings.
 //! - [`Table`] and [`Column`]: the database tells the exact type of each column.
@@ -25,6 +25,7 @@ mod postgres;
 mod postgres_tls;
 mod primary;
 mod rules;
+mod session;
 mod sqlite;
 mod statement;
 mod table;
@@ -33,13 +34,14 @@ mod url;
 mod value;
 
 pub use column::Column;
-pub use connection::{Application, ConnectOptions, Connection, MIGRATION_LOCK};
+pub use connection::{ConnectOptions, Connection, MIGRATION_LOCK};
 pub use dialect::Dialect;
 pub use error::{SqlError, TransientCause};
 pub use insert::{IfExists, Insert, Type};
 pub use password::Password;
 pub use pool::{Pool, Pooled};
 pub use rules::ColumnRules;
+pub use session::Application;
 pub use sqlite::sqlite_error;
 pub use statement::Sql;
 pub use table::Table;

@@ -1,6 +1,9 @@
 //! Connections to MySQL 8 or later and MariaDB 10.11 or later.
 
-use std::time::Duration;
+use std::{
+    ops::{Deref, DerefMut},
+    time::Duration,
+};
 
 use mysql_async::{
     ClientIdentity, Column, Conn, DriverError, Error, IoError, Opts, OptsBuilder, Params, Row, SslOpts,
@@ -11,6 +14,7 @@ use crate::{
     dialect::Dialect,
     error::{SqlError, TransientCause},
     insert::Insert,
+    session::{self, Application},
     tls::{Tls, TlsMode, certificate_problem, has_other_name},
     url::Address,
     value::Value,
@@ -19,17 +23,8 @@ use crate::{
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Numbers of rows in one INSERT. With few different statements, the server prepares each one only once.
 const ROWS_PER_INSERT: [usize; 4] = [512, 64, 8, 1];
-/// Settings of each session. The server rejects invalid values instead of changing them. It closes the
-/// session if this process is suspended, which releases the locks.
-const SETUP: [&str; 4] = [
-    // A server can ignore the character set of the handshake, or replace it in `init_connect`.
-    "SET NAMES utf8mb4",
-    "SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', wait_timeout = 7, autocommit = 1",
-    OWN_TIMES,
-    "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
-];
-
-const OWN_TIMES: &str = "SET SESSION time_zone = '+00:00', innodb_lock_wait_timeout = 5";
+/// Bytes of a packet beside the values of its parameters, at most.
+const PACKET_OVERHEAD: usize = 1_024;
 
 /// How to connect to a MySQL or MariaDB server.
 pub(crate) struct MysqlOptions {
@@ -77,14 +72,44 @@ impl MysqlOptions {
     }
 }
 
+/// Sends `COM_QUIT` when it is dropped. The driver only closes the socket, which the server counts and logs
+/// as an aborted connection.
+struct PoliteConn(Option<Conn>);
+
+impl Drop for PoliteConn {
+    fn drop(&mut self) {
+        if let (Some(conn), Ok(runtime)) = (self.0.take(), tokio::runtime::Handle::try_current()) {
+            runtime.spawn(async { drop(tokio::time::timeout(CONNECT_TIMEOUT, conn.disconnect()).await) });
+        }
+    }
+}
+
+impl Deref for PoliteConn {
+    type Target = Conn;
+
+    fn deref(&self) -> &Conn {
+        self.0.as_ref().expect("only `drop` takes the connection")
+    }
+}
+
+impl DerefMut for PoliteConn {
+    fn deref_mut(&mut self) -> &mut Conn {
+        self.0.as_mut().expect("only `drop` takes the connection")
+    }
+}
+
 /// One connection.
 pub(crate) struct MysqlSession {
-    conn: Conn,
+    conn: PoliteConn,
     /// User and host as the server has them in its list of accounts, which the host of this process can
     /// match.
     account: String,
     /// The time zone that the server gives to a new session.
     usual_zone: String,
+    /// The time limit of a query that it gives to a new session. Zero without one.
+    usual_limit: Duration,
+    /// The server closes the connection for a larger packet.
+    max_allowed_packet: usize,
     dialect: Dialect,
     closed: bool,
 }
@@ -105,18 +130,21 @@ impl MysqlSession {
             }
         };
 
-        // Ask for the session's time zone before `SETUP` replaces it.
         let mut session = MysqlSession {
-            conn,
+            conn: PoliteConn(Some(conn)),
             account: String::new(),
             usual_zone: String::new(),
+            usual_limit: Duration::ZERO,
+            max_allowed_packet: usize::MAX,
             dialect: Dialect::Mysql,
             closed: false,
         };
-        let about =
-            session.query("SELECT CURRENT_USER(), @@session.time_zone, VERSION()", &[]).await?.concat();
-        for statement in SETUP {
-            session.run(statement).await?;
+
+        // Ask for the session's time zone before the setup replaces it.
+        let about = "SELECT CURRENT_USER(), @@session.time_zone, VERSION(), @@max_allowed_packet LIMIT 1";
+        let about = session.query_text(about).await?.concat();
+        for statement in session::mysql_setup() {
+            session.run(&statement).await?;
         }
 
         let mut about = about.into_iter().map(|value| value.into_text().unwrap_or_default());
@@ -125,6 +153,9 @@ impl MysqlSession {
         if about.next().is_some_and(|version| version.contains("MariaDB")) {
             session.dialect = Dialect::MariaDb;
         }
+        session.max_allowed_packet = about.next().and_then(|bytes| bytes.parse().ok()).unwrap_or(usize::MAX);
+        let limit_ms = session.query_number(session::mysql_query_limit(session.dialect)).await?;
+        session.usual_limit = Duration::from_millis(limit_ms.unwrap_or(0).unsigned_abs());
         Ok(session)
     }
 
@@ -149,18 +180,12 @@ impl MysqlSession {
 
     /// Gives the session the offset that its usual zone has now. In the zone itself, one hour of a year would
     /// be ambiguous.
-    pub(crate) async fn act_as_application(&mut self) -> Result<(), SqlError> {
+    pub(crate) async fn act_as_application(&mut self, application: Application<'_>) -> Result<(), SqlError> {
         let zone = self.dialect.quote_text(&self.usual_zone);
         let sql = format!(
             "SELECT TIMESTAMPDIFF(MINUTE, UTC_TIMESTAMP(), CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', {zone}))"
         );
-        let minutes = self
-            .query_text(&sql)
-            .await?
-            .concat()
-            .pop()
-            .and_then(|value| value.into_text()?.parse::<i32>().ok());
-        let minutes = minutes.ok_or_else(|| {
+        let minutes = self.query_number(&sql).await?.ok_or_else(|| {
             SqlError::Broken(format!("the server cannot convert times to its zone {zone}").into())
         })?;
         let offset = format!(
@@ -169,11 +194,31 @@ impl MysqlSession {
             minutes.abs() / 60,
             minutes.abs() % 60
         );
-        self.run(&format!("SET SESSION time_zone = '{offset}', innodb_lock_wait_timeout = 1")).await
+        self.run(&application.mysql_settings(self.dialect, &offset, self.usual_limit)).await
     }
 
     pub(crate) async fn stop_acting(&mut self) -> Result<(), SqlError> {
-        self.run(OWN_TIMES).await
+        self.run(&session::mysql_own_settings(self.dialect, self.usual_limit)).await
+    }
+
+    async fn query_number(&mut self, sql: &str) -> Result<Option<i64>, SqlError> {
+        Ok(self.query_text(sql).await?.concat().pop().and_then(|value| value.into_text()?.parse().ok()))
+    }
+
+    /// Rejects a write before it is sent. The server would close the connection, and leave the outcome open.
+    fn check_size(&self, params: &[Value<'_>]) -> Result<(), SqlError> {
+        let size = |value: &Value<'_>| match value {
+            Value::Text(text) => text.len(),
+            Value::Bytes(bytes) => bytes.len(),
+            Value::Null | Value::Int(_) | Value::Time(_) => 0,
+        };
+        let bytes = PACKET_OVERHEAD + params.iter().map(size).sum::<usize>();
+        let limit = self.max_allowed_packet;
+        if bytes <= limit {
+            return Ok(());
+        }
+        let detail = format!("it has {bytes} bytes, and max_allowed_packet is {limit}. Raise that setting");
+        Err(SqlError::transient(TransientCause::TooLarge, detail))
     }
 
     pub(crate) fn dialect(&self) -> Dialect {
@@ -210,6 +255,7 @@ impl MysqlSession {
     }
 
     pub(crate) async fn execute(&mut self, sql: &str, params: &[Value<'_>]) -> Result<u64, SqlError> {
+        self.check_size(params)?;
         let done = self.conn.exec_drop(sql, to_params(params)).await;
         done.map_err(|e| self.error(e))?;
         Ok(self.conn.affected_rows())
@@ -335,10 +381,12 @@ fn classify(error: &Error, account: &str, opts: &Opts) -> SqlError {
         ),
         // A privilege for the database, a table, a column or a routine is missing.
         1044 | 1142 | 1143 | 1227 | 1370 => {
-            let grant = grant(account, opts);
+            let command = grants_command(account);
             SqlError::transient(
                 TransientCause::Denied,
-                format!("{detail}. A database administrator can run: {grant}"),
+                format!(
+                    "{detail}. A database administrator can grant it. For the tables of Dibs, {command} prints the statements"
+                ),
             )
         }
         // Wrong user, password or database.
@@ -368,17 +416,11 @@ fn classify(error: &Error, account: &str, opts: &Opts) -> SqlError {
     }
 }
 
-/// Returns the statement that gives the user all necessary privileges. `account` is the result of
-/// `CURRENT_USER()`.
-fn grant(account: &str, opts: &Opts) -> String {
+/// `account` is the result of `CURRENT_USER()`.
+fn grants_command(account: &str) -> String {
     let (user, host) = account.rsplit_once('@').unwrap_or((account, "%"));
-    let quote = |text: &str| Dialect::Mysql.quote_text(text);
-    let database = Dialect::Mysql.quote(opts.db_name().unwrap_or_default());
-    format!(
-        "GRANT SELECT, INSERT, UPDATE, DELETE, CREATE, ALTER ON {database}.* TO {}@{};",
-        quote(user),
-        quote(host)
-    )
+    let [user, host] = [user, host].map(|text| Dialect::Mysql.quote_text(text));
+    format!("`dibs schema URL --grants \"{user}@{host}\"`")
 }
 
 #[cfg(test)]
@@ -395,7 +437,7 @@ mod tests {
     #[test]
     fn a_url_without_a_user_gets_no_grant() {
         let message = error(1044, "42000").to_string();
-        assert!(message.contains("no user") && !message.contains("GRANT"), "{message}");
+        assert!(message.contains("no user") && !message.contains("grant"), "{message}");
     }
 
     #[test]

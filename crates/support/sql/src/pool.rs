@@ -3,7 +3,7 @@
 use std::{
     ops::{Deref, DerefMut},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard, Once, PoisonError, Weak,
         atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
@@ -18,11 +18,12 @@ use tokio::{
 use crate::{
     connection::{ConnectOptions, Connection},
     error::SqlError,
+    session::SUSPENDED_SECONDS,
 };
 
-/// Unused connections are closed after this time. It is shorter than the server's time-outs, so that the
-/// server does not close a connection just before its next use.
-const MAX_IDLE: Duration = Duration::from_secs(5);
+/// Unused connections are closed after this time. MySQL would close them soon after, and count them as
+/// aborted.
+const MAX_IDLE: Duration = Duration::from_secs(SUSPENDED_SECONDS as u64 - 2);
 /// Time until a rejected connection is tried again, if the pool has others.
 const RETRY_REFUSED: Duration = Duration::from_secs(10);
 
@@ -35,6 +36,8 @@ pub struct Pool {
     idle: Mutex<Vec<(Connection, Instant)>>,
     /// Number of connections in use.
     used: AtomicUsize,
+    /// Starts [`close_unused`].
+    closer: Once,
 }
 
 /// A connection in use. It is closed when it is dropped, because it may be in a transaction.
@@ -55,6 +58,7 @@ impl Pool {
             permits: Arc::new(Semaphore::new(connections.max(1))),
             idle: Mutex::default(),
             used: AtomicUsize::new(0),
+            closer: Once::new(),
         })
     }
 
@@ -107,18 +111,31 @@ impl Pool {
     }
 
     fn lend(self: &Arc<Self>, connection: Connection, permit: OwnedSemaphorePermit) -> Pooled {
+        self.closer.call_once(|| drop(tokio::spawn(close_unused(Arc::downgrade(self)))));
         self.used.fetch_add(1, Ordering::AcqRel);
         Pooled { connection: Some(connection), pool: self.clone(), _permit: permit }
     }
 
     fn take_idle(&self) -> Option<Connection> {
+        self.close_old();
+        self.idle().pop().map(|(connection, _)| connection)
+    }
+
+    /// Closes the connections that have been unused for too long. Returns when the next one is due.
+    fn close_old(&self) -> Instant {
         let mut idle = self.idle();
         idle.retain(|(connection, since)| since.elapsed() < MAX_IDLE && !connection.is_closed());
-        idle.pop().map(|(connection, _)| connection)
+        idle.first().map_or_else(Instant::now, |(_, since)| *since) + MAX_IDLE
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<(Connection, Instant)>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+async fn close_unused(pool: Weak<Pool>) {
+    while let Some(due) = pool.upgrade().map(|pool| pool.close_old()) {
+        tokio::time::sleep_until(due).await;
     }
 }
 

@@ -381,7 +381,7 @@ async fn check_ledger(
     at_end: bool,
 ) -> Result<u64, String> {
     let found = audit(store, ledger, codes).await.map_err(|e| e.to_string())?;
-    ensure!(found.is_exact(), "the ledger differs from the log: {:?}", found.named);
+    ensure!(found.agrees(), "the ledger differs from the log: {:?}", found.named);
     ensure!(!at_end || found.not_yet_issued == 0, "{} coupons were never issued", found.not_yet_issued);
     if let Some(refused) = ledger.permanent_error() {
         return Err(format!("the ledger refused a decided change: {refused}"));

@@ -260,7 +260,12 @@ impl App {
     ) -> Result<T, Problem> {
         let flow = self.flow.clone();
         let done = tokio::task::spawn_blocking(move || work(flow.settings()));
-        done.await.expect("settings do not panic").map_err(Problem::unavailable)
+        done.await.expect("settings do not panic").map_err(|error| match error {
+            SettingsError::Write(error) if error.is_too_large => {
+                Problem::new(ProblemType::TooLarge).detail(error)
+            }
+            error => Problem::unavailable(error),
+        })
     }
 
     /// Whether only staff may know of this campaign.

@@ -4,7 +4,7 @@
 mod erasures;
 mod errors;
 
-use std::{collections::BTreeMap, io, sync::Arc};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
 use dibs_api::{
     findings::{Finding, Hazard},
@@ -13,7 +13,7 @@ use dibs_api::{
 use dibs_audit::{Audit, AuditError};
 use dibs_flow::{
     BoxFuture,
-    rows::{CampaignKeys, Checkout, Coupon, CouponTable, Insertion, OwnRows, TableComparison},
+    rows::{Checkout, Coupon, CouponTable, Insertion, KeyRows, Metered, OwnRows, TableComparison},
 };
 use dibs_model::{CampaignSpec, Offset, Rank, Timestamp};
 use dibs_relay::RefusedEvents;
@@ -99,22 +99,26 @@ pub trait ShopTable: Send + Sync {
     /// Writes coupons to the table, and rolls back.
     fn try_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Result<(), RowError>>;
 
-    /// Whether the table has a row with one of these keys. It can be slow, so only `earlier_rows` calls it.
-    fn has_rows(&self, keys: CampaignKeys) -> BoxFuture<'_, Result<bool, Unavailable>>;
+    /// Compares coupons with their rows. Only `table_reader` calls it, which limits the reads.
+    fn read_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Metered<TableComparison>>;
 
-    /// Compares coupons with their rows. Only `usage` calls it, which limits the reads.
-    fn compare_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Result<TableComparison, Unavailable>>;
+    /// Counts the rows that have the keys of these campaigns. With a `limit`, the database ends the query
+    /// sooner than usual. It can read the whole table, so only `table_reader` calls it.
+    fn count_key_rows(
+        &self,
+        own: OwnRows,
+        limit: Option<Duration>,
+    ) -> BoxFuture<'_, Metered<BTreeMap<Arc<str>, KeyRows>>>;
 
-    /// Counts the rows that have the keys of these campaigns, and no coupon. It can be slow, so only
-    /// `table_rows` calls it.
-    fn count_other_rows(&self, own: OwnRows) -> BoxFuture<'_, Result<BTreeMap<Arc<str>, u64>, Unavailable>>;
+    /// The statement that creates the index for that count. `None` if it is not needed.
+    fn find_missing_index(&self) -> BoxFuture<'_, Result<Option<String>, Unavailable>>;
 
     /// Counts the rows that a rebuild has not found and about which nobody has decided, of one campaign or of
     /// all.
     fn count_undecided_rows<'a>(
         &'a self,
         campaign: Option<&'a str>,
-    ) -> BoxFuture<'a, Result<BTreeMap<Arc<str>, u64>, Unavailable>>;
+    ) -> BoxFuture<'a, Metered<BTreeMap<Arc<str>, u64>>>;
 
     /// Decides that these rows of a campaign stay missing.
     fn leave_out_rows<'a>(&'a self, campaign: &'a str) -> BoxFuture<'a, Result<(), Unavailable>>;

@@ -2,11 +2,10 @@
 //!
 //! The handlers are in `staff` and `shop`, and those of customers in `dibs-http`. `write` carries out what
 //! staff change. Each module uses only those after it in this order: `openapi`, `router`, `table`, `route`,
-//! `staff`, `shop`, `write`, `write_log`, `quantities`, `table_rows`, `usage`, `host`.
+//! `staff`, `shop`, `write`, `write_log`, `quantities`, `table_reader`, `host`.
 
 mod chunked_body;
 mod downloads;
-mod earlier_rows;
 mod host;
 mod openapi;
 mod quantities;
@@ -15,9 +14,8 @@ mod router;
 mod shop;
 mod staff;
 mod table;
-mod table_rows;
+mod table_reader;
 mod upload;
-mod usage;
 mod workbook;
 mod write;
 mod write_log;
@@ -44,9 +42,9 @@ use staff::{
     reports::{audit::Audits, live::Proofs},
 };
 pub use table::route_table;
+use table_reader::TableReader;
 use tokio::sync::{Mutex, Semaphore};
 use upload::Uploads;
-use usage::TableReads;
 use wire::problem::Problem;
 use write::Turns;
 
@@ -75,9 +73,7 @@ pub struct RouteState {
     audits: Audits,
     turns: Turns,
     uploads: Uploads,
-    table_reads: TableReads,
-    earlier_rows: earlier_rows::EarlierRows,
-    row_counts: table_rows::RowCounts,
+    table_reader: TableReader,
     reading_codes: Arc<Mutex<()>>,
     /// Held from the check of an import to its end, so that two campaigns cannot get the same codes at once.
     importing_codes: Arc<Mutex<()>>,
@@ -114,9 +110,7 @@ impl RouteState {
             audits: Audits::default(),
             turns: Turns::default(),
             uploads: Uploads::new(SMALL_FILE_BYTES, IMPORT_BYTES),
-            table_reads: TableReads::default(),
-            earlier_rows: earlier_rows::EarlierRows::default(),
-            row_counts: table_rows::RowCounts::default(),
+            table_reader: TableReader::default(),
             reading_codes: Arc::default(),
             importing_codes: Arc::default(),
             scans: Arc::new(Semaphore::new(SCANS)),

@@ -16,7 +16,7 @@ use dibs_model::{Timestamp, allotment::Part, campaign::Audience};
 
 use crate::{
     RouteState,
-    usage::Uses,
+    table_reader::Uses,
     view::{self, Detail},
     wire::problem::Problem,
 };

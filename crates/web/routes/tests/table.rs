@@ -1,6 +1,6 @@
 //! Tests of the whole table of routes. As unit tests, they would compile all handlers a second time.
 
-use std::{collections::BTreeMap, io, sync::Arc};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
 use axum::{body::Body, extract::Request};
 use dibs_api::live::RehearsalResult;
@@ -8,7 +8,7 @@ use dibs_audit::{Audit, AuditError};
 use dibs_client::ClientConfig;
 use dibs_flow::{
     BoxFuture, Flow, FlowConfig,
-    rows::{CampaignKeys, Coupon, Insertion, OwnRows, TableComparison},
+    rows::{Coupon, Insertion, KeyRows, Metered, OwnRows, TableComparison},
 };
 use dibs_http::{ApiConfig, App, Timeouts, UserSource, caller::port::Port, wire::names::OPENAPI};
 use dibs_keys::Secret;
@@ -64,21 +64,26 @@ impl ShopTable for Unused {
     fn try_rows(&self, _: Vec<Coupon>) -> BoxFuture<'_, Result<(), RowError>> {
         unreachable!()
     }
-    fn has_rows(&self, _: CampaignKeys) -> BoxFuture<'_, Result<bool, Unavailable>> {
-        unreachable!()
-    }
-    fn compare_rows(&self, _: Vec<Coupon>) -> BoxFuture<'_, Result<TableComparison, Unavailable>> {
+    fn read_rows(&self, _: Vec<Coupon>) -> BoxFuture<'_, Metered<TableComparison>> {
         unreachable!()
     }
 
-    fn count_other_rows(&self, _: OwnRows) -> BoxFuture<'_, Result<BTreeMap<Arc<str>, u64>, Unavailable>> {
-        unreachable!()
-    }
-
-    fn count_undecided_rows(
+    fn count_key_rows(
         &self,
-        _: Option<&str>,
-    ) -> BoxFuture<'_, Result<BTreeMap<Arc<str>, u64>, Unavailable>> {
+        _: OwnRows,
+        _: Option<Duration>,
+    ) -> BoxFuture<'_, Metered<BTreeMap<Arc<str>, KeyRows>>> {
+        unreachable!()
+    }
+
+    fn find_missing_index(&self) -> BoxFuture<'_, Result<Option<String>, Unavailable>> {
+        unreachable!()
+    }
+
+    fn count_undecided_rows<'a>(
+        &'a self,
+        _: Option<&'a str>,
+    ) -> BoxFuture<'a, Metered<BTreeMap<Arc<str>, u64>>> {
         unreachable!()
     }
 

@@ -61,7 +61,11 @@ pub(super) fn of_route(world: &mut World, route: &Route) -> anyhow::Result<Cost>
 }
 
 /// Returns the status, and the size of the body or of the first event.
-fn exchange(connection: &mut Connection, request: &str, is_stream: bool) -> anyhow::Result<(u16, usize)> {
+pub(super) fn exchange(
+    connection: &mut Connection,
+    request: &str,
+    is_stream: bool,
+) -> anyhow::Result<(u16, usize)> {
     connection.send(request)?;
     let head = connection.read_head()?;
     let is_open = is_stream && head.status == 200;

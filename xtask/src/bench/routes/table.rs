@@ -142,7 +142,7 @@ fn body(path: &str, operation: &Value) -> Option<(String, String)> {
     };
     let body = match path.strip_prefix("/v1/campaigns").map_or(path, |rest| rest.trim_start_matches("/{id}"))
     {
-        "" => json!({"id": "new", "stock": 10}),
+        "" => json!({"id": "new", "stock": 10, "data": {"policy_id": 99}}),
         "/change" => json!({"title": "New"}),
         "/links" | "/links/withdraw" => json!({"link_users": [USER]}),
         "/links/sheet" => json!(USER),

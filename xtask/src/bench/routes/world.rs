@@ -100,6 +100,7 @@ pub(super) fn post(path: &str, body: &str) -> String {
 pub(super) struct World {
     pub(super) server: Server,
     binary: PathBuf,
+    flags: Vec<String>,
     /// Whether claims need a store and an item.
     has_choices: bool,
     /// The definition of [`CAMPAIGN`], with another title.
@@ -113,11 +114,17 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn empty(binary: &Path) -> anyhow::Result<World> {
+        World::with_flags(binary, &[])
+    }
+
+    pub(super) fn with_flags(binary: &Path, flags: &[&str]) -> anyhow::Result<World> {
         let folder = tempfile::tempdir()?;
-        let server = start(binary, folder.path())?;
+        let flags = Vec::from_iter(["--test-clock"].iter().chain(flags).map(ToString::to_string));
+        let server = start(binary, folder.path(), &flags)?;
         Ok(World {
             server,
             binary: binary.to_owned(),
+            flags,
             has_choices: false,
             definition: String::new(),
             code: String::new(),
@@ -129,13 +136,8 @@ impl World {
     pub(super) fn build(binary: &Path, dimension: Dimension, size: usize) -> anyhow::Result<World> {
         let mut world = World::empty(binary)?;
         world.has_choices = dimension == Dimension::Stores;
-        let mut definition = dimension.definition(size);
-        world.call("POST", "/v1/campaigns", Some(&definition))?;
-        definition["title"] = "New".into();
-        world.definition = definition.to_string();
+        world.open_campaign(dimension.definition(size))?;
         let claims = format!("/v1/campaigns/{CAMPAIGN}/claims");
-        let win = world.call("POST", &claims, Some(&serde_json::from_str(&world.claim_body(USER))?))?;
-        world.code = win["code"].as_str().context("the first claim has no code")?.to_owned();
         let users = |count| (1..count).map(|user| post(&claims, &world.claim_body(&format!("u{user}"))));
         let mut load = Load::open(&world.server)?;
         load.send(users(FEW_WINNERS), 201)?;
@@ -163,6 +165,17 @@ impl World {
         }
         world.settle()?;
         Ok(world)
+    }
+
+    /// Creates [`CAMPAIGN`], and lets [`USER`] win.
+    pub(super) fn open_campaign(&mut self, mut definition: Value) -> anyhow::Result<()> {
+        self.call("POST", "/v1/campaigns", Some(&definition))?;
+        definition["title"] = "New".into();
+        self.definition = definition.to_string();
+        let claims = format!("/v1/campaigns/{CAMPAIGN}/claims");
+        let win = self.call("POST", &claims, Some(&serde_json::from_str(&self.claim_body(USER))?))?;
+        self.code = win["code"].as_str().context("the first claim has no code")?.to_owned();
+        Ok(())
     }
 
     fn claim_body(&self, user: &str) -> String {
@@ -224,12 +237,17 @@ impl World {
     /// Kills the server with SIGKILL, and starts it again.
     pub(super) fn kill_and_start(self) -> anyhow::Result<World> {
         self.server.kill()?;
-        Ok(World { server: start(&self.binary, self.folder.path())?, ..self })
+        Ok(World { server: start(&self.binary, self.folder.path(), &self.flags)?, ..self })
     }
 }
 
-fn start(binary: &Path, folder: &Path) -> anyhow::Result<Server> {
-    Server::start_with(binary, &folder.join("data"), &folder.join("log"), &["--test-clock"])
+fn start(binary: &Path, folder: &Path, flags: &[String]) -> anyhow::Result<Server> {
+    Server::start_with(
+        binary,
+        &folder.join("data"),
+        &folder.join("log"),
+        &Vec::from_iter(flags.iter().map(String::as_str)),
+    )
 }
 
 /// Connections that fill a world.

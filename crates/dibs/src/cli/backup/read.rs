@@ -133,7 +133,7 @@ pub(super) fn verify(copies: &[PathBuf], data: &Path, secret: &InstallationSecre
     let (store, _) = data::view_copy(scratch.path())?;
     // A folder of `dibs broker` has nothing to audit.
     if store.topic(CLAIMS_TOPIC).is_some()
-        && !audit_scratch(&store, &secret.load(&store)?, scratch.path())?.is_exact()
+        && !audit_scratch(&store, &secret.load(&store)?, scratch.path())?.agrees()
     {
         let advice =
             "the ledger of the backup differs from its log. After a restore, `dibs replay` builds a new one";

@@ -33,6 +33,9 @@ pub(crate) struct MissingRowsArgs {
     /// Accept that the rows which a rebuild of the ledger has not found stay missing
     #[arg(long)]
     leave_out: bool,
+    /// Fail unless every winner has a row
+    #[arg(long, conflicts_with_all = ["all", "insert", "leave_out", "dry_run"])]
+    check: bool,
     /// Insert only the row of this coupon
     #[arg(long, requires = "insert", conflicts_with = "all")]
     rank: Option<u32>,
@@ -47,6 +50,7 @@ pub(super) fn run(args: &MissingRowsArgs, api: &ApiClient) -> anyhow::Result<()>
     let decision = match (args.insert, args.leave_out) {
         (true, _) => RowDecision::Insert,
         (_, true) => RowDecision::LeaveOut,
+        _ if args.check => return check(args, api),
         _ => return count(args, api),
     };
     let verb = if args.insert { "insert" } else { "leave out" };
@@ -83,6 +87,20 @@ pub(super) fn run(args: &MissingRowsArgs, api: &ApiClient) -> anyhow::Result<()>
         return Err(Refused(describe_rejected(&result).trim().to_owned()).into());
     }
     Ok(())
+}
+
+/// Fails unless the shop's table has a row for each valid win.
+fn check(args: &MissingRowsArgs, api: &ApiClient) -> anyhow::Result<()> {
+    let found = args.decide(&api.for_dry_run(), RowDecision::Insert)?;
+    let missing = found.rows + found.rejected;
+    if missing + found.waiting > 0 {
+        return Err(Refused(format!(
+            "not every winner has a row. Wins that wait for their row, such as reservations: {}. Rows that are missing: {missing}",
+            found.waiting
+        ))
+        .into());
+    }
+    print_body(api, &json!(found), |_| "Every winner has a row.\n".to_owned())
 }
 
 /// Prints what each decision would do.
@@ -126,7 +144,7 @@ impl MissingRowsArgs {
             loop {
                 let response = api.post(&path, None, &request)?;
                 // A campaign outside the table has no rows, and a recalled one gets none.
-                let is_optional = self.all || !self.insert && decision == RowDecision::Insert;
+                let is_optional = self.all || !self.insert && !self.check && decision == RowDecision::Insert;
                 if response.status == 409 && is_optional {
                     break;
                 }
@@ -134,6 +152,7 @@ impl MissingRowsArgs {
                 let part = response.read::<DecidedRows>()?.typed;
                 total.rows += part.rows;
                 total.marked += part.marked;
+                total.waiting += part.waiting;
                 total.rejected += part.rejected;
                 total.reason = total.reason.or(part.reason.map(|reason| format!("{id}: {reason}")));
                 request.after = part.next;

@@ -201,3 +201,57 @@ fn an_erasure_keeps_the_results_or_says_first_that_it_will_not() {
         assert_eq!(shop.dibs("audit").1.find("In your coupon table"), None);
     }
 }
+
+#[test]
+fn the_audit_is_exact_beside_what_is_left_out_on_purpose_and_fails_while_it_is_incomplete() {
+    let mut shop = Shop::open(STATUS);
+    let head = HEAD.replace("\"campaign\"", "'data.policy'");
+    shop.restart_with(&format!("skip_without_data = true\n{head}{STATUS}"));
+    shop.create(&json!({"id": "sale", "stock": 1}));
+    shop.create(&json!({"id": "tea", "stock": 3, "data": {"policy": 3}}));
+    shop.win("sale", "kim");
+    shop.expect_output("audit", 0, &format!("or their winner was erased\n{EXACT}\n"));
+
+    shop.connection.execute_batch("BEGIN IMMEDIATE").unwrap();
+    as_customer(&shop.api(), "lee", "tea/claims").expect_status(201);
+    let behind = run_dibs(&["audit", "--url", &shop.server.url(), "--admin-key", super::ADMIN_KEY]);
+    assert!(
+        behind.status.code() == Some(1) && stdout(&behind).contains("not in the ledger yet"),
+        "{behind:?}"
+    );
+    shop.connection.execute_batch("ROLLBACK").unwrap();
+    shop.expect_output("audit", 0, EXACT);
+}
+
+#[test]
+fn the_check_passes_only_while_every_winner_has_a_row() {
+    let shop = Shop::open(STATUS);
+    let check = "campaign missing-rows c --check";
+    shop.create(&json!({"id": "c", "stock": 3, "hold_seconds": 600}));
+    as_customer(&shop.api(), "kim", "c/claims").expect_status(201);
+    shop.expect_output(check, 1, "such as reservations: 1. Rows that are missing: 0");
+
+    shop.reject_rows();
+    shop.api()
+        .post("/v1/campaigns/c/claims/kim/confirm", &json!({"rank": 1, "order": "1"}))
+        .expect_status(200);
+    shop.expect_output(check, 1, "such as reservations: 1.");
+    shop.repair();
+    shop.expect_output(check, 0, "Every winner has a row.");
+
+    shop.run("DELETE FROM wallet");
+    shop.expect_output(check, 1, "Rows that are missing: 1");
+}
+
+#[test]
+fn a_recalled_coupon_that_is_spent_nevertheless_is_a_finding() {
+    let shop = Shop::open(STATUS);
+    shop.create(&json!({"id": "c", "stock": 1}));
+    shop.win("c", "kim");
+    shop.expect_output("campaign recall c --reason Sorry --yes", 0, "");
+
+    shop.run("UPDATE wallet SET state = 'USED'");
+    let seen = see(&shop.server, Kind::SpentRows).saying(": 1.");
+    shop.run("UPDATE wallet SET state = 'GONE'");
+    seen.ends(&shop.server);
+}

@@ -157,3 +157,13 @@ fn the_checks_test_the_data_of_a_campaign_against_constraints() {
         }
     }
 }
+
+#[test]
+fn a_campaign_without_rounds_has_round_1_only_in_the_key() {
+    for (key, round) in [(&["member", "sale", "used"][..], 1), (&["member", "sale"], 0)] {
+        let shop = with_policies(key);
+        shop.create(&json!({"id": "c", "stock": 1, "data": {"policy": 1}}));
+        shop.win("c", "kim");
+        assert_eq!(shop.number("SELECT coalesce(used, 0) FROM wallet"), round);
+    }
+}

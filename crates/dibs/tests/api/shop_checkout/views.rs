@@ -18,15 +18,29 @@ fn try_recall(shop: &Shop, query: &str) -> crate::support::http::Response {
 }
 
 #[test]
-fn views_say_unknown_while_the_table_cannot_be_read() {
-    let shop = Shop::open(SHAPES[0].settings);
+fn views_are_dated_or_say_unknown_while_the_table_cannot_be_read() {
+    let mut shop = Shop::open(SHAPES[0].settings);
     let [kim, _] = with_one_use(&shop);
     let total = || shop.get("campaigns/c/results")["total"].take();
     assert_eq!(
         [&total()["used"], &total()["unused"], &total()["unknown"]],
         [&json!(1), &json!(1), &Value::Null]
     );
+    let read_at = shop.get("campaigns/c/results")["uses_read_at"].take();
     shop.run("ALTER TABLE wallet RENAME TO away");
+    shop.api().advance(60);
+    assert_eq!([&total()["used"], &shop.get("campaigns/c/results")["uses_read_at"]], [&json!(1), &read_at]);
+    let workbook = shop.api().get_as_admin("/v1/campaigns/c/quantities.xlsx?lang=ko&zone=UTC").bytes;
+    let options = dibs_sheets::CodeFileOptions { column: Some("none".into()), ..Default::default() };
+    let titles = format!("{:?}", dibs_sheets::CodeFile::read(&workbook, &options).err());
+    assert!(titles.contains("사용 집계 시각"), "{titles}");
+
+    // A new process has no earlier result.
+    shop.connection.execute_batch("ALTER TABLE away RENAME TO wallet").unwrap();
+    shop.server.stop();
+    shop.server = Shop::start(&shop.folder);
+    shop.run("ALTER TABLE wallet RENAME TO away");
+    let total = || shop.get("campaigns/c/results")["total"].take();
     assert_eq!([&total()["used"], &total()["won"], &total()["unknown"]], [&json!(0), &json!(2), &json!(2)]);
     for query in ["", "?state=unknown", "?find=kim"] {
         assert_eq!(shop.get(&format!("campaigns/c/winners{query}"))["winners"][0]["state"], "unknown");

@@ -13,6 +13,7 @@ use dibs_flow::RemoteWriteError;
 use dibs_health::Task;
 use dibs_log::{Store, batch::BatchBuilder};
 use dibs_model::{Offset, limits::MIN_OUTAGE_MS};
+use dibs_sql::{SqlError, TransientCause};
 use tokio::{
     sync::{mpsc, oneshot},
     task::yield_now,
@@ -68,17 +69,17 @@ struct PendingWrite {
 
 /// A block that was not read back yet.
 struct InFlight {
-    batches: BlockBuilder,
+    writes: Vec<PendingWrite>,
+    commands: BlockBuilder,
     tag: i64,
     /// Until when the log had worked when the block was made.
     worked_ms: i64,
-    writers: Vec<Done>,
     since: Instant,
 }
 
 impl InFlight {
-    fn new(batches: BlockBuilder, writers: Vec<Done>, worked_ms: i64) -> InFlight {
-        InFlight { batches, tag: random_id(), worked_ms, writers, since: Instant::now() }
+    fn new(writes: Vec<PendingWrite>, commands: BlockBuilder, worked_ms: i64) -> InFlight {
+        InFlight { writes, commands, tag: random_id(), worked_ms, since: Instant::now() }
     }
 }
 
@@ -245,23 +246,24 @@ impl Follower {
         }
 
         // Commands and writes each have their own share of a block, so neither can starve the other.
-        let mut block = BlockBuilder::of_new_batches();
-        let mut writers = Vec::new();
-        while block.bytes().len() < FULL_BYTES && !self.writes.is_empty() {
-            let PendingWrite { index, batch, done } = self.writes.remove(0);
-            block.push(index, &batch);
-            writers.push(done);
+        let mut writes = Vec::<PendingWrite>::new();
+        while writes.iter().map(|write| write.batch.len()).sum::<usize>() < FULL_BYTES
+            && !self.writes.is_empty()
+        {
+            writes.push(self.writes.remove(0));
         }
+
+        let mut commands = BlockBuilder::of_new_batches();
         // The batches need no timestamp, because readers give them the time of their block.
         let no_timestamp = 0;
         for (partition, batch) in self.take_commands() {
-            block.push(self.layout.claims(partition), &batch.finish(no_timestamp));
+            commands.push(self.layout.claims(partition), &batch.finish(no_timestamp));
         }
 
         // If the block arrives long after the log last worked, it must begin with an `outage` record.
         let last_worked_at_ms = self.vitals.lock().worked_ms;
-        if !block.is_empty() {
-            self.in_flight = Some(InFlight::new(block, writers, last_worked_at_ms));
+        if !writes.is_empty() || !commands.is_empty() {
+            self.in_flight = Some(InFlight::new(writes, commands, last_worked_at_ms));
         }
     }
 
@@ -279,7 +281,7 @@ impl Follower {
             state.has_deadlines() || state.next_offset() < partition.log().log_end_offset()
         });
         if may_have_deadlines {
-            self.in_flight = Some(InFlight::new(BlockBuilder::of_new_batches(), Vec::new(), worked_ms));
+            self.in_flight = Some(InFlight::new(Vec::new(), BlockBuilder::of_new_batches(), worked_ms));
         } else {
             self.vitals.lock().worked_ms = self.now_ms;
         }
@@ -297,7 +299,10 @@ impl Follower {
             deadline_ms = i64::MAX;
         }
 
-        block.extend(&in_flight.batches);
+        for write in &in_flight.writes {
+            block.push(write.index, &write.batch);
+        }
+        block.extend(&in_flight.commands);
         NewBlock {
             stream: self.copy.position.stream,
             tag: in_flight.tag,
@@ -332,7 +337,12 @@ impl Follower {
             && let Some(last) = self.copy.position.last()
         {
             let block = self.encode(in_flight);
-            self.storage.append(&block, Placement::Behind(last)).await?;
+            match self.storage.append(&block, Placement::Behind(last)).await {
+                Err(ClusterError::Database(
+                    error @ SqlError::Transient { cause: TransientCause::TooLarge, .. },
+                )) => self.reject_largest_write(&error),
+                appended => drop(appended?),
+            }
         }
 
         let page = self.fetch_unless_sealed().await?;
@@ -357,6 +367,18 @@ impl Follower {
         Ok(())
     }
 
+    /// Takes the largest write out of a block that the database cannot take, so that the rest goes on.
+    fn reject_largest_write(&mut self, error: &SqlError) {
+        tracing::warn!(%error, "a write to the log is rejected");
+        let Some(InFlight { writes, .. }) = &mut self.in_flight else { return };
+        match (0..writes.len()).max_by_key(|index| writes[*index].batch.len()) {
+            Some(largest) => {
+                (writes.remove(largest).done)(Err(RemoteWriteError::TooLarge(error.to_string())))
+            }
+            None => self.give_up(&error.to_string()),
+        }
+    }
+
     /// Adds a block to the replica. If it is this node's own block, that append has succeeded.
     async fn apply_block(&mut self, block: Block) -> Result<(), ClusterError> {
         let tag = block.id.tag;
@@ -374,8 +396,8 @@ impl Follower {
             tracing::info!(seconds, "the log has recorded an outage. Open reservations get its time back");
         }
 
-        for done in arrived.writers {
-            done(Ok(()));
+        for write in arrived.writes {
+            (write.done)(Ok(()));
         }
         Ok(())
     }
@@ -435,9 +457,9 @@ impl Follower {
 
     /// Drops everything that waits for an append. Otherwise a claim could win long after its caller has left.
     fn give_up(&mut self, reason: &str) {
-        let in_flight = self.in_flight.take().into_iter().flat_map(|own| own.writers);
-        for done in in_flight.chain(self.writes.drain(..).map(|write| write.done)) {
-            done(Err(RemoteWriteError::failed(reason)));
+        let in_flight = self.in_flight.take().into_iter().flat_map(|own| own.writes);
+        for write in in_flight.chain(self.writes.drain(..)) {
+            (write.done)(Err(RemoteWriteError::failed(reason)));
         }
 
         let flow = self.copy.flow.get();

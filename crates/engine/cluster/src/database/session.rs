@@ -77,19 +77,9 @@ impl Session {
         self.url.dialect().now_ms()
     }
 
-    /// A condition that is always true, and gives a write its settings. They end with the statement.
-    ///
-    /// The commit waits for synchronous replicas, whatever the server's default. PostgreSQL does not notice
-    /// that a waiting client has left, so the lock timeout keeps retries from piling up. MySQL has both
-    /// settings elsewhere.
-    pub(super) fn durably(&self) -> &'static str {
-        match self.is_postgres() {
-            true => {
-                "set_config('lock_timeout', '5s', true) <> '' AND set_config('synchronous_commit', \
-                 CASE current_setting('synchronous_commit') WHEN 'remote_apply' THEN 'remote_apply' ELSE 'on' END, true) <> ''"
-            }
-            false => "TRUE",
-        }
+    /// See [`Dialect::durable_write`].
+    pub(super) fn durably(&self) -> String {
+        self.url.dialect().durable_write()
     }
 
     /// Closes the connection to a server that has become read-only. The next one resolves the name again.

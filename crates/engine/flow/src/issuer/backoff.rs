@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-/// A delay that doubles with each wait, from 20 ms to 5 s.
+/// A delay that doubles with each wait, from 20 ms to 2 s.
 pub(super) struct Backoff(Duration);
 
 impl Backoff {
-    const MAX: Duration = Duration::from_secs(5);
+    const MAX: Duration = Duration::from_secs(2);
 
     pub(super) fn new() -> Backoff {
         Backoff(Duration::from_millis(20))

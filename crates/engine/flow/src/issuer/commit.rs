@@ -87,7 +87,10 @@ impl<L: Ledger> Issuer<L> {
 
         let started = Instant::now();
         let result = self.ledger.commit(batch).await;
-        self.throttle.adapt(batch.changes.len(), started.elapsed());
+        // The wait for a lock or a connection says nothing about the load, and its retry has a delay anyway.
+        if !matches!(result, Err(LedgerError::Transient { .. })) {
+            self.throttle.adapt(batch.changes.len(), started.elapsed());
+        }
         result
     }
 

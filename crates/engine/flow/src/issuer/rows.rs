@@ -5,8 +5,8 @@ use std::sync::Arc;
 use dibs_coupon::{CodeScheme, Codes};
 use dibs_decide::{Campaign, CampaignIndex, ChangeKind, Event, State, Status, Win};
 pub use dibs_ledger::{
-    CampaignKeys, Checkout, Coupon, CouponRows, CouponTable, Insertion, OwnRows, Reading, RowState,
-    TableComparison, Usage,
+    CampaignKeys, Checkout, Coupon, CouponRows, CouponTable, Insertion, KeyRows, LedgerError, Metered,
+    OwnRows, Reading, RowState, TableComparison, Usage,
 };
 use dibs_ledger::{
     CampaignState, Change, ChangeDetails, CouponStatus, EventKind, OutboxRow, Renumbering, Repeat,

@@ -33,7 +33,8 @@ use self::rate::Batching;
 /// With the adaptive limit, the time between the starts of two transactions is this multiple of their
 /// latency.
 const PAUSE_FACTOR: f64 = 4.0;
-/// Longest latency that counts if there is no target. A longer call has waited for a lock or a connection.
+/// Longest latency that counts, beyond the configured one. A longer call has waited for a lock or a
+/// connection.
 const LONGEST_CALL: Duration = Duration::from_millis(500);
 /// Latency before the first measurement. It is high, because transactions that grow can exceed the rate for a
 /// moment.
@@ -162,6 +163,10 @@ impl Throttle {
         self.adaptive().share = assigned.max(1) as f64 / total.max(1) as f64;
     }
 
+    pub(crate) fn own_share(&self) -> f64 {
+        self.adaptive().share
+    }
+
     /// Changes the rate, from the next batch on.
     pub fn set_rate(&self, rate: Option<u64>) {
         self.rate.store(rate.unwrap_or(0), Ordering::Relaxed);
@@ -252,11 +257,11 @@ impl Throttle {
         let Some(allowed) = self.latency else { return adaptive.add_latency(latency.min(LONGEST_CALL)) };
         if changes <= MIN_CHANGES {
             adaptive.small.truncate(SMALL_TRANSACTIONS - 1);
-            adaptive.small.push_front(latency);
+            adaptive.small.push_front(latency.min(LONGEST_CALL));
         }
         let target = allowed + adaptive.small_latency();
         // One transaction that waited for a lock must not stop all partitions for long.
-        adaptive.add_latency(latency.min(target * 4));
+        adaptive.add_latency(latency.min(target * 4).min(allowed + LONGEST_CALL));
         let is_slow = latency > target;
         if is_slow && adaptive.was_slow {
             adaptive.changes = (changes / 2).max(MIN_CHANGES);
@@ -360,6 +365,13 @@ mod tests {
         }
         assert_eq!(throttle.max_changes(5_000), MIN_CHANGES);
         assert!(first > MIN_CHANGES && Throttle::new(None, None).max_changes(5_000) == 5_000);
+    }
+
+    #[test]
+    fn one_wait_for_a_lock_delays_the_next_transactions_little() {
+        let throttle = Throttle::new(None, Some(TARGET));
+        throttle.adapt(1, Duration::from_secs(25));
+        assert!(throttle.adaptive().latency <= LONGEST_CALL + TARGET);
     }
 
     /// A synchronous replica in another region answers every commit after 30 ms.

@@ -7,7 +7,7 @@ use std::{
 
 use dibs_log::{AppendError, CommitError, PartitionLog, batch::BatchBuilder};
 
-use super::remote::RemoteLog;
+use super::remote::{RemoteLog, RemoteWriteError};
 use crate::clock::Clock;
 
 /// Bytes after which a batch should be written. Kafka accepts 1 MiB by default.
@@ -21,6 +21,8 @@ pub struct WriteError {
     pub(crate) why: String,
     /// Whether a retry may succeed. After a failed sync only a restart helps.
     pub(crate) transient: bool,
+    /// Whether its size is the cause. It was not written then.
+    pub is_too_large: bool,
 }
 
 /// Writes to one partition.
@@ -79,7 +81,12 @@ impl BatchWriter {
             Target::Log(log) => self.write_locally(log, batch),
             Target::Cluster { cluster, topic, partition } => {
                 let written = cluster.write(topic, *partition, batch.to_vec());
-                written.map_err(|why| self.failed(&why, true))
+                written.map_err(|why| match why {
+                    RemoteWriteError::TooLarge(_) => {
+                        WriteError { is_too_large: true, ..self.failed(&why, false) }
+                    }
+                    _ => self.failed(&why, true),
+                })
             }
         }
     }
@@ -100,6 +107,11 @@ impl BatchWriter {
     }
 
     fn failed(&self, why: &dyn Display, transient: bool) -> WriteError {
-        WriteError { topic: self.partition().0.to_owned(), why: why.to_string(), transient }
+        WriteError {
+            topic: self.partition().0.to_owned(),
+            why: why.to_string(),
+            transient,
+            is_too_large: false,
+        }
     }
 }

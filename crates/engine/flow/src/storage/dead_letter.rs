@@ -208,5 +208,5 @@ fn open_partition(
 }
 
 fn write_error(topic: &str, why: impl Display, transient: bool) -> WriteError {
-    WriteError { topic: topic.to_owned(), why: why.to_string(), transient }
+    WriteError { topic: topic.to_owned(), why: why.to_string(), transient, is_too_large: false }
 }

@@ -56,6 +56,9 @@ pub enum RemoteWriteError {
     /// The cluster has rejected the batch, or has not responded. A later try may succeed.
     #[error("{0}")]
     Failed(String),
+    /// The cluster has not written the batch, and never takes one of this size.
+    #[error("{0}")]
+    TooLarge(String),
 }
 
 impl RemoteWriteError {

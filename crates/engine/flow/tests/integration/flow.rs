@@ -260,7 +260,7 @@ async fn an_old_campaign_leaves_memory_and_its_coupon_can_still_be_redeemed() {
     let redeem = Command::redeem(2, "till", "");
     assert!(matches!(partition.command("old", &redeem, "").await.unwrap().verdict, Verdict::Redeemed { .. }));
     partition.issuance.reached(partition.high_watermark()).await;
-    assert!(audit(flow.store(), &*ledger, flow.codes()).await.unwrap().is_exact());
+    assert!(audit(flow.store(), &*ledger, flow.codes()).await.unwrap().agrees());
     flow.stop().await;
 }
 

@@ -1,18 +1,22 @@
-//! Searches and counts the rows of the shop's table, and carries out decisions about missing ones.
+//! Reads and counts the rows of the shop's table, and carries out decisions about missing ones.
 //!
-//! Without an index that begins with the campaign's column, a search or a count reads the whole table.
+//! Without an index that begins with the campaign's column, a count reads the whole table.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use dibs_sql::TextRow;
+use futures_util::{FutureExt, future::BoxFuture};
 
 use super::{AnyLedger, Inner};
 use crate::{
     coupon_table::{
-        CampaignKeys, Insertion, OwnRows, PLACED, ROWS_PER_STATEMENT, TableLayout, read_undecided,
+        Insertion, KeyRows, OwnRows, PLACED, ROWS_PER_STATEMENT, TableComparison, TableLayout, catalog_query,
+        read_undecided,
     },
     error::{LedgerError, Poison},
-    ledger::LedgerFuture,
+    ledger::{Ledger, LedgerFuture},
+    metered::Metered,
+    remote::QUERY_LIMIT,
     rows::Coupon,
     tail,
 };
@@ -21,27 +25,45 @@ impl AnyLedger {
     /// Largest number of coupons for [`AnyLedger::insert_missing_rows`].
     pub const MAX_INSERTED_ROWS: usize = ROWS_PER_STATEMENT;
 
-    /// Whether the shop's table has a row with one of these keys.
-    pub fn has_rows(&self, keys: CampaignKeys) -> LedgerFuture<'_, bool> {
-        Box::pin(async move {
-            let Some(query) = self.layout().await?.and_then(|layout| layout.any_row_query(&keys)) else {
-                return Ok(false);
-            };
-            Ok(!self.query_as_shop(vec![query]).await?[0].is_empty())
-        })
+    /// Time after which a database server ends any query of the shop's table.
+    pub const QUERY_LIMIT: Duration = QUERY_LIMIT;
+
+    /// Like [`crate::Ledger::compare_table`], with its cost.
+    pub fn read_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Metered<TableComparison>> {
+        let read = match &self.0 {
+            Inner::Sqlite(ledger) => ledger.read_rows(coupons),
+            Inner::Remote(ledger) => ledger.read_rows(coupons),
+        };
+        Box::pin(read.map(Metered::flatten))
     }
 
-    /// Counts for each campaign the rows that have its keys, and that belong to no coupon of this ledger.
-    /// `own` must have all campaigns that share such a key.
-    pub fn count_other_rows<'a>(&'a self, own: &'a OwnRows) -> LedgerFuture<'a, BTreeMap<Arc<str>, u64>> {
-        Box::pin(async move {
-            let Some(layout) = self.layout().await? else { return Ok(BTreeMap::new()) };
-            if !own.has_keys() {
-                return Ok(BTreeMap::new());
-            }
+    /// Counts the rows that have the keys of each campaign. For [`KeyRows::others`], `own` must have all
+    /// campaigns that share such a key. A database server ends the query after `limit`.
+    pub fn count_key_rows<'a>(
+        &'a self,
+        own: &'a OwnRows,
+        limit: Duration,
+    ) -> BoxFuture<'a, Metered<BTreeMap<Arc<str>, KeyRows>>> {
+        let count = async move {
+            let Some(layout) = self.layout().await?.filter(|_| own.has_keys()) else {
+                return Ok(Metered::free(Ok(BTreeMap::new())));
+            };
             let queries = layout.count_queries(own, &self.own_table("campaign_counts"));
-            let results = self.query_as_shop(queries).await?;
-            Ok(layout.count_other_rows(own, &results[0], &results[1]))
+            let results = self.query_as_shop(queries, limit).await?;
+            Ok(results.map(|results| layout.count_key_rows(own, &results[0], &results[1])))
+        };
+        Box::pin(count.map(Metered::flatten))
+    }
+
+    /// The statement that creates the index for [`AnyLedger::count_key_rows`]. `None` if it is not needed.
+    pub fn find_missing_index(&self) -> LedgerFuture<'_, Option<String>> {
+        Box::pin(async move {
+            let Some((layout, settings)) = self.layout().await?.zip(self.table_settings()) else {
+                return Ok(None);
+            };
+            let query = catalog_query(settings, layout.dialect());
+            let catalog = self.query_as_shop(vec![query], QUERY_LIMIT).await?.result?;
+            Ok(layout.missing_index(catalog.concat()))
         })
     }
 
@@ -50,13 +72,15 @@ impl AnyLedger {
     pub fn count_undecided_rows<'a>(
         &'a self,
         campaign: Option<&'a str>,
-    ) -> LedgerFuture<'a, BTreeMap<Arc<str>, u64>> {
-        Box::pin(async move {
-            let Some(layout) = self.layout().await? else { return Ok(BTreeMap::new()) };
+    ) -> BoxFuture<'a, Metered<BTreeMap<Arc<str>, u64>>> {
+        let count = async move {
+            let Some(layout) = self.layout().await? else { return Ok(Metered::free(Ok(BTreeMap::new()))) };
             let query =
                 layout.undecided_query(campaign, &self.own_table(PLACED), &self.own_table(tail::TABLE));
-            Ok(read_undecided(&self.query_as_shop(vec![query]).await?[0]))
-        })
+            let results = self.query_as_shop(vec![query], QUERY_LIMIT).await?;
+            Ok(results.map(|results| read_undecided(&results[0])))
+        };
+        Box::pin(count.map(Metered::flatten))
     }
 
     /// Decides that the rows of a campaign which a rebuild has not found stay away.
@@ -102,10 +126,14 @@ impl AnyLedger {
         }
     }
 
-    fn query_as_shop(&self, queries: Vec<String>) -> LedgerFuture<'_, Vec<Vec<TextRow>>> {
+    fn query_as_shop(
+        &self,
+        queries: Vec<String>,
+        limit: Duration,
+    ) -> LedgerFuture<'_, Metered<Vec<Vec<TextRow>>>> {
         match &self.0 {
             Inner::Sqlite(ledger) => ledger.query_texts(queries),
-            Inner::Remote(ledger) => ledger.query_as_shop(queries),
+            Inner::Remote(ledger) => ledger.query_as_shop(queries, limit),
         }
     }
 

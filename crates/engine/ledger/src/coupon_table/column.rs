@@ -85,6 +85,7 @@ pub(super) struct Column {
     /// The type as the database names it.
     pub(super) type_name: String,
     pub(super) is_nullable: bool,
+    pub(super) is_in_key: bool,
     /// Whether it stores milliseconds. Otherwise Dibs cuts them off, because databases round.
     pub(super) has_milliseconds: bool,
     /// Whether it is an expiry that a cancellation moves into the past.
@@ -121,7 +122,11 @@ impl Column {
             Source::RedeemedBy => coupon.redeemed_by.as_deref().map(str::to_owned),
             Source::Data => serde_json::to_string(data).ok(),
             Source::DataField(name) => data.get(name).and_then(scalar_text),
-            Source::Round => terms.and_then(|terms| terms.round).map(|round| round.to_string()),
+            // A key has no NULL, so a campaign without rounds has round 1 there.
+            Source::Round => terms
+                .and_then(|terms| terms.round)
+                .or(self.is_in_key.then_some(1))
+                .map(|round| round.to_string()),
             Source::RoundRank => terms.and_then(|terms| terms.round_rank).map(|rank| rank.to_string()),
             Source::Quantity => Some(terms.map_or(1, |terms| terms.quantity).to_string()),
             Source::Choice(name) => terms.and_then(|terms| terms.choice.get(name)).map(ToString::to_string),

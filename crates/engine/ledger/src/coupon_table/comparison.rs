@@ -39,7 +39,7 @@ pub struct TableComparison {
     pub own_rows: OwnRows,
 }
 
-/// Compares coupons. The caller runs the two queries of each [`Lookup`], and passes their results to
+/// Compares coupons. The caller sets the placements of each [`Lookup`], and passes the result of its query to
 /// [`Comparing::add`].
 pub(crate) struct Comparing {
     /// The index of each coupon of the lookups among all coupons.
@@ -170,6 +170,8 @@ impl TableLayout {
             RowState::Refunded
         } else if self.is_revived(expected, stored) {
             RowState::Revived
+        } else if usage == Usage::Used && self.usage(expected) == Usage::Cancelled {
+            RowState::Spent
         } else {
             RowState::Found
         };
@@ -290,9 +292,9 @@ impl TableLayout {
 }
 
 impl Comparing {
-    /// Compares the coupons of the next lookup. `found` and `placed` are the results of its queries.
-    pub(crate) fn add(&mut self, mut lookup: Lookup<'_>, found: &[TextRow], placed: &[TextRow]) {
-        lookup.set_placements(placed);
+    /// Compares the coupons of the next lookup. `found` is the result of its query. The placements must be
+    /// set.
+    pub(crate) fn add(&mut self, lookup: &Lookup<'_>, found: &[TextRow]) {
         let layout = lookup.layout;
         let found = lookup.by_key(found);
         for ((update, expected), position) in lookup.rows.iter().zip(&mut self.positions) {

@@ -34,12 +34,23 @@ pub struct CouponRows {
     pub usable: u64,
     /// Cancelled coupons whose rows are usable.
     pub revived: u64,
+    /// Cancelled coupons whose rows are used.
+    pub spent: u64,
     /// Coupons whose rows cannot be looked up since an erasure.
     pub erased: u64,
     /// Coupons that a recall cannot cancel, although no row shows that they are used.
     pub unreachable: u64,
     /// Coupons whose rows were looked up.
     looked_up: u64,
+}
+
+/// The rows that have the keys of a campaign.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct KeyRows {
+    /// All of them.
+    pub all: u64,
+    /// Those that belong to no coupon of this ledger.
+    pub others: u64,
 }
 
 /// The rows of Dibs' own coupons in the shop's table.
@@ -60,12 +71,14 @@ impl OwnRows {
 
     /// Adds the rows that another comparison has found.
     pub fn merge(&mut self, other: OwnRows) {
+        self.keys.extend(other.keys);
         for (id, added) in other.campaigns {
             let rows = self.campaigns.entry(id).or_default();
             rows.found += added.found;
             rows.missing += added.missing;
             rows.usable += added.usable;
             rows.revived += added.revived;
+            rows.spent += added.spent;
             rows.erased += added.erased;
             rows.unreachable += added.unreachable;
             rows.looked_up += added.looked_up;
@@ -80,6 +93,11 @@ impl OwnRows {
         &self.campaigns
     }
 
+    /// The keys with which a campaign was added.
+    pub fn keys_of(&self, id: &str) -> Option<&CampaignKeys> {
+        self.keys.get(id)
+    }
+
     /// Whether the table's key tells which rows belong to these campaigns.
     pub fn has_keys(&self) -> bool {
         !self.keys.is_empty()
@@ -91,9 +109,10 @@ impl OwnRows {
         match reading.row {
             RowState::NotExpected => {}
             RowState::Missing => rows.missing += 1,
-            RowState::Found | RowState::Refunded | RowState::Revived => {
+            RowState::Found | RowState::Refunded | RowState::Revived | RowState::Spent => {
                 rows.found += 1;
                 rows.revived += u64::from(reading.row == RowState::Revived);
+                rows.spent += u64::from(reading.row == RowState::Spent);
                 *self.groups.entry(group).or_default() += 1;
             }
         }
@@ -143,17 +162,11 @@ impl TableLayout {
         Some(conditions.join(" AND "))
     }
 
-    /// A query that returns a row if the table has one of these keys. `None` if their values do not fit the
-    /// columns.
-    pub(crate) fn any_row_query(&self, keys: &CampaignKeys) -> Option<String> {
-        Some(format!("SELECT 1 FROM {} WHERE {} LIMIT 1", self.quoted, self.any_row_of(&[keys])?))
-    }
-
-    fn campaign_columns(&self) -> impl Iterator<Item = &Column> {
+    pub(super) fn campaign_columns(&self) -> impl Iterator<Item = &Column> {
         self.key.campaign_columns().map(|index| &self.columns[index])
     }
 
-    /// The two queries for [`TableLayout::count_other_rows`]. `counts` is the quoted name of the ledger's
+    /// The two queries for [`TableLayout::count_key_rows`]. `counts` is the quoted name of the ledger's
     /// `campaign_counts`.
     ///
     /// One query counts the rows of all campaigns, because the database may read the whole table for it.
@@ -175,17 +188,17 @@ impl TableLayout {
         ]
     }
 
-    /// Returns for each campaign how many rows have its keys and belong to no coupon of this ledger. `totals`
-    /// and `coupons` are the results of [`TableLayout::count_queries`].
+    /// Returns for each campaign how many rows have its keys. `totals` and `coupons` are the results of
+    /// [`TableLayout::count_queries`].
     ///
     /// A coupon that was not looked up is assumed to have its row. So a later win never counts as another
     /// row.
-    pub(crate) fn count_other_rows(
+    pub(crate) fn count_key_rows(
         &self,
         own: &OwnRows,
         totals: &[TextRow],
         coupons: &[TextRow],
-    ) -> BTreeMap<Arc<str>, u64> {
+    ) -> BTreeMap<Arc<str>, KeyRows> {
         let mut not_looked_up = BTreeMap::new();
         for row in coupons {
             if let Some((id, rows)) = own.campaigns.get_key_value(row[1].as_deref().unwrap_or_default()) {
@@ -193,9 +206,9 @@ impl TableLayout {
             }
         }
 
-        let surplus = self.surplus_by_group(own, totals);
+        let totals = self.totals_by_group(totals);
         let groups_of_campaigns: BTreeMap<_, _> =
-            own.keys.iter().map(|(id, keys)| (id, self.groups_among(keys, &surplus))).collect();
+            own.keys.iter().map(|(id, keys)| (id, self.groups_among(keys, &totals))).collect();
         let mut campaigns_of_groups = BTreeMap::<&Group, Vec<&Arc<str>>>::new();
         for (id, groups) in &groups_of_campaigns {
             for group in groups {
@@ -203,29 +216,25 @@ impl TableLayout {
             }
         }
 
-        let mut others = BTreeMap::new();
+        let surplus =
+            |group: &Group| totals[group].saturating_sub(own.groups.get(group).copied().unwrap_or(0));
+        let mut counts = BTreeMap::new();
         for (id, groups) in &groups_of_campaigns {
-            let rows: u64 = groups.iter().map(|group| surplus[*group]).sum();
+            let all = groups.iter().map(|group| totals[*group]).sum();
+            let rows: u64 = groups.iter().map(|group| surplus(group)).sum();
             let sharing = BTreeSet::from_iter(groups.iter().flat_map(|group| &campaigns_of_groups[group]));
             let assumed: u64 = sharing.into_iter().filter_map(|id| not_looked_up.get(id)).sum();
-            others.insert(Arc::clone(id), rows.saturating_sub(assumed));
+            counts.insert(Arc::clone(id), KeyRows { all, others: rows.saturating_sub(assumed) });
         }
-        others
+        counts
     }
 
-    /// The groups that have more rows than were found for coupons, each with that difference.
-    fn surplus_by_group(&self, own: &OwnRows, totals: &[TextRow]) -> BTreeMap<Group, u64> {
-        let mut surplus = BTreeMap::new();
-        for row in totals {
+    fn totals_by_group(&self, totals: &[TextRow]) -> BTreeMap<Group, u64> {
+        let group_of = |row: &TextRow| {
             let values = self.campaign_columns().zip(&row[1..]);
-            let group: Group =
-                values.map(|(column, text)| text.clone().map(|text| column.read(text))).collect();
-            let found = own.groups.get(&group).copied().unwrap_or(0);
-            if leading_count(row) > found {
-                surplus.insert(group, leading_count(row) - found);
-            }
-        }
-        surplus
+            values.map(|(column, text)| text.clone().map(|text| column.read(text))).collect()
+        };
+        totals.iter().map(|row| (group_of(row), leading_count(row))).collect()
     }
 
     /// Selects the groups that fit the keys of a campaign.

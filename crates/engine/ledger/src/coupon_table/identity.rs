@@ -25,6 +25,9 @@ impl TableLayout {
         expected: &[ColumnValue],
         found: &'r RowsByKey,
     ) -> &'r [Vec<ColumnValue>] {
+        if update.is_key_reused {
+            return &[];
+        }
         let rows = found.get(&expected[..self.key.len()]).map_or(&[][..], Vec::as_slice);
         if rows.len() < 2 || self.id.is_none() || update.is_first_write {
             return rows;

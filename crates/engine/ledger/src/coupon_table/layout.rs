@@ -135,6 +135,7 @@ impl CatalogColumn {
             kind: Kind::of(dialect, &self.kind)?,
             type_name: self.kind.clone(),
             is_nullable: false,
+            is_in_key: false,
             has_milliseconds: true,
             expires_on_cancel: false,
             is_auto_updated: false,
@@ -144,7 +145,13 @@ impl CatalogColumn {
     }
 
     /// Checks that this column of the table can store the values of `source`, and returns how to write them.
-    fn column(&self, source: &Source, settings: &CouponTable, dialect: Dialect) -> Result<Column, String> {
+    fn column(
+        &self,
+        source: &Source,
+        is_in_key: bool,
+        settings: &CouponTable,
+        dialect: Dialect,
+    ) -> Result<Column, String> {
         let CatalogColumn { name, kind: type_name, .. } = self;
         if self.is_generated {
             return Err(format!("the database computes the column {name}. Leave it out of [columns]"));
@@ -180,6 +187,7 @@ impl CatalogColumn {
             kind,
             type_name: type_name.clone(),
             is_nullable: self.is_nullable,
+            is_in_key,
             has_milliseconds,
             expires_on_cancel: settings.checkout_reads_expiry && *source == Source::ValidUntil,
             is_auto_updated: self.is_auto_updated,
@@ -253,7 +261,8 @@ fn mapped_columns(
             let names: Vec<&str> = catalog.iter().map(|column| &*column.name).collect();
             return Err(format!("it has no column {wanted}, only {}", names.join(", ")));
         };
-        columns.push(found.column(source, settings, dialect)?);
+        let is_in_key = columns.len() < settings.key.len();
+        columns.push(found.column(source, is_in_key, settings, dialect)?);
     }
 
     let mut required = catalog.iter().filter(|column| !column.is_nullable && !column.has_default);
@@ -300,6 +309,26 @@ impl TableLayout {
             key: settings.key.clone(),
             fingerprint: settings.fingerprint,
         })
+    }
+
+    /// The statement that creates the index for a count, unless the table has one. `catalog` is the result of
+    /// the [`catalog_query`].
+    pub(crate) fn missing_index(&self, catalog: Vec<TextRow>) -> Option<String> {
+        let mut indexed = catalog.into_iter().map(CatalogColumn::new).filter(|column| column.starts_index);
+        if indexed.any(|found| self.campaign_columns().any(|column| column.name == found.name)) {
+            return None;
+        }
+
+        let column = self.campaign_columns().next()?;
+        let name = self.dialect().quote(&format!("{}_by_{}", self.name, column.name));
+        // PostgreSQL would block the shop's writes otherwise.
+        let how = if self.dialect() == Dialect::Postgres { "INDEX CONCURRENTLY" } else { "INDEX" };
+        Some(format!("CREATE {how} {name} ON {} ({})", self.quoted, column.quoted()))
+    }
+
+    /// A query that only waits for the table's lock, which the transaction then keeps.
+    pub(crate) fn lock_query(&self) -> String {
+        format!("{} WHERE 1 = 0", self.select())
     }
 
     /// Statements that change nothing, and fail if a privilege is missing or a column rejects a configured

@@ -30,6 +30,8 @@ pub struct Insertion {
     pub marked: u64,
     /// Rows that stay missing, because another row has their key.
     pub keys_taken: u64,
+    /// Rows that the issuer has yet to write, as after a change of the mapping.
+    pub unwritten: u64,
 }
 
 /// In each function, `placed` is the quoted name of [`super::PLACED`].
@@ -111,22 +113,22 @@ impl TableLayout {
 }
 
 impl Lookup<'_> {
-    /// Keeps only the coupons whose rows are revived, or lost with their keys free. `found` and `placed` are
-    /// the results of this lookup's queries.
+    /// Keeps only the coupons whose rows are revived, or lost with their keys free. `found` is the
+    /// result of this lookup's query. The placements must be set.
     ///
     /// A restore of the table does both. New rows alone would leave more usable coupons than the stock.
-    pub(crate) fn keep_missing(&mut self, found: &[TextRow], placed: &[TextRow]) -> Insertion {
-        self.set_placements(placed);
+    pub(crate) fn keep_missing(&mut self, found: &[TextRow]) -> Insertion {
         let layout = self.layout;
         let found = self.by_key(found);
 
         let mut insertion = Insertion::default();
         for (update, expected) in std::mem::take(&mut self.rows) {
-            if !layout.has_had_row(&update, &expected) {
-                continue;
-            }
             let rows = layout.rows_of(&update, &expected, &found);
             let own = rows.iter().find(|row| layout.is_row_of(&update, &expected, row));
+            if !layout.has_had_row(&update, &expected) {
+                insertion.unwritten += u64::from(own.is_none() && !update.is_cancelled);
+                continue;
+            }
 
             match own {
                 Some(stored) if layout.is_revived(&expected, stored) => {
@@ -135,7 +137,9 @@ impl Lookup<'_> {
                 }
                 Some(_) => {}
                 None if update.is_cancelled => {}
-                None if found.contains_key(&expected[..layout.key.len()]) => insertion.keys_taken += 1,
+                None if update.is_key_reused || found.contains_key(&expected[..layout.key.len()]) => {
+                    insertion.keys_taken += 1
+                }
                 // The record of the lost row says nothing about the new one.
                 None => {
                     self.rows.push((Update::of_new_row(update.coupon, update.was), expected));

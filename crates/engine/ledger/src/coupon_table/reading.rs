@@ -17,6 +17,8 @@ pub enum RowState {
     Refunded,
     /// The table has it as usable, although its coupon is cancelled.
     Revived,
+    /// The table has it as used, although its coupon is cancelled.
+    Spent,
     /// The shop has deleted it or changed its key, or a rebuild has not found it.
     Missing,
 }

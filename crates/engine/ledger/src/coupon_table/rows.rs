@@ -56,6 +56,8 @@ pub(super) struct Update {
     pub(super) was: Before,
     /// Set by [`Lookup::set_placements`].
     pub(super) placement: Placement,
+    /// Whether Dibs has since written its key for another win. Set by [`Lookup::mark_reused_keys`].
+    pub(super) is_key_reused: bool,
     pub(super) is_rewrite: bool,
     /// Whether the log has cancelled the coupon, in this batch or in a later record. It then gets no new row.
     ///
@@ -78,6 +80,7 @@ impl Update {
             coupon,
             was,
             placement: Placement::Absent,
+            is_key_reused: false,
             is_rewrite: false,
             is_new: false,
             is_first_write: false,
@@ -170,6 +173,7 @@ impl Updates {
         let mut update = Update {
             was: was.unwrap_or(Before::unused(&coupon)),
             placement: Placement::Absent,
+            is_key_reused: false,
             is_new: was.is_none(),
             is_first_write: was.is_none() && !is_replayed,
             may_have_had_row: issued_at < batch.earlier_rows_end,

@@ -66,7 +66,7 @@ pub(crate) struct Withdrawing<'a> {
     layout: &'a TableLayout,
     coupons: &'a [Coupon],
     /// The coupons that can have a row.
-    lookup: Lookup<'a>,
+    pub(crate) lookup: Lookup<'a>,
     /// The quoted names of [`LISTS`].
     tables: [String; 3],
 }
@@ -118,7 +118,7 @@ impl Column {
 }
 
 impl TableLayout {
-    pub(super) fn dialect(&self) -> Dialect {
+    pub(crate) fn dialect(&self) -> Dialect {
         self.columns[0].dialect
     }
 
@@ -335,14 +335,14 @@ impl<'a> Withdrawing<'a> {
     ///
     /// `lists` says which of them the ledger has stored, has withdrawn before, and has given a row
     /// ("placed"). `found` are their rows in the shop's table. Both are results of [`Withdrawing::queries`].
-    pub(crate) fn judge(mut self, mut lists: [Vec<TextRow>; 3], found: Vec<TextRow>) -> Judged<'a> {
+    /// The placements of the lookup must be set.
+    pub(crate) fn judge(self, mut lists: [Vec<TextRow>; 3], found: Vec<TextRow>) -> Judged<'a> {
         let layout = self.layout;
         let by_key = self.lookup.by_key(&found);
 
         // The list of placed coupons has a fourth column for the placements. `Listed` needs only the first
         // three.
         let [_, _, placed_rows] = &mut lists;
-        self.lookup.set_placements(placed_rows);
         for placed in placed_rows {
             placed.truncate(3);
         }

@@ -96,7 +96,7 @@ impl TableLayout {
 
     /// Whether a row that was recorded under an earlier key setting also has the values of the current key.
     /// `expected` are the values according to the log.
-    fn has_written_key(&self, written: &Written, expected: &[ColumnValue]) -> bool {
+    pub(super) fn has_written_key(&self, written: &Written, expected: &[ColumnValue]) -> bool {
         let is_written = |(column, expected): (&Column, &ColumnValue)| {
             column.source == Source::User
                 || written.columns.get(&column.name) == Some(&digest(expected.as_deref()))
@@ -187,7 +187,7 @@ impl Lookup<'_> {
         self.layout.placed_query(table, self.rows.iter().map(|(update, _)| &update.coupon))
     }
 
-    pub(super) fn set_placements(&mut self, placed: &[TextRow]) {
+    pub(crate) fn set_placements(&mut self, placed: &[TextRow]) {
         let place = self.layout.place();
         let by_win: BTreeMap<&[ColumnValue], &ColumnValue> =
             placed.iter().map(|row| (&row[..3], &row[3])).collect();
@@ -220,10 +220,8 @@ impl Lookup<'_> {
     /// Drops the updates that must not be written: those whose rows the shop has deleted or replaced, and
     /// those of cancelled coupons and of earlier wins without a row.
     ///
-    /// `found` are the rows of the shop's table. `placed` are the ledger's records of which coupons have got
-    /// a row.
-    pub(crate) fn keep_writable(&mut self, found: &[TextRow], placed: &[TextRow]) {
-        self.set_placements(placed);
+    /// `found` are the rows of the shop's table. The placements must be set.
+    pub(crate) fn keep_writable(&mut self, found: &[TextRow]) {
         let layout = self.layout;
         let found = self.by_key(found);
         for (update, expected) in std::mem::take(&mut self.rows) {

@@ -1,21 +1,24 @@
 //! Runs the statements for the shop's coupon table.
 
-use dibs_sql::{Application, Connection, Dialect, SqlError, TextRow};
+use std::time::{Duration, Instant};
 
-use super::{Core, fault::Fault, migrate::TABLES, tables::quoted};
+use dibs_sql::{Application, Connection, Dialect, Pooled, SqlError, TextRow};
+
+use super::{Core, QUERY_LIMIT, fault::Fault, migrate::TABLES, tables::quoted};
 use crate::{
     coupon_table::{
         CouponTable, Insertion, Judged, LISTS, Lookup, PLACED, ROWS_PER_STATEMENT, TableComparison,
-        TableLayout, Updates, Withdrawal, catalog_query,
+        TableLayout, Updates, WINS, Withdrawal, catalog_query,
     },
     diagnostics,
     error::{LedgerError, OpenError, Poison},
+    metered::Metered,
     rows::Coupon,
 };
 
 impl Core {
     /// Lets a session in a transaction behave like one of the shop's own driver.
-    async fn act_as_shop(&self, db: &mut Connection) -> Result<(), SqlError> {
+    async fn act_as_shop(&self, db: &mut Connection, query_limit: Duration) -> Result<(), SqlError> {
         let settings = self.settings.as_ref().expect("only called with a coupon table");
         // That schema has the tables of Dibs, which would hide the shop's table.
         let is_hidden = settings.table.schema.is_none() && TABLES.contains(&&*settings.table.name);
@@ -24,13 +27,14 @@ impl Core {
             zone: settings.zone.as_ref(),
             first_schema,
             last_schema: settings.table.schema.as_deref(),
+            query_limit,
         };
         db.act_as_application(application).await
     }
 
     async fn begin_as_shop(&self, db: &mut Connection) -> Result<(), SqlError> {
         db.begin().await?;
-        self.act_as_shop(db).await
+        self.act_as_shop(db, QUERY_LIMIT).await
     }
 
     /// Checks the settings against the table, as [`CouponTable::admit`] describes. After an error, close the
@@ -106,7 +110,7 @@ impl Core {
             return Ok(());
         }
 
-        self.act_as_shop(db).await?;
+        self.act_as_shop(db, QUERY_LIMIT).await?;
         let written = self.write_lookups(db, lookups).await;
         // The connection of any other fault is closed.
         if matches!(written, Ok(()) | Err(Fault::Row(_))) {
@@ -120,8 +124,25 @@ impl Core {
         for mut lookup in lookups {
             let found = db.query_texts(&lookup.query()).await.map_err(Fault::of_table)?;
             let placed = db.query_texts(&lookup.placed_query(&placed_table)).await?;
-            lookup.keep_writable(&found, &placed);
+            self.place(db, &mut lookup, &placed).await?;
+            lookup.keep_writable(&found);
             write_and_record(db, &lookup, found, &placed_table).await?;
+        }
+        Ok(())
+    }
+
+    /// Tells a lookup which rows Dibs has written. `placed` is the result of its `placed_query`.
+    async fn place(
+        &self,
+        db: &mut Connection,
+        lookup: &mut Lookup<'_>,
+        placed: &[TextRow],
+    ) -> Result<(), SqlError> {
+        lookup.set_placements(placed);
+        let Some(query) = lookup.campaigns_query(&quoted(&self.url, "campaigns")) else { return Ok(()) };
+        let campaigns = db.query_texts(&query).await?;
+        if let Some(query) = lookup.later_wins_query(&campaigns, WINS.map(|name| quoted(&self.url, name))) {
+            lookup.mark_reused_keys(&db.query_texts(&query).await?);
         }
         Ok(())
     }
@@ -150,14 +171,15 @@ impl Core {
         let mut db = self.session().await?;
         db.begin().await?;
         let stored = self.lock_coupons(&mut db, coupons).await?;
-        self.act_as_shop(&mut db).await?;
+        self.act_as_shop(&mut db, QUERY_LIMIT).await?;
 
         let mut insertion = Insertion::default();
         if let Some(mut lookup) = layout.inserting(coupons, stored) {
             let placed_table = quoted(&self.url, PLACED);
             let found = db.query_texts(&lookup.query()).await.map_err(Fault::of_table)?;
             let placed = db.query_texts(&lookup.placed_query(&placed_table)).await?;
-            insertion = lookup.keep_missing(&found, &placed);
+            self.place(&mut db, &mut lookup, &placed).await?;
+            insertion = lookup.keep_missing(&found);
             if !is_dry_run {
                 write_and_record(&mut db, &lookup, found, &placed_table).await?;
             }
@@ -206,18 +228,6 @@ impl Core {
         db.run("ROLLBACK").await?;
         db.release();
         Ok(())
-    }
-
-    pub(super) async fn query_as_shop(&self, queries: &[String]) -> Result<Vec<Vec<TextRow>>, LedgerError> {
-        let mut session = self.session().await?;
-        self.begin_as_shop(&mut session).await?;
-        let mut results = Vec::new();
-        for query in queries {
-            results.push(session.query_texts(query).await?);
-        }
-        roll_back(&mut session).await?;
-        session.release();
-        Ok(results)
     }
 
     /// Fails unless the table takes statements that concern no row.
@@ -286,13 +296,16 @@ impl Core {
     async fn try_withdraw(&self, layout: &TableLayout, coupons: &[Coupon]) -> Result<Vec<Withdrawal>, Fault> {
         let mut db = self.session().await?;
         self.begin_as_shop(&mut db).await?;
-        let withdrawing = layout.withdrawing(coupons, LISTS.map(|name| quoted(&self.url, name)));
+        let mut withdrawing = layout.withdrawing(coupons, LISTS.map(|name| quoted(&self.url, name)));
         let (queries, rows) = withdrawing.queries();
         let found = db.query_texts(&rows).await.map_err(Fault::of_table)?;
         let mut lists = LISTS.map(|_| Vec::new());
         for (list, query) in lists.iter_mut().zip(queries) {
             *list = db.query_texts(&query).await?;
         }
+
+        let [_, _, placed] = &lists;
+        self.place(&mut db, &mut withdrawing.lookup, placed).await?;
 
         let Judged { outcomes, unused, record } = withdrawing.judge(lists, found);
         if let Some((lookup, found)) = unused {
@@ -308,23 +321,61 @@ impl Core {
         Ok(outcomes)
     }
 
-    pub(super) async fn compare_table(&self, coupons: Vec<Coupon>) -> Result<TableComparison, LedgerError> {
+    /// Starts a transaction that has the table's lock for reading, so that its queries do not wait.
+    async fn begin_reading(&self, query_limit: Duration) -> Result<Pooled, LedgerError> {
         let mut session = self.session().await?;
-        let mut comparison = TableComparison::default();
-        if let Some(layout) = self.coupon_table() {
-            self.begin_as_shop(&mut session).await?;
-            let (mut comparing, lookups) = layout.comparing(coupons);
-            for lookup in lookups {
+        session.begin().await?;
+        self.act_as_shop(&mut session, query_limit).await?;
+        let layout = self.coupon_table().expect("only called with a coupon table");
+        session.run(&layout.lock_query()).await?;
+        Ok(session)
+    }
+
+    pub(super) async fn query_as_shop(
+        &self,
+        queries: &[String],
+        limit: Duration,
+    ) -> Result<Metered<Vec<Vec<TextRow>>>, LedgerError> {
+        let mut session = self.begin_reading(limit).await?;
+        let start = Instant::now();
+        let read = async {
+            let mut results = Vec::new();
+            for query in queries {
+                results.push(session.query_texts(query).await?);
+            }
+            Ok(results)
+        };
+        let results = Metered::since(start, read.await);
+        Ok(end_reading(session, results).await)
+    }
+
+    pub(super) async fn read_rows(
+        &self,
+        coupons: Vec<Coupon>,
+    ) -> Result<Metered<TableComparison>, LedgerError> {
+        self.prepare().await?;
+        let Some(layout) = self.coupon_table() else {
+            return Ok(Metered::free(Ok(TableComparison::default())));
+        };
+        let (mut comparing, lookups) = layout.comparing(coupons);
+        if lookups.is_empty() {
+            return Ok(Metered::free(Ok(comparing.result)));
+        }
+
+        let mut session = self.begin_reading(QUERY_LIMIT).await?;
+        let start = Instant::now();
+        let read = async {
+            for mut lookup in lookups {
                 // In this order, a row that the issuer inserts meanwhile does not look deleted.
                 let placed = session.query_texts(&lookup.placed_query(&quoted(&self.url, PLACED))).await?;
                 let found = session.query_texts(&lookup.query()).await?;
-                comparing.add(lookup, &found, &placed);
+                self.place(&mut session, &mut lookup, &placed).await?;
+                comparing.add(&lookup, &found);
             }
-            comparison = comparing.result;
-            roll_back(&mut session).await?;
-        }
-        session.release();
-        Ok(comparison)
+            Ok(comparing.result)
+        };
+        let comparison = Metered::since(start, read.await);
+        Ok(end_reading(session, comparison).await)
     }
 }
 
@@ -337,6 +388,14 @@ async fn ask(db: &mut Connection, query: &str) -> Result<Vec<TextRow>, SqlError>
         Err(_) => db.run("ROLLBACK TO SAVEPOINT question").await.map(|()| Vec::new()),
         rows => rows,
     }
+}
+
+/// Returns the connection to the pool, or closes it after an error.
+async fn end_reading<T>(mut session: Pooled, read: Metered<T>) -> Metered<T> {
+    if read.result.is_ok() && roll_back(&mut session).await.is_ok() {
+        session.release();
+    }
+    read
 }
 
 async fn roll_back(db: &mut Connection) -> Result<(), SqlError> {

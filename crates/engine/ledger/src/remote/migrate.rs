@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// The tables that the steps create.
-pub(super) const TABLES: [&str; 12] = [
+pub const TABLES: [&str; 12] = [
     "campaigns",
     "campaign_counts",
     "coupons",

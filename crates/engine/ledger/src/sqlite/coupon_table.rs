@@ -12,7 +12,7 @@ use super::{
 use crate::{
     coupon_table::{
         CouponTable, Insertion, Judged, LISTS, Lookup, PLACED, ROWS_PER_STATEMENT, TableComparison,
-        TableLayout, Updates, Withdrawal, catalog_query,
+        TableLayout, Updates, WINS, Withdrawal, catalog_query,
     },
     error::{LedgerError, OpenError},
     rows::Coupon,
@@ -76,11 +76,13 @@ fn try_withdraw(
     coupons: &[Coupon],
 ) -> Result<Vec<Withdrawal>, Fault> {
     let tx = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
-    let withdrawing = layout.withdrawing(coupons, LISTS.map(String::from));
+    let mut withdrawing = layout.withdrawing(coupons, LISTS.map(String::from));
     let (lists, rows) = withdrawing.queries();
     let [stored, withdrawn, placed] = lists.map(|query| query_texts(&tx, &query));
+    let placed = placed?;
+    place(&tx, &mut withdrawing.lookup, &placed)?;
     let Judged { outcomes, unused, record } =
-        withdrawing.judge([stored?, withdrawn?, placed?], query_texts(&tx, &rows)?);
+        withdrawing.judge([stored?, withdrawn?, placed], query_texts(&tx, &rows)?);
 
     if let Some((lookup, found)) = unused {
         write_rows(&tx, &lookup, found)?;
@@ -103,11 +105,22 @@ pub(super) fn try_rows(db: &mut Connection, layout: &TableLayout, coupons: &[Cou
     Ok(tx.rollback()?)
 }
 
+/// Tells a lookup which rows Dibs has written. `placed` is the result of its `placed_query`.
+fn place(db: &Connection, lookup: &mut Lookup<'_>, placed: &[TextRow]) -> Result<()> {
+    lookup.set_placements(placed);
+    let Some(query) = lookup.campaigns_query("campaigns") else { return Ok(()) };
+    if let Some(query) = lookup.later_wins_query(&query_texts(db, &query)?, WINS.map(String::from)) {
+        lookup.mark_reused_keys(&query_texts(db, &query)?);
+    }
+    Ok(())
+}
+
 /// Writes coupons to the shop's table.
 pub(super) fn write(db: &Connection, mut lookup: Lookup<'_>) -> Result<(), Fault> {
     let found = query_texts(db, &lookup.query())?;
     let placed = query_texts(db, &lookup.placed_query(PLACED))?;
-    lookup.keep_writable(&found, &placed);
+    place(db, &mut lookup, &placed)?;
+    lookup.keep_writable(&found);
     write_and_record(db, &lookup, found)
 }
 
@@ -127,7 +140,8 @@ pub(super) fn insert_missing(
 
     let found = query_texts(&tx, &lookup.query())?;
     let placed = query_texts(&tx, &lookup.placed_query(PLACED))?;
-    let insertion = lookup.keep_missing(&found, &placed);
+    place(&tx, &mut lookup, &placed)?;
+    let insertion = lookup.keep_missing(&found);
     if !is_dry_run {
         write_and_record(&tx, &lookup, found)?;
         tx.commit()?;
@@ -165,10 +179,11 @@ pub(super) fn compare(
     // Both queries see the same commits.
     let snapshot = db.unchecked_transaction()?;
     let (mut comparing, lookups) = layout.comparing(coupons);
-    for lookup in lookups {
+    for mut lookup in lookups {
         let placed = query_texts(&snapshot, &lookup.placed_query(PLACED))?;
         let found = query_texts(&snapshot, &lookup.query())?;
-        comparing.add(lookup, &found, &placed);
+        place(&snapshot, &mut lookup, &placed)?;
+        comparing.add(&lookup, &found);
     }
     Ok(comparing.result)
 }

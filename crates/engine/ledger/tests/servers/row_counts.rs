@@ -55,7 +55,11 @@ async fn count(ledger: &AnyLedger) -> [u64; 3] {
     own.add_campaign("c", keys);
     own.merge(ledger.compare_table(coupons()).await.unwrap().own_rows);
     let rows = own.campaigns()["c"];
-    [rows.found, rows.missing, ledger.count_other_rows(&own).await.unwrap()["c"]]
+    [
+        rows.found,
+        rows.missing,
+        ledger.count_key_rows(&own, AnyLedger::QUERY_LIMIT).await.result.unwrap()["c"].others,
+    ]
 }
 
 async fn check_counts_and_missing_rows(server: Server) {
@@ -77,12 +81,12 @@ async fn check_counts_and_missing_rows(server: Server) {
 
     let rebuilt = issue(server, &table, true).await;
     assert_eq!(count(&rebuilt).await, [2, 2, 2]);
-    assert_eq!(rebuilt.count_undecided_rows(None).await.unwrap(), BTreeMap::from([("c".into(), 2)]));
+    assert_eq!(rebuilt.count_undecided_rows(None).await.result.unwrap(), BTreeMap::from([("c".into(), 2)]));
     let first = coupons()[..1].to_vec();
     let insertion = rebuilt.insert_missing_rows(first, false).await.unwrap().unwrap();
-    assert_eq!(insertion, Insertion { inserted: 1, marked: 0, keys_taken: 0 });
+    assert_eq!(insertion, Insertion { inserted: 1, ..Insertion::default() });
     rebuilt.leave_out_rows("c").await.unwrap();
-    assert_eq!(rebuilt.count_undecided_rows(None).await.unwrap(), BTreeMap::new());
+    assert_eq!(rebuilt.count_undecided_rows(None).await.result.unwrap(), BTreeMap::new());
     assert_eq!(count(&rebuilt).await, [3, 1, 2]);
 
     // Rank 2 has no row, and the shop has given the winner of rank 3 a second one.

@@ -46,7 +46,7 @@ async fn check_foreign_table(server: Server) {
     place.open().await.ready().await.unwrap();
 }
 
-/// The message contains the statement that an administrator has to run. It works.
+/// The message says what an administrator has to grant. That is enough.
 async fn check_missing_privilege(server: Server) {
     let place = server.place();
     let mut admin = Admin::connect(server).await;
@@ -68,8 +68,20 @@ async fn check_missing_privilege(server: Server) {
     let error = open(&url, &ServerOptions::default()).ready().await.unwrap_err();
     assert!(!error.is_transient());
     let message = error.to_string();
-    let grant = &message[message.find("GRANT").unwrap_or_else(|| panic!("{message}"))..];
-    admin.run(grant).await;
+    if server == Server::Postgres {
+        admin.run(&message[message.find("GRANT").unwrap_or_else(|| panic!("{message}"))..]).await;
+    } else {
+        assert!(message.contains(&format!("--grants \"'{user}'@'%'\"")), "{message}");
+        let url: dibs_sql::DatabaseUrl = url.parse().unwrap();
+        for name in dibs_ledger::TABLES.into_iter().chain(["schema_version"]) {
+            let table = url.own_table(name).name;
+            admin
+                .run(&format!(
+                    "GRANT SELECT, INSERT, UPDATE, DELETE, CREATE, ALTER ON db_{user}.{table} TO {user}"
+                ))
+                .await;
+        }
+    }
     open(&url, &ServerOptions::default()).ready().await.unwrap();
 }
 

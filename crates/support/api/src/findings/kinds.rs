@@ -205,6 +205,9 @@ kinds! {
         UsableAfterRecall("usable_after_recall", Critical)
             "Coupons have become usable since the recall, as by a refund or a restore."
             "Repeat the recall."
+        SpentRows("spent_rows", Warning)
+            "Cancelled or recalled coupons have been used in your coupon table."
+            "`dibs audit` lists them. Decide about their orders, and then set the rows to your cancelled value."
         NotRecalled("not_recalled", Info)
             "The recall cannot cancel some coupons in your coupon table, so they may still be usable."
             "`dibs audit` lists them."
@@ -291,7 +294,7 @@ kinds! {
              `\"data\": {\"FIELD\": VALUE}`, or see \"Move a running policy\" in docs/coupon-table.md."
         RowsUnknown("rows_unknown", Warning, Acceptable)
             "Dibs cannot tell whether your coupon table already has rows of this campaign."
-            "Try again later, or accept rows_exist."
+            "Remove that cause, and try again. If you know that there are no such rows, accept rows_exist."
         NotEnforced("not_enforced", Critical, Acceptable)
             "Your checkout uses coupons in your own table, where Dibs cannot enforce valid_from or max_redemptions."
             "Remove the setting, or check it in your checkout and accept this hazard."

@@ -14,7 +14,7 @@ use dibs_model::{
 };
 
 use super::{adjusted, dates::zone_of_rounds, table::TableBuilder};
-use crate::{RouteState, usage::Uses, wire::problem::Problem};
+use crate::{RouteState, table_reader::Uses, wire::problem::Problem};
 
 /// Compares a campaign before and after a command. `per` has the keys that the command names.
 ///

@@ -6,6 +6,7 @@ use std::{
 };
 
 use dibs_api::{
+    Time,
     quantities::{QuantityRow, QuantityTable, RowState},
     results::ResultsBy,
 };
@@ -13,7 +14,7 @@ use dibs_console::Offer;
 use dibs_sheets::{Cell, Workbook};
 
 use super::table::find_axis;
-use crate::{RouteState, wire::problem::Problem, workbook::Format};
+use crate::{RouteState, table_reader::Uses, wire::problem::Problem, workbook::Format};
 
 enum Column {
     Round,
@@ -27,12 +28,15 @@ enum Column {
     State,
     SoldOutAt,
     Unclaimed,
+    UsesAsOf,
 }
 
 pub(crate) struct QuantitySheet {
     table: QuantityTable,
     columns: Vec<Column>,
     offer: Offer,
+    /// When the uses were read, if that was before the request.
+    uses_read_earlier_at: Option<Time>,
 }
 
 impl QuantitySheet {
@@ -41,11 +45,13 @@ impl QuantitySheet {
         app: &Arc<RouteState>,
         id: &str,
         query: ResultsBy,
+        uses: &Uses,
     ) -> Result<QuantitySheet, Problem> {
         let allotment = app.read_campaign(id, |campaign, _| campaign.spec().allotment.clone())?;
         let axis = find_axis(&allotment, query.by.as_deref())?;
         let offer = app.offer(id);
-        let uses = app.uses_of(id).await;
+        let uses_read_earlier_at = uses.read_earlier_at();
+        let uses = uses.clone();
         let id = id.to_owned();
         let table = app.scan(move |app| app.count_table(&id, &query, &uses)).await?;
 
@@ -61,12 +67,17 @@ impl QuantitySheet {
             columns.push(Column::Pending);
         }
         columns.extend([Column::State, Column::SoldOutAt, Column::Unclaimed]);
+        columns.extend(uses_read_earlier_at.map(|_| Column::UsesAsOf));
 
-        Ok(QuantitySheet { table, columns, offer })
+        Ok(QuantitySheet { table, columns, offer, uses_read_earlier_at })
     }
 
     pub(crate) fn total(&self) -> &QuantityRow {
         &self.table.total
+    }
+
+    pub(crate) fn uses_read_earlier_at(&self) -> Option<Time> {
+        self.uses_read_earlier_at
     }
 
     /// What its rows are, such as "Round" or "Store". `None` if it has only the row of the whole campaign.
@@ -98,6 +109,7 @@ impl QuantitySheet {
         let title = match column {
             Column::OpensAt => return format.time_column("오픈 시각", "Opens at"),
             Column::SoldOutAt => return format.time_column("소진 시각", "Sold out at"),
+            Column::UsesAsOf => return format.time_column("사용 집계 시각", "Uses as of"),
             Column::Round => format.word("회차", "Round"),
             Column::Value(name) => self.offer.name_of(name, format.language),
             Column::Quantity => format.word("수량", "Quantity"),
@@ -134,6 +146,7 @@ impl QuantitySheet {
             }
             Column::State => Cell::Text(state_word(row.state, format)),
             Column::SoldOutAt => format.time(row.first_sold_out_at),
+            Column::UsesAsOf => format.time(self.uses_read_earlier_at),
             Column::Unclaimed => number_or_empty(row.unclaimed),
         }
     }

@@ -10,7 +10,7 @@ use dibs_decide::{Campaign, Win};
 use dibs_model::{Allotment, Rank, Timestamp, allotment::Part};
 
 use super::row::{RowMaker, WinSums, is_used_at_partner};
-use crate::{RouteState, usage::Uses, wire::problem::Problem};
+use crate::{RouteState, table_reader::Uses, wire::problem::Problem};
 
 /// Most rounds of a table that have begun.
 const PAST_ROUNDS: u32 = 20_000;

@@ -24,7 +24,7 @@ use super::{
 use crate::{
     RouteState,
     caller::access::Caller,
-    usage::WAIT,
+    table_reader::{Demand, WAIT},
     view::{self, expired_rows},
     wire::{
         extract::{Body, Path, Peer, Query, idempotency_key, parse},
@@ -508,7 +508,7 @@ pub(crate) fn written_row(app: &RouteState, id: &str, rank: Rank) -> Option<Coup
 
 /// What the shop's table says about a result of [`written_row`].
 pub(crate) async fn read_row(app: &Arc<RouteState>, coupon: Option<Coupon>) -> Result<Reading, Problem> {
-    let readings = app.try_read_uses(&[coupon]).await;
+    let readings = app.try_read_uses(&[coupon], Demand::Now).await;
     Ok(readings.map_err(|why| Problem::new(ProblemType::LedgerUnavailable).detail(why))?[0])
 }
 

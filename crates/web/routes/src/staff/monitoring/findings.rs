@@ -25,7 +25,8 @@ use super::{ledger::SLOW_US, readiness::is_ready};
 use crate::{
     RouteState,
     caller::access::{Caller, OPERATE},
-    staff::reports::overview::read_current,
+    staff::{planning::plan, reports::overview::read_current},
+    table_reader::Demand,
 };
 
 /// Maximum number of openings that a survey checks. Each queries the database, and follows the page's link.
@@ -43,19 +44,25 @@ pub(super) async fn find_now(app: &RouteState) -> Vec<Finding> {
 
 /// All findings of this node and of its current campaigns.
 pub(super) async fn find_all(app: &Arc<RouteState>, may_see_causes: bool) -> Vec<Finding> {
-    let surveyed = if may_see_causes { gauge::refresh(app).await } else { survey(app, may_see_causes).await };
+    let surveyed = if may_see_causes {
+        gauge::refresh(app, Demand::Report).await
+    } else {
+        survey(app, may_see_causes, Demand::Report).await
+    };
     finish(app, [find_now(app).await, surveyed].concat())
 }
 
 /// The findings of this node and of one campaign. Unlike a survey, it always checks the campaign's opening.
 pub(super) async fn find_for(app: &Arc<RouteState>, subject: &Subject, may_see_causes: bool) -> Vec<Finding> {
-    let (in_services, in_intake, in_opening) = tokio::join!(
+    let (in_services, in_intake, in_opening, earlier_rows) = tokio::join!(
         find_in_services(app, may_see_causes),
         campaign::find_in_intake(app, subject),
         opening::find(app, subject),
+        plan::search_earlier_rows(app, subject.id.as_str(), &subject.spec),
     );
     let mut found = [find_now(app).await, in_services, in_opening].concat();
     found.extend(in_intake);
+    found.extend(earlier_rows.map(|found| found.of(subject.id.as_str())));
     found.extend(campaign::find(app, subject));
     found.extend(table_rows::find_in_latest_count(app, subject));
 
@@ -63,7 +70,7 @@ pub(super) async fn find_for(app: &Arc<RouteState>, subject: &Subject, may_see_c
     finish(app, found)
 }
 
-async fn survey(app: &Arc<RouteState>, may_see_causes: bool) -> Vec<Finding> {
+async fn survey(app: &Arc<RouteState>, may_see_causes: bool, demand: Demand) -> Vec<Finding> {
     if !is_ready(app) {
         // Each probe would wait, and then repeat the same cause. Only the database can explain it.
         return Vec::from_iter(find_in_database(app).await);
@@ -88,7 +95,7 @@ async fn survey(app: &Arc<RouteState>, may_see_causes: bool) -> Vec<Finding> {
         found.push(FindingKind::LaterOpenings.with(format!("{} are scheduled", scheduled.len())));
     }
 
-    found.extend(table_rows::count(app, &subjects).await);
+    found.extend(table_rows::count(app, &subjects, demand).await);
     finish(app, found)
 }
 

@@ -1,5 +1,7 @@
 //! What a longer validity does to coupons that have expired (docs/decisions/0046).
 
+use std::time::Duration;
+
 use dibs_api::{
     findings::FindingKind,
     plan::{PlanStatement, StatementKind, StatementValue},
@@ -12,11 +14,14 @@ use dibs_flow::{
 use dibs_model::{CampaignSpec, Rank, Timestamp};
 
 use crate::{
-    usage::Uses,
+    table_reader::{Uses, WAIT},
     view::expired_rows,
     wire::problem::{Problem, ProblemType},
     write::{Outline, Write},
 };
+
+/// How long an extension waits for rows without which it must be rejected.
+const SCAN_WAIT: Duration = Duration::from_secs(300);
 
 /// The effect of a change on the coupons that it gives a later expiry.
 #[derive(Default)]
@@ -51,12 +56,23 @@ impl Extension {
                 && expiry_under(after, campaign, win) > expiry_under(before, campaign, win)
         };
         let mut any_expires_later = false;
-        write.visit_wins(|campaign, win| any_expires_later |= expires_later(campaign, win)).await?;
+        let mut any_has_expired = false;
+        write
+            .visit_wins(|campaign, win| {
+                if expires_later(campaign, win) {
+                    any_expires_later = true;
+                    any_has_expired |= expiry_under(before, campaign, win) <= now;
+                }
+            })
+            .await?;
         if !any_expires_later {
             return Ok(extension);
         }
 
-        let uses = write.app.current_uses_of(&write.variable).await;
+        // If the shop may have marked rows as expired, the effect of the change is unknown without them.
+        let can_be_marked = write.app.host.table_of(before).is_some_and(|table| table.has_expired_status());
+        let wait = if can_be_marked && any_has_expired { SCAN_WAIT } else { WAIT };
+        let uses = write.app.present_uses_of(&write.variable, wait).await;
         write
             .visit_wins(|campaign, win| {
                 if !expires_later(campaign, win) {
@@ -73,8 +89,6 @@ impl Extension {
             })
             .await?;
 
-        // If the shop can mark rows as expired, an unreadable table leaves the effect of the change unknown.
-        let can_be_marked = write.app.host.table_of(before).is_some_and(|table| table.has_expired_status());
         if matches!(uses, Uses::Unknown) && can_be_marked && extension.unknown > 0 {
             return Err(Problem::new(ProblemType::LedgerUnavailable).detail(
                 "Dibs has not been able to read which rows of your coupon table are marked as expired. Nothing was changed. Try again",

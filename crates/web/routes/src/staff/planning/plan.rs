@@ -24,7 +24,7 @@ use dibs_model::{
     limits,
 };
 
-pub(crate) use self::table::find_in_rows;
+pub(crate) use self::table::{find_in_rows, judge_earlier_rows, keys_to_search, search_earlier_rows};
 use crate::{
     RouteState,
     quantities::dates::zone_of_rounds,
@@ -83,7 +83,8 @@ pub(crate) fn find_in_definition(app: &RouteState, id: &str, spec: &CampaignSpec
     found
 }
 
-/// The findings that depend on the server and the shop's table. Only they can reject a write.
+/// The findings that depend on the server and the shop's table. Only they and the table's earlier rows can
+/// reject a write.
 async fn find_on_server(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<Finding> {
     let mut found = hazards::find(app, id, spec);
     found.extend(table::find_in_mapping(app, spec));
@@ -107,7 +108,9 @@ pub(super) async fn prepare(
     let current = Current::read(app, id, &spec, effect);
     let before = current.as_ref().map(|current| &current.spec);
 
-    let mut found = find_on_server(app, id, &spec).await;
+    let (mut found, earlier_rows) =
+        tokio::join!(find_on_server(app, id, &spec), search_earlier_rows(&write.app, id, &spec));
+    found.extend(earlier_rows.map(|found| found.of(id)));
     found.extend(before.and_then(|before| hazards::find_in_change(before, &spec)).map(|found| found.of(id)));
 
     // The journal records the hazards that the request accepts and the campaign really has.

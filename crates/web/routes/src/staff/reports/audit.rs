@@ -16,8 +16,8 @@ use crate::{
     wire::problem::{Problem, ProblemType},
 };
 
-/// How long an audit waits for the count of the other rows in the shop's table.
-const COUNT_WAIT: Duration = Duration::from_secs(10);
+/// How long an audit waits until the ledger has the records before it.
+const LEDGER_WAIT: Duration = Duration::from_secs(2);
 
 /// The latest audit and its start. An audit reads the whole log and has a state of its own, so only one runs
 /// at a time.
@@ -38,9 +38,18 @@ pub(crate) async fn run_audit(app: &Arc<RouteState>) -> Result<Arc<Audit>, Probl
     }
 
     let begun_at = Instant::now();
+    let caught_up = async {
+        for partition in app.flow.partitions() {
+            let end = partition.state().next_offset();
+            partition.issuance.reached(end).await;
+        }
+    };
+    // Otherwise the audit reports what the ledger lacks.
+    let _ = tokio::time::timeout(LEDGER_WAIT, caught_up).await;
+
     match app.host.ledger.audit().await {
         Ok(mut audit) => {
-            app.add_other_rows(mem::take(&mut audit.own_rows), &mut audit.table_rows, COUNT_WAIT).await;
+            app.add_other_rows(mem::take(&mut audit.own_rows), &mut audit.table_rows).await;
             Ok(latest.insert((begun_at, Arc::new(audit))).1.clone())
         }
         Err(error) => Err(Problem::new(ProblemType::AuditFailed).detail(error)),

@@ -29,7 +29,7 @@ use crate::{
     caller::access::Caller,
     downloads,
     quantities::sheet::QuantitySheet,
-    usage::{self, BATCH},
+    table_reader::{self, BATCH, Demand, Uses},
     wire::{
         extract::{Path, Query},
         problem::Problem,
@@ -61,12 +61,14 @@ pub(crate) async fn export(
 ) -> Result<Response, Problem> {
     let format = Format::new(&format)?;
     let (columns, last) = app.read_campaign(&id, |campaign, _| (columns_of(campaign), campaign.ranks()))?;
+    let uses =
+        if options.with_quantities || options.as_report { app.uses_of(&id).await } else { Uses::Unknown };
     let quantities = if options.with_quantities {
-        Some(QuantitySheet::count(&app, &id, ResultsBy::default()).await?)
+        Some(QuantitySheet::count(&app, &id, ResultsBy::default(), &uses).await?)
     } else {
         None
     };
-    let summary = if options.as_report { Some(Summary::count(&app, &id).await?) } else { None };
+    let summary = if options.as_report { Some(Summary::count(&app, &id, &uses).await?) } else { None };
 
     downloads::record_file(&app, &caller, downloads::WINNERS, &id).await;
     let filter = with_user_id(&app, &id, filter);
@@ -170,12 +172,12 @@ impl Export {
             // Once the table has failed, show the uses as unknown. Otherwise each further batch would wait
             // for its own timeout.
             let read = if is_table_readable {
-                runtime.block_on(self.app.try_read_uses(&coupons)).ok()
+                runtime.block_on(self.app.try_read_uses(&coupons, Demand::Report)).ok()
             } else {
                 None
             };
             is_table_readable = read.is_some();
-            let mut readings = read.unwrap_or_else(|| usage::unknown(&coupons)).into_iter();
+            let mut readings = read.unwrap_or_else(|| table_reader::unknown(&coupons)).into_iter();
 
             let mut winners = map_wins(&self.app, &self.id, &ranks, |campaign, win| {
                 winner(&self.app, campaign, win, readings.next().unwrap_or_default(), now)

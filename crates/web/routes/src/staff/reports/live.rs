@@ -262,7 +262,7 @@ fn count(app: &RouteState, id: &str, audit: &Audit) -> Result<Proof, Problem> {
         stock,
         over: over.max(won.saturating_sub(stock)),
         twice,
-        exact: audit.is_exact(),
+        exact: audit.agrees(),
         records: audit.records,
         differences: audit.differences,
     })

@@ -261,8 +261,7 @@ pub(crate) async fn show(
     let axis = find_axis(&spec.allotment, query.by.as_deref())?;
     let crowd =
         if lean { None } else { crowd(&app, &id, &spec, app.flow.partition(&id).time_of(created)).await };
-    let counted_ids = if lean { Vec::new() } else { vec![id.as_str().into()] };
-    let (uses, mut table_rows) = tokio::join!(app.uses_of(&id), app.count_rows(counted_ids));
+    let (uses, table_rows) = if lean { (app.uses_of(&id).await, None) } else { app.report_on(&id).await };
 
     app.scan(move |app| {
         let now = now();
@@ -278,8 +277,8 @@ pub(crate) async fn show(
 
         app.read_campaign(&id, |campaign, _| {
             let mut results = report.lean(campaign, axis, quantities, now);
-            results.uses_read_at = uses.read_at().map(Time);
-            results.table_rows = table_rows.pop();
+            results.uses_read_at = uses.read_at();
+            results.table_rows = table_rows;
             if !lean {
                 report.add_details(&mut results, campaign, axis, crowd.as_ref());
             }
@@ -297,7 +296,7 @@ pub(crate) async fn export(
     Query(options): Query<FormatOptions>,
 ) -> Result<Response, Problem> {
     let format = Format::new(&options)?;
-    let sheet = QuantitySheet::count(&app, &id, query).await?;
+    let sheet = QuantitySheet::count(&app, &id, query, &app.uses_of(&id).await).await?;
 
     let name = format!("{id}-quantities");
     let response = workbook::send(&app, &name, move |out| {

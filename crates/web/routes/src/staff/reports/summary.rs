@@ -12,7 +12,10 @@ use dibs_api::{
 use dibs_sheets::{Cell, NumberFormat, Workbook};
 
 use super::results::count_people;
-use crate::{RouteState, quantities::sheet::QuantitySheet, wire::problem::Problem, workbook::Format};
+use crate::{
+    RouteState, quantities::sheet::QuantitySheet, table_reader::Uses, wire::problem::Problem,
+    workbook::Format,
+};
 
 /// Excel's format `0.00%`.
 const PERCENT: NumberFormat = NumberFormat::BuiltIn(10);
@@ -27,7 +30,7 @@ pub(super) struct Summary {
 }
 
 impl Summary {
-    pub(super) async fn count(app: &Arc<RouteState>, id: &str) -> Result<Summary, Problem> {
+    pub(super) async fn count(app: &Arc<RouteState>, id: &str, uses: &Uses) -> Result<Summary, Problem> {
         let spec = app.read_campaign(id, |campaign, _| campaign.spec().clone())?;
         let mut queries = Vec::from_iter(spec.allotment.choices().map(|axis| ResultsBy {
             by: Some(axis.name().into()),
@@ -40,7 +43,7 @@ impl Summary {
 
         let mut tables = Vec::new();
         for query in queries {
-            tables.push(QuantitySheet::count(app, id, query).await?);
+            tables.push(QuantitySheet::count(app, id, query, uses).await?);
         }
         let people = count_people(app, id).await?;
         Ok(Summary { title: spec.title.into(), at: Time(dibs_flow::now()), people, tables })
@@ -93,6 +96,7 @@ impl Summary {
             line("취소", "Cancelled", unless_zero(total.released - total.lapsed)),
             line("미결제", "Not paid", unless_zero(total.lapsed)),
             line("사용", "Used", used),
+            time("사용 집계 시각", "Uses as of", self.tables[0].uses_read_earlier_at()),
             line("사용률", "Use rate", rate),
             if counts.left_is_bound {
                 line("남음(최대)", "Left (at most)", left)

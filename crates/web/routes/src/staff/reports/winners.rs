@@ -18,7 +18,7 @@ use dibs_model::{Rank, Timestamp, alias};
 use super::live::read_wins;
 use crate::{
     RouteState,
-    usage::Uses,
+    table_reader::Uses,
     view,
     wire::{
         extract::{Path, Query},
@@ -106,8 +106,8 @@ pub(crate) async fn list(
     let limit = page.limit().map_err(Problem::invalid)?;
     let after = page.after.unwrap_or(0);
 
-    // Whether a coupon is used can be in the shop's table. A filter by state needs that for all coupons.
-    // Otherwise it is read below, only for this page.
+    // Whether a coupon is used can be in the shop's table. A filter by state needs that for all coupons,
+    // and can get an earlier scan. The states on the page are always the present ones.
     let uses = if filter.state.is_some() { Some(Arc::new(app.uses_of(&id).await)) } else { None };
     let has_filter = !filter.find.is_empty() || filter.round.is_some() || filter.state.is_some();
     let Selection { ranks, matching, next } = if has_filter {
@@ -118,19 +118,13 @@ pub(crate) async fn list(
         select_all(&app, &id, &page)?
     };
 
-    let readings = match uses {
-        Some(uses) => map_wins(&app, &id, &ranks, |_, win| uses.of(win)),
-        None => {
-            let coupons = map_wins(&app, &id, &ranks, |campaign, win| app.coupon_to_read(campaign, win));
-            app.read_uses(&coupons).await
-        }
-    };
-
-    let mut readings = readings.into_iter();
+    let coupons = map_wins(&app, &id, &ranks, |campaign, win| app.coupon_to_read(campaign, win));
+    let mut readings = app.read_uses(&coupons).await.into_iter();
     let winners = map_wins(&app, &id, &ranks, |campaign, win| {
         winner(&app, campaign, win, readings.next().unwrap_or_default(), now())
     });
-    Ok(Json(WinnerPage { winners, matching, next }))
+    let uses_read_at = uses.and_then(|uses| uses.read_at());
+    Ok(Json(WinnerPage { winners, matching, next, uses_read_at }))
 }
 
 /// The wins of one page.

@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use super::campaigns::{check_units, keys_of, no_effect, subject, wrong_keys};
 use crate::{
-    usage::Uses,
+    table_reader::Uses,
     wire::{problem::Problem, text::check_text},
     write::{PreparedWrite, Write, difference, work},
 };
@@ -70,7 +70,10 @@ pub(crate) async fn recall(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
     write.campaign(id, |campaign| check_recall(&write, campaign))??;
 
     // Count the affected wins and people, for the dry run and the journal.
-    let (uses, not_found) = tokio::join!(write.app.uses_of(id), write.app.count_unreachable(id));
+    let (uses, not_found) = write.app.read_for_recall(id).await;
+    if is_recalled {
+        write.app.table_reader.note_repair();
+    }
     let is_usable = |reading: Reading| reading.usage == Usage::Unused || reading.row == RowState::Refunded;
     let (wins, holders) = count(&write, |_, win| win.is_unused() && is_usable(uses.of(win))).await?;
     let people = holders + write.campaign(id, Campaign::waiting_without_unused_win)?;

@@ -101,11 +101,6 @@ pub(crate) async fn show(
     let revision = app.flow.partition(&id).state().campaign(&id).map_or(0, Campaign::revision);
     // The intake status comes before the counts, so that they include the wins of all accepted records.
     let intake = if audience == Audience::Staff { intake::fetch_status(&app, &id).await } else { None };
-    let is_recall_over =
-        |campaign: &Campaign| campaign.recall_reason().is_some() && campaign.wins_to_recall() == 0;
-    if audience == Audience::Staff && app.read_campaign(&id, |campaign, _| is_recall_over(campaign))? {
-        app.count_unreachable(&id).await;
-    }
     let mut campaign = app.show_campaign(&id, Detail { audience, draw_of: round, is_lean: lean })?;
     campaign.intake = intake;
     Ok((etag(revision), Json(campaign)))

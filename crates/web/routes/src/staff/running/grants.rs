@@ -22,7 +22,7 @@ use super::{
 use crate::{
     host::{RowError, Unavailable},
     shop::checkout::{explain_in_use, is_kept_by_shop, read_row, row_is_missing, written_row},
-    usage::WAIT,
+    table_reader::WAIT,
     view::{self, WinView},
     wire::problem::{Problem, ProblemType},
     write::{Done, PreparedWrite, Write, difference, work},

@@ -67,6 +67,9 @@ async fn carry_out(
     let deadline = Instant::now() + TIME_PER_REQUEST;
     let mut result = DecidedRows::default();
     while let Some((coupons, last)) = next_coupons(&write, decision, &ranks)? {
+        if decision == RowDecision::Insert {
+            result.waiting += count_waiting(&write, &(*ranks.start()..=last))?;
+        }
         insert_each(&write, coupons, is_dry_run, &mut result).await.map_err(explain)?;
         ranks = last.saturating_add(1)..=*ranks.end();
         if Instant::now() >= deadline && !ranks.is_empty() {
@@ -79,7 +82,7 @@ async fn carry_out(
         result.rows = leave_out(&write, is_dry_run).await.map_err(explain)?;
     }
     if result.next.is_none() && !is_dry_run {
-        write.app.refresh_undecided(&write.variable).await;
+        write.app.refresh_after_repair(&write.variable).await;
     }
     let changed = result.rows + result.marked;
     Ok(Done::new(result).count(changed))
@@ -88,7 +91,8 @@ async fn carry_out(
 /// Leaves out the undecided rows, and returns their number.
 async fn leave_out(write: &Write, is_dry_run: bool) -> Result<u64, Unavailable> {
     let table = &write.app.host.shop_table;
-    let rows = table.count_undecided_rows(Some(&write.variable)).await?.into_values().sum();
+    let rows = table.count_undecided_rows(Some(&write.variable)).await.result;
+    let rows = rows.map_err(Unavailable::new)?.into_values().sum();
     if !is_dry_run {
         table.leave_out_rows(&write.variable).await?;
     }
@@ -122,6 +126,21 @@ fn next_coupons(
     })
 }
 
+/// Counts the valid wins of these ranks that the ledger does not have yet.
+fn count_waiting(write: &Write, ranks: &RangeInclusive<Rank>) -> Result<u64, Problem> {
+    let id = &write.variable;
+    let issuance = &write.app.flow.partition(id).issuance;
+    let ledger_end = issuance.next_offset();
+    let valid: Vec<_> = write.campaign(id, |campaign| {
+        let wins =
+            campaign.wins_after(ranks.start().saturating_sub(1)).take_while(|win| ranks.contains(&win.rank));
+        wins.filter(|win| win.status.is_live())
+            .map(|win| (win.rank, win.issued && win.decided < ledger_end))
+            .collect()
+    })?;
+    Ok(valid.into_iter().filter(|(rank, is_due)| !is_due || issuance.is_refused(id, *rank)).count() as u64)
+}
+
 /// Inserts the missing rows of some coupons. After a rejection it tries each alone, so that one row does not
 /// keep the others out.
 async fn insert_each(
@@ -135,6 +154,7 @@ async fn insert_each(
         match write.app.host.shop_table.insert_missing_rows(part.clone(), is_dry_run).await {
             Ok(insertion) => {
                 result.rows += insertion.inserted;
+                result.waiting += insertion.unwritten;
                 result.marked += insertion.marked;
                 result.rejected += insertion.keys_taken;
                 if insertion.keys_taken > 0 {

@@ -11,7 +11,7 @@ use dibs_api::findings::{Finding, FindingKind};
 use tokio::time::{Instant, sleep};
 
 use super::{find_now, survey};
-use crate::{RouteState, staff::monitoring::readiness::is_ready};
+use crate::{RouteState, staff::monitoring::readiness::is_ready, table_reader::Demand};
 
 /// Pause between the surveys that scrapes start.
 const PAUSE: Duration = Duration::from_secs(60);
@@ -27,9 +27,9 @@ pub(crate) struct LatestSurvey {
 
 /// Runs a survey, and updates the gauge. A node that is not ready asks only the database, so the gauge keeps
 /// its other findings, and an outage ends no alert.
-pub(super) async fn refresh(app: &Arc<RouteState>) -> Vec<Finding> {
+pub(super) async fn refresh(app: &Arc<RouteState>, demand: Demand) -> Vec<Finding> {
     let (start, is_complete) = (Some(Instant::now()), is_ready(app));
-    let findings = survey(app, true).await;
+    let findings = survey(app, true, demand).await;
     let mut latest = app.survey.result.lock().expect("no holder panics");
     if latest.0 < start {
         let is_of_database = |kind| [FindingKind::Database, FindingKind::SlowDatabase].contains(&kind);
@@ -50,7 +50,7 @@ fn refresh_if_due(app: Arc<RouteState>) {
         let kinds_before = find_urgent_kinds(&app.survey.result.lock().expect("no holder panics").1);
         let is_complete = is_ready(&app);
         let kinds = tokio::select! {
-            findings = refresh(&app) => find_urgent_kinds(&findings),
+            findings = refresh(&app, Demand::Scrape) => find_urgent_kinds(&findings),
             () = app.stopping() => return,
         };
         // It would keep the data directory open after a stop.

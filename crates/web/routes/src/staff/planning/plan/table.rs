@@ -1,6 +1,6 @@
 //! What the shop's coupon table cannot hold of a campaign.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use dibs_api::{
     findings::{Finding, FindingKind as Kind},
@@ -9,14 +9,13 @@ use dibs_api::{
 use dibs_decide::Listing;
 use dibs_flow::{
     now,
-    rows::{CouponTable, largest_row},
+    rows::{CampaignKeys, CouponTable, largest_row},
 };
 use dibs_model::{CampaignSpec, UnusedCoupons};
 
 use super::can_win_again;
 use crate::{
     RouteState,
-    earlier_rows::WAIT,
     host::{RowError, Unavailable},
     view,
 };
@@ -24,13 +23,12 @@ use crate::{
 /// How long a new campaign waits for the table, because the response decides the write.
 const CREATION_WAIT: Duration = Duration::from_secs(8);
 
-/// How long a plan waits for the number of the rows that exist already.
-const COUNT_WAIT: Duration = Duration::from_secs(1);
+/// An edit of a published campaign can be urgent, so it waits less.
+const EDIT_WAIT: Duration = Duration::from_secs(2);
 
-/// An edit of a published campaign can be urgent, so it never waits longer.
 fn longest_wait(app: &RouteState, id: &str) -> Duration {
     let is_new = app.flow.partition(id).state().campaign(id).is_none_or(|campaign| campaign.spec().draft);
-    if is_new { CREATION_WAIT } else { WAIT }
+    if is_new { CREATION_WAIT } else { EDIT_WAIT }
 }
 
 /// Returns what the mapping alone tells: why the campaign's coupons would not fit into the shop's table.
@@ -60,8 +58,8 @@ pub(crate) async fn find_in_rows(app: &RouteState, id: &str, spec: &CampaignSpec
     let Some(table) = app.host.table_of(spec).filter(|table| !table.lacks_data(&spec.data)) else {
         return Vec::new();
     };
-    let (earlier, rejected) = tokio::join!(earlier_rows(app, table, id, spec), rejected_rows(app, id, spec));
-    [earlier, shared_key(app, table, id, spec), rejected].into_iter().flatten().collect()
+    let rejected = rejected_rows(app, id, spec).await;
+    [shared_key(app, table, id, spec), rejected].into_iter().flatten().collect()
 }
 
 fn missing_data(table: &CouponTable) -> Finding {
@@ -71,38 +69,46 @@ fn missing_data(table: &CouponTable) -> Finding {
     found.valued(Value { data_fields: Some(fields), ..Value::default() })
 }
 
-/// Reports a mistake if the shop's table already has rows under this campaign's keys, or cannot be searched.
-async fn earlier_rows(
-    app: &RouteState,
-    table: &CouponTable,
+/// The keys of a campaign, if a row that has one must be an earlier row. After the first win, it can be the
+/// campaign's own.
+pub(crate) fn keys_to_search(app: &RouteState, id: &str, spec: &CampaignSpec) -> Option<CampaignKeys> {
+    let table =
+        app.host.table_of(spec).filter(|table| !table.lacks_data(&spec.data) && !table.key.has_code())?;
+    let has_wins = app.flow.partition(id).state().campaign(id).is_some_and(|campaign| campaign.ranks() > 0);
+    table.key.of_campaign(id, spec).filter(|_| !has_wins)
+}
+
+/// Searches the shop's table for rows that have this campaign's keys.
+pub(crate) async fn search_earlier_rows(
+    app: &Arc<RouteState>,
     id: &str,
     spec: &CampaignSpec,
 ) -> Option<Finding> {
-    // After the first win, a row can be the campaign's own. So this is asked before the search, and again
-    // after it.
-    let has_no_win =
-        || app.flow.partition(id).state().campaign(id).is_none_or(|campaign| campaign.ranks() == 0);
-    let keys = table.key.of_campaign(id, spec)?;
-    if table.key.has_code() || !has_no_win() {
-        return None;
-    }
-
-    match app.has_earlier_rows(keys.clone(), longest_wait(app, id)).await {
-        Ok(false) => None,
-        Ok(true) => {
-            let rows = app.count_earlier_rows(id, keys, COUNT_WAIT).await;
-            has_no_win().then(|| rows_exist(rows, spec))
-        }
-        // With a test clock, the table may be created later, and is empty then.
-        Err(_) if table.may_be_missing => None,
-        Err(why) => Some(Kind::RowsUnknown.with(why)),
-    }
+    let keys = keys_to_search(app, id, spec)?;
+    let rows = app.search_rows(id, keys, longest_wait(app, id)).await;
+    judge_earlier_rows(app, id, spec, rows)
 }
 
-fn rows_exist(rows: Option<u64>, spec: &CampaignSpec) -> Finding {
-    let Some(count) = rows else { return Kind::RowsExist.found() };
-    let found = Kind::RowsExist.with(format!("it has {count} rows now, and the stock adds {}", spec.total()));
-    found.valued(Value { count: rows, ..Value::default() })
+/// Reports a mistake if the table has such `rows`, or if their number is unknown.
+pub(crate) fn judge_earlier_rows(
+    app: &RouteState,
+    id: &str,
+    spec: &CampaignSpec,
+    rows: Result<u64, Unavailable>,
+) -> Option<Finding> {
+    // The campaign can have got its first win meanwhile.
+    keys_to_search(app, id, spec)?;
+    match rows {
+        Ok(0) => None,
+        Ok(count) => {
+            let found =
+                Kind::RowsExist.with(format!("it has {count} rows now, and the stock adds {}", spec.total()));
+            Some(found.valued(Value { count: Some(count), ..Value::default() }))
+        }
+        // With a test clock, the table may be created later, and is empty then.
+        Err(_) if app.host.table_of(spec)?.may_be_missing => None,
+        Err(why) => Some(Kind::RowsUnknown.with(why)),
+    }
 }
 
 fn shared_key(app: &RouteState, table: &CouponTable, id: &str, spec: &CampaignSpec) -> Option<Finding> {
