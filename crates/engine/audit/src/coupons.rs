@@ -43,6 +43,9 @@ pub(super) async fn compare_coupons<L: Ledger>(
         comparison.compare_shop_table(ledger, uncancelled_rows).await?;
     }
 
+    if ledger.table_settings().is_some_and(CouponTable::has_state) {
+        comparison.report_usable_after_recall();
+    }
     comparison.report_missing_rows();
     comparison.report_not_compared();
     Ok(comparison.sums)
@@ -186,6 +189,21 @@ impl<'a> CouponComparison<'a> {
             self.audit.differ(difference);
         }
         Ok(())
+    }
+
+    /// Reports the coupons that a recall has left because they were used, and whose rows are usable now.
+    fn report_usable_after_recall(&mut self) {
+        let recalled =
+            self.campaigns.iter().filter(|one| one.recall_reason().is_some() && one.wins_to_recall() == 0);
+        for id in recalled.map(|campaign| campaign.id().as_str()) {
+            let usable = self.audit.own_rows.campaigns().get(id).map_or(0, |rows| rows.usable);
+            if usable > 0 {
+                self.audit.differ_by(
+                    usable,
+                    format!("{id}: {usable} coupons have become usable since the recall. Repeat it"),
+                );
+            }
+        }
     }
 
     /// Reports the coupons of the log for which no row was found.

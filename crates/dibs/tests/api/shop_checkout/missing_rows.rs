@@ -163,6 +163,8 @@ fn a_row_that_becomes_usable_after_a_recall_is_reported_until_the_next_one() {
 
     shop.run("UPDATE wallet SET state = 'ISSUED'");
     let seen = see(&shop.server, Kind::UsableAfterRecall).saying(": 1.");
+    shop.expect_output("audit", 1, "1 coupons have become usable since the recall");
+    shop.expect_output("campaign recall c --reason Again --yes", 1, "with its reason: Sorry");
     shop.expect_output("campaign recall c --reason Sorry --yes", 0, "");
     seen.ends(&shop.server);
     shop.expect_output("status", 0, "Nothing needs attention");

@@ -204,7 +204,7 @@ kinds! {
              --insert instead."
         UsableAfterRecall("usable_after_recall", Critical)
             "Coupons have become usable since the recall, as by a refund or a restore."
-            "Repeat the recall."
+            "Repeat the recall, with the same reason."
         SpentRows("spent_rows", Warning)
             "Cancelled or recalled coupons have been used in your coupon table."
             "`dibs audit` lists them. Decide about their orders, and then set the rows to your cancelled value."

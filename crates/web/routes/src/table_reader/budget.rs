@@ -17,11 +17,11 @@ use crate::host::Unavailable;
 const SHARE_FACTOR: u32 = 4;
 /// How far reads of [`Demand::Now`] may run ahead of that share.
 const ADVANCE: Duration = Duration::from_secs(30);
-/// Work that nobody has asked for, or that was in vain, is followed by a pause of this multiple.
+/// Work that nobody has asked for, or that fails or is slow, is followed by a pause of this multiple.
 const PAUSE_FACTOR: u32 = 100;
 
-/// How long a report waits for a count.
-pub(super) const COUNT_WAIT: Duration = Duration::from_secs(2);
+/// Work of a count above which it costs too much to repeat for each report.
+const SLOW_COUNT: Duration = Duration::from_secs(2);
 /// Time after which the database ends a search. The write that needs it waits a little longer.
 pub(super) const SEARCH_LIMIT: Duration = Duration::from_secs(6);
 
@@ -52,12 +52,12 @@ pub(super) enum Query {
 }
 
 impl Query {
-    /// Whether it has ended too late for the request that wanted it.
-    fn is_late_after(self, work: Duration) -> bool {
+    /// Whether it must pause although it has succeeded.
+    fn is_slow_with(self, work: Duration) -> bool {
         match self {
             Query::Coupons => false,
             Query::Search => work > SEARCH_LIMIT,
-            Query::Count | Query::CountAll | Query::Undecided => work > COUNT_WAIT,
+            Query::Count | Query::CountAll | Query::Undecided => work > SLOW_COUNT,
         }
     }
 }
@@ -156,7 +156,7 @@ impl Budget {
             state.rests_until = extend(state.rests_until, work * PAUSE_FACTOR);
         }
 
-        if failure.is_some() || query.is_late_after(work) {
+        if failure.is_some() || query.is_slow_with(work) {
             let seconds = work.as_secs_f64();
             let reason = match failure {
                 Some(error) => {
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn unasked_failed_and_late_reads_work_for_a_hundredth_of_the_time() {
+    async fn unasked_failed_and_slow_reads_work_for_a_hundredth_of_the_time() {
         for client in [
             Client { demand: Demand::Scrape, ..REPORTS },
             Client { fails: true, ..REPORTS },

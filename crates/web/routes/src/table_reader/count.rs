@@ -14,13 +14,13 @@ use tokio::time::{Instant, timeout};
 
 use super::{
     Demand, IN_RUSH, Uses, WAIT,
-    budget::{COUNT_WAIT, Query, SEARCH_LIMIT},
+    budget::{Query, SEARCH_LIMIT},
     scan::{Scan, Start},
     shared::SharedWork,
 };
 use crate::{RouteState, host::Unavailable};
 
-/// How long an audit, or the survey of a scrape, waits for a count.
+/// How long an audit or a survey waits for a count.
 const LONG_WAIT: Duration = Duration::from_secs(10);
 /// Campaigns whose keys are read while the decider waits.
 const KEYS_AT_ONCE: usize = 1_000;
@@ -28,10 +28,10 @@ const KEYS_AT_ONCE: usize = 1_000;
 /// Why a count is old or unknown.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum NotCounted {
-    /// Nothing is wrong, and a later request counts.
+    /// A later request gets it.
     #[error("{0}")]
     Postponed(String),
-    /// It has failed, or is slow.
+    /// It has failed, or pauses because it was slow.
     #[error(transparent)]
     Failed(#[from] Unavailable),
 }
@@ -69,14 +69,14 @@ impl RouteState {
         ids: Vec<Arc<str>>,
         demand: Demand,
     ) -> (Vec<TableRows>, Result<(), NotCounted>) {
-        self.count_rows_since(Instant::now(), ids, demand).await
+        self.count_rows_since(Instant::now(), ids, demand, LONG_WAIT).await
     }
 
     /// The uses and the count of one campaign, from the same scan.
     pub(crate) async fn report_on(self: &Arc<RouteState>, id: &str) -> (Uses, Option<TableRows>) {
         let (asked, uses) = self.report_uses(id);
         let (uses, (mut rows, _)) =
-            tokio::join!(uses, self.count_rows_since(asked, vec![id.into()], Demand::Report));
+            tokio::join!(uses, self.count_rows_since(asked, vec![id.into()], Demand::Report, WAIT));
         (uses, rows.pop())
     }
 
@@ -160,7 +160,7 @@ impl RouteState {
             };
             app.table_reader.counts.undecided_work.run(asked, work).await
         };
-        let why_old = self.wait_for(demand, wait_of(demand), count).await.err();
+        let why_old = self.wait_for(demand, LONG_WAIT, count).await.err();
         (self.count_state().undecided.clone(), why_old)
     }
 
@@ -208,6 +208,7 @@ impl RouteState {
         asked: Instant,
         mut ids: Vec<Arc<str>>,
         demand: Demand,
+        wait: Duration,
     ) -> (Vec<TableRows>, Result<(), NotCounted>) {
         ids.retain(|id| self.has_rows_in_table(id));
         if ids.is_empty() {
@@ -216,7 +217,7 @@ impl RouteState {
 
         let (app, counted) = (self.clone(), ids.clone());
         let count = async move { app.scan_and_count(&counted, demand, asked).await };
-        let outcome = self.wait_for(demand, wait_of(demand), count).await;
+        let outcome = self.wait_for(demand, wait, count).await;
         (ids.iter().map(|id| self.show_rows(id, asked, &outcome)).collect(), outcome)
     }
 
@@ -247,7 +248,8 @@ impl RouteState {
             }
         });
         let finished = timeout(wait, task).await;
-        let finished = finished.map_err(|_| self.advise(&Unavailable::new("the count is still running")))?;
+        let still_running = |_| self.advise(&Unavailable::new("the count is still running")).to_string();
+        let finished = finished.map_err(still_running).map_err(NotCounted::Postponed)?;
         Ok(finished.map_err(Unavailable::new)??)
     }
 
@@ -408,8 +410,4 @@ impl RouteState {
         }
         shown.not_counted = outcome.as_ref().err().map(NotCounted::to_string);
     }
-}
-
-fn wait_of(demand: Demand) -> Duration {
-    if demand == Demand::Scrape { LONG_WAIT } else { COUNT_WAIT }
 }

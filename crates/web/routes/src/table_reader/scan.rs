@@ -14,7 +14,7 @@ use dibs_flow::{
 use dibs_model::{Offset, Rank, Timestamp};
 use tokio::time::{Instant, timeout};
 
-use super::{BATCH, Demand, IN_RUSH, budget::COUNT_WAIT, shared::SharedWork};
+use super::{BATCH, Demand, IN_RUSH, WAIT, shared::SharedWork};
 use crate::{RouteState, host::Unavailable};
 
 /// Campaigns whose readings are kept for later reports. They have 40 bytes for each win.
@@ -226,7 +226,7 @@ impl RouteState {
         }
 
         // A row looks revived until the issuer has written its cancellation.
-        let written = timeout(COUNT_WAIT, self.flow.partition(id).issuance.reached(step.log_end)).await;
+        let written = timeout(WAIT, self.flow.partition(id).issuance.reached(step.log_end)).await;
         written.map_err(|_| Unavailable::new("the ledger is behind the log"))?;
         self.compare_batch(coupons_of(&step.written), demand).await
     }

@@ -89,7 +89,13 @@ async fn survey(app: &Arc<RouteState>, may_see_causes: bool, demand: Demand) -> 
     let mut scheduled = Vec::from_iter(subjects.iter().filter(|one| one.state == CampaignState::Scheduled));
     scheduled.sort_by_key(|subject| subject.opens_at);
     for subject in scheduled.iter().take(OPENINGS) {
-        found.extend(opening::find(app, subject).await);
+        let in_opening = opening::find(app, subject).await;
+        // Behind a lock of the shop's table, each further opening would wait, and repeat the same cause.
+        let is_unchecked = in_opening.iter().any(|finding| finding.kind == FindingKind::Unchecked);
+        found.extend(in_opening);
+        if is_unchecked {
+            break;
+        }
     }
     if scheduled.len() > OPENINGS {
         found.push(FindingKind::LaterOpenings.with(format!("{} are scheduled", scheduled.len())));

@@ -67,7 +67,7 @@ pub(crate) async fn recall(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
     let reason = check_text("recall_reason", recall_reason.trim().to_owned(), limits::REASON_BYTES)?;
     let (is_closed, is_recalled) =
         write.campaign(id, |campaign| (campaign.is_closed(), campaign.recall_reason().is_some()))?;
-    write.campaign(id, |campaign| check_recall(&write, campaign))??;
+    write.campaign(id, |campaign| check_recall(&write, campaign, &reason))??;
 
     // Count the affected wins and people, for the dry run and the journal.
     let (uses, not_found) = write.app.read_for_recall(id).await;
@@ -97,8 +97,16 @@ pub(crate) async fn recall(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
     Ok(prepare(&write, work, Brake::Recall { reason: reason.into() }))
 }
 
-/// Rejects a recall that would leave every coupon valid, because the shop's table cannot show a cancellation.
-fn check_recall(write: &Write, campaign: &Campaign) -> Result<(), Problem> {
+/// Rejects a repeat with another reason, and a recall that would leave every coupon valid, because the shop's
+/// table cannot show a cancellation.
+fn check_recall(write: &Write, campaign: &Campaign, reason: &str) -> Result<(), Problem> {
+    if let Some(first) = campaign.recall_reason().filter(|first| *first != reason) {
+        return Err(no_effect(format!(
+            "the coupons of this campaign are recalled already. To cancel those that have become usable since, repeat the \
+             recall with its reason: {first}"
+        )));
+    }
+
     let table =
         write.app.host.table_of(campaign.spec()).filter(|table| !table.lacks_data(&campaign.spec().data));
     let Some(table) = table else { return Ok(()) };
