@@ -1,4 +1,4 @@
-"""The checks of kubernetes.py. Each check of a Deployment leaves three ready pods, except the last."""
+"""The checks of kubernetes.py. Each check builds on the pods that the previous one leaves."""
 
 import http.client
 import time
@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from kubernetes_cluster import name_of
-from kubernetes_installation import REPLICAS, Installation, Variant, create_certificate, is_ready
+from kubernetes_installation import REPLICAS, STATEFUL_SET, Installation, Variant, create_certificate, is_ready, uids_of
 from kubernetes_node import Node
 from processes import wait_until
 from readme import documented_commands
@@ -61,7 +61,7 @@ def manifests_pass_strict_validation_and_restricted_pod_security(installation: I
     kubectl("apply", f"--kustomize={installation.manifests}", "--validate=strict", "--warnings-as-errors")
 
     # For a workload, a violation of the level is only a warning, and only when its pods change.
-    kubectl("set", "env", installation.variant.workload, "RUST_LOG=info", "--dry-run=server", "--warnings-as-errors")
+    kubectl("set", "env", STATEFUL_SET, "RUST_LOG=info", "--dry-run=server", "--warnings-as-errors")
 
 
 def three_pods_are_created(installation: Installation) -> None:
@@ -86,13 +86,13 @@ def unready_pods_stay_only_in_the_service_of_aws(installation: Installation) -> 
 
 
 def rollout_waits_for_each_new_target(installation: Installation) -> None:
-    old_names = set(map(name_of, installation.pods()))
-    installation.kubectl("rollout", "restart", "deployment/dibs")
+    old_uids = uids_of(installation.pods())
+    installation.kubectl("rollout", "restart", STATEFUL_SET)
 
     for replaced in range(1, REPLICAS + 1):
         installation.start_new_pods(is_healthy_target=False)
         pods = installation.pods()
-        remaining = old_names.intersection(map(name_of, pods))
+        remaining = old_uids & uids_of(pods)
         assert len(remaining) == REPLICAS - replaced, f"{len(remaining)} old pods remain in step {replaced}"
         (waiting,) = [pod for pod in pods if not is_ready(pod)]
         installation.report_status(waiting, passes_probe=True, is_healthy_target=True)
@@ -183,14 +183,15 @@ def a_terminating_pod_stays_only_in_the_service_of_aws(installation: Installatio
 
 def each_node_keeps_its_own_volume(installation: Installation) -> None:
     def scale(replicas: int) -> None:
-        installation.kubectl("scale", "statefulset/dibs", f"--replicas={replicas}")
+        installation.kubectl("scale", STATEFUL_SET, f"--replicas={replicas}")
         wait_until(lambda: len(installation.pods()) == replicas, f"{replicas} pods exist")
 
-    scale(2)
+    installation.remove_terminating_pods()
+    scale(REPLICAS)
     scale(0)
 
     claims = installation.kubectl.get("persistentvolumeclaims")["items"]
-    assert list(map(name_of, claims)) == ["data-dibs-0", "data-dibs-1"], claims
+    assert list(map(name_of, claims)) == [f"data-dibs-{number}" for number in range(REPLICAS)], claims
     assert not any("deletionTimestamp" in claim["metadata"] for claim in claims), claims
 
     node = Node(installation)
@@ -200,13 +201,15 @@ def each_node_keeps_its_own_volume(installation: Installation) -> None:
 
 def checks_of(variant: Variant) -> Iterator[Callable[[Installation], None]]:
     yield manifests_pass_strict_validation_and_restricted_pod_security
-    if variant.is_backend:
-        yield each_node_keeps_its_own_volume
-        yield the_grace_period_covers_the_whole_stop
-        return
+    yield the_grace_period_covers_the_whole_stop
+    if not variant.is_backend:
+        yield from event_page_checks_of(variant)
+    yield each_node_keeps_its_own_volume
+
+
+def event_page_checks_of(variant: Variant) -> Iterator[Callable[[Installation], None]]:
     yield three_pods_are_created
     yield unready_pods_stay_only_in_the_service_of_aws
-    yield the_grace_period_covers_the_whole_stop
     yield dibs_answers_the_probes_and_the_health_check
     if variant.has_tls:
         yield dibs_serves_a_renewed_certificate_without_a_restart

@@ -101,7 +101,7 @@ def start_cluster(folder: Path) -> Iterator[Cluster]:
         f"--kubeconfig={kubectl.config}",
         "--leader-elect=false",
         "--secure-port=0",
-        "--controllers=deployment,replicaset,statefulset,endpointslice,serviceaccount",
+        "--controllers=statefulset,endpointslice,serviceaccount",
     ]
 
     with serve(folder, PROGRAMS / "etcd", etcd), serve(folder, PROGRAMS / "kube-apiserver", api_server):

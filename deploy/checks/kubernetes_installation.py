@@ -2,7 +2,6 @@
 
 import itertools
 import json
-import secrets
 import shutil
 from dataclasses import dataclass
 from pathlib import Path
@@ -12,6 +11,7 @@ from processes import DEPLOY, run, wait_until
 from readme import documented_commands
 
 REPLICAS = 3
+STATEFUL_SET = "statefulset/dibs"
 HOST = "events.example.com"
 
 
@@ -25,10 +25,6 @@ class Variant:
     @property
     def folder(self) -> str:
         return "deploy/kubernetes/backend" if self.is_backend else "deploy/kubernetes"
-
-    @property
-    def workload(self) -> str:
-        return "statefulset/dibs" if self.is_backend else "deployment/dibs"
 
     @property
     def has_tls(self) -> bool:
@@ -95,7 +91,7 @@ class Installation:
         file.write_text(text.replace(f"#{line}\n", f"{line}\n"))
 
     def pod_template(self) -> Object:
-        spec: Object = self.kubectl.get(self.variant.workload)["spec"]["template"]["spec"]
+        spec: Object = self.kubectl.get(STATEFUL_SET)["spec"]["template"]["spec"]
         return spec
 
     def customers_service(self) -> Object:
@@ -124,45 +120,37 @@ class Installation:
         self.kubectl("patch", "pod", name, "--subresource=status", "--type=merge", "-p", json.dumps({"status": status}))
 
     def start_new_pods(self, *, is_healthy_target: bool) -> None:
-        """Lets each new pod pass its readiness probe, until the controllers create no further pod."""
+        """Lets each new pod pass its readiness probe, until the controller creates no further pod."""
         while True:
-            self.wait_for_controllers()
-            self.remove_terminating_pods()
+            wait_until(self.settle_pods, "the controller has settled")
             pending = [pod for pod in self.pods() if pod["status"]["phase"] == "Pending"]
             if not pending:
                 return
-            # One at a time: in a rollout, a pod that becomes ready makes the controllers delete another one.
-            newest = max(pending, key=lambda pod: pod["metadata"]["creationTimestamp"])
-            self.report_status(newest, passes_probe=True, is_healthy_target=is_healthy_target)
+            for pod in pending:
+                self.report_status(pod, passes_probe=True, is_healthy_target=is_healthy_target)
 
     def remove_terminating_pods(self) -> None:
         for pod in self.kubectl.get("pods")["items"]:
             if "deletionTimestamp" in pod["metadata"]:
                 self.kubectl("delete", "pod", name_of(pod), "--force", "--ignore-not-found")
 
-    def wait_for_controllers(self) -> None:
-        """Returns when the Deployment's controller has seen the current pods, and has changed nothing."""
+    def settle_pods(self) -> bool:
+        """Runs a pass of the controller. Returns whether it has seen all current pods, and has replaced none."""
+        self.remove_terminating_pods()
+        pods = self.pods()
 
-        def is_settled() -> bool:
-            before = self.kubectl.get("replicasets")["items"]
-            pods = self.pods()
-            wanted = sum(replica_set["spec"]["replicas"] for replica_set in before)
-            available = sum(replica_set["status"].get("availableReplicas", 0) for replica_set in before)
-            if wanted != len(pods) or available != sum(map(is_ready, pods)):
-                return False
+        # A change of the spec raises the generation, which the controller acknowledges after its next pass.
+        limit = self.kubectl.get(STATEFUL_SET)["spec"]["revisionHistoryLimit"]
+        self.kubectl("patch", STATEFUL_SET, "-p", json.dumps({"spec": {"revisionHistoryLimit": limit + 1}}))
+        wait_until(self.is_generation_observed, "the controller sees the StatefulSet")
 
-            # An annotation raises the generation, which the controller acknowledges after its next pass.
-            self.kubectl("annotate", "--overwrite", "deployment/dibs", f"pass={secrets.token_hex(4)}")
-            wait_until(self.is_deployment_observed, "the controller sees the Deployment")
-            seen = self.kubectl.get("deployment/dibs")["status"].get("availableReplicas", 0)
-            after = self.kubectl.get("replicasets")["items"]
-            return seen == available and generations_of(after) == generations_of(before)
+        seen_ready = self.kubectl.get(STATEFUL_SET)["status"].get("readyReplicas", 0)
+        is_current = len(pods) == REPLICAS and seen_ready == sum(map(is_ready, pods))
+        return is_current and uids_of(self.pods()) == uids_of(pods)
 
-        wait_until(is_settled, "the controllers have settled")
-
-    def is_deployment_observed(self) -> bool:
-        deployment = self.kubectl.get("deployment/dibs")
-        return bool(deployment["status"].get("observedGeneration") == deployment["metadata"]["generation"])
+    def is_generation_observed(self) -> bool:
+        nodes = self.kubectl.get(STATEFUL_SET)
+        return bool(nodes["status"].get("observedGeneration") == nodes["metadata"]["generation"])
 
     def count_routable(self, service: str, *, serving: int, terminating: int = 0) -> int:
         """Waits until the EndpointSlices show this state of the pods. Returns how many of them get traffic."""
@@ -181,8 +169,9 @@ class Installation:
         return count("ready")
 
 
-def generations_of(objects: list[Object]) -> dict[str, int]:
-    return {name_of(found): found["metadata"]["generation"] for found in objects}
+def uids_of(pods: list[Object]) -> set[str]:
+    """A replaced pod keeps its name, but gets a new UID."""
+    return {pod["metadata"]["uid"] for pod in pods}
 
 
 def is_ready(pod: Object) -> bool:

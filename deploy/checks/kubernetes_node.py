@@ -42,10 +42,10 @@ class Node:
         self.local_ports = dict(zip(self.port_numbers.values(), free_ports(len(self.port_numbers)), strict=True))
 
     def mount_secrets(self) -> None:
-        volumes = {volume["name"]: volume for volume in self.pod["volumes"]}
+        secrets = {volume["name"]: volume["secret"] for volume in self.pod["volumes"] if "secret" in volume}
         for mount in self.container["volumeMounts"]:
             assert "subPath" not in mount, "the kubelet does not update a subPath"
-            if source := volumes[mount["name"]].get("secret"):
+            if source := secrets.get(mount["name"]):
                 folder = self.root / mount["mountPath"].lstrip("/")
                 mount_secret(folder, self.kubectl.get("secret", source["secretName"]))
 

@@ -3,7 +3,7 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-  - deployment.yaml
+  - nodes.yaml
   - services.yaml
   - disruption-budget.yaml
   # To publish the event pages, uncomment this line, and one `components` line below.

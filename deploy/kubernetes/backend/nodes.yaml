@@ -75,8 +75,9 @@ spec:
           # Without a CPU limit: throttling would delay all claims of a commit.
           resources:
             requests:
-              cpu: "2"
-              memory: 1Gi
+              # These fit a machine with two cores and 2 GiB, of which Kubernetes and its own pods reserve a part.
+              cpu: "1"
+              memory: 512Mi
             limits:
               memory: 2Gi
           securityContext:

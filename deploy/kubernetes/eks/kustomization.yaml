@@ -14,7 +14,7 @@ patches:
   # A terminating pod stays registered too, so it must fail the health check before it stops serving.
   - patch: |
       apiVersion: apps/v1
-      kind: Deployment
+      kind: StatefulSet
       metadata:
         name: dibs
       spec:

@@ -4,7 +4,7 @@ kind: Component
 patches:
   - patch: |
       apiVersion: apps/v1
-      kind: Deployment
+      kind: StatefulSet
       metadata:
         name: dibs
       spec:

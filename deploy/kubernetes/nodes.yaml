@@ -1,7 +1,6 @@
-# These nodes have no persistent volume. A new one downloads the log, and then becomes ready.
-# So export the log before you restore the database (docs/database-log.md).
+# Each node keeps its replica of the log in a volume. So it notices if the database is restored from an older dump.
 apiVersion: apps/v1
-kind: Deployment
+kind: StatefulSet
 metadata:
   name: dibs
 spec:
@@ -9,11 +8,9 @@ spec:
     matchLabels:
       app.kubernetes.io/name: dibs
   replicas: 3
-  # One node at a time. An additional one would need a fourth machine.
-  strategy:
-    rollingUpdate:
-      maxSurge: 0
-      maxUnavailable: 1
+  # A node need not wait for another one.
+  podManagementPolicy: Parallel
+  serviceName: dibs-staff
   template:
     metadata:
       labels:
@@ -29,6 +26,8 @@ spec:
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
+        # Otherwise each start would make the private files of Dibs accessible to the group.
+        fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
       affinity:
@@ -93,8 +92,9 @@ spec:
           # Without a CPU limit: throttling would delay all claims of a commit.
           resources:
             requests:
-              cpu: "2"
-              memory: 1Gi
+              # These fit a machine with two cores and 2 GiB, of which Kubernetes and its own pods reserve a part.
+              cpu: "1"
+              memory: 512Mi
             limits:
               memory: 2Gi
           securityContext:
@@ -109,11 +109,16 @@ spec:
               mountPath: /etc/dibs
               readOnly: true
       volumes:
-        # The replica of the log. It is deleted with the pod.
-        - name: data
-          emptyDir: {}
         - name: secret
           secret:
             secretName: dibs
             # Root owns the files, so the group must be able to read them. Dibs logs a warning about this.
             defaultMode: 0440
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            storage: 20Gi
