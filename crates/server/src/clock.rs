@@ -1,7 +1,12 @@
 //! Refuses to start with a clock that is far ahead, and reports a wrong one (docs/decisions/0030). Its record
 //! of the time also tells the next start when an outage began.
 
-use std::{fs, path::Path, sync::Arc, time::Duration};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use anyhow::{Context, anyhow, bail};
 use dibs_cluster::Database;
@@ -12,6 +17,8 @@ use jiff::{Timestamp, civil::Date, tz::TimeZone};
 use metrics::gauge;
 use tokio::sync::watch;
 
+use crate::stamp;
+
 const DAY_MS: i64 = 86_400_000;
 /// Longest pause between two runs that needs no confirmation. A clock with the wrong month is beyond it.
 const MAX_PAUSE_DAYS: i64 = 14;
@@ -20,6 +27,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two reports of a wrong clock, and between two records of the time while no reservation is
 /// open, in ticks of [`INTERVAL`].
 const TICKS_PER_CYCLE: u32 = 600;
+/// Time between two renewals of the [stamp], in ticks. A copy from before the last one is noticed.
+const TICKS_PER_STAMP: u32 = 10;
 /// The log's time can be this far ahead of a right clock, in ms.
 const TOLERANCE_MS: i64 = 60_000;
 
@@ -116,7 +125,7 @@ pub(crate) fn record_time(store: &Store) -> anyhow::Result<()> {
 
 /// Checks the clock at each tick, and reports one that has jumped ahead or is behind the log. Also writes the
 /// current time to the data directory, so that the next start knows when this server was last alive.
-pub(crate) async fn watch_clock(flow: Arc<Flow>, mut stopped: watch::Receiver<bool>) {
+pub(crate) async fn watch_clock(flow: Arc<Flow>, folder: PathBuf, mut stopped: watch::Receiver<bool>) {
     let task = flow.health().register(TaskKind::Clock, "");
     let _running = task.running();
     let watching = async {
@@ -152,6 +161,10 @@ pub(crate) async fn watch_clock(flow: Arc<Flow>, mut stopped: watch::Receiver<bo
                 // A failed record is tried again at the next tick.
                 is_record_due = task.track(recording).await.is_err();
             }
+            if tick % TICKS_PER_STAMP == 0 {
+                let folder = folder.clone();
+                drop(tokio::task::spawn_blocking(move || stamp::renew(&folder)).await);
+            }
             tokio::time::sleep(INTERVAL).await;
         }
     };
@@ -160,6 +173,7 @@ pub(crate) async fn watch_clock(flow: Arc<Flow>, mut stopped: watch::Receiver<bo
         () = watching => {}
         _ = stopped.wait_for(|is_stopped| *is_stopped) => {}
     }
+    drop(stamp::renew(&folder));
 }
 
 fn report(ahead_ms: i64, behind_ms: i64) {

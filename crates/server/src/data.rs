@@ -19,14 +19,19 @@ use dibs_log::{
     batch::DEAD_LETTER_SUFFIX,
     folder::{
         COPIED_POSITION_FILE, COPIED_TOPICS_FILE, LOCK_FILE, SCRAM_FILE, SECRET_FILE, TAIL_KEY_FILE,
-        TOPICS_FILE, is_snapshot_file,
+        TOPICS_FILE, WITNESS_FILE, is_snapshot_file,
     },
 };
 use dibs_model::Timestamp;
 use dibs_sql::{DatabaseUrl, Password};
 use rustix::fs::{StatVfsMountFlags, statvfs};
 
-use crate::{clock::check_clock, error::InvalidConfig, ledger::outbox_of};
+use crate::{
+    clock::check_clock,
+    error::InvalidConfig,
+    ledger::outbox_of,
+    stamp::{self, Copied},
+};
 
 /// Files that need private permissions of their own, because operators copy them out of the data directory.
 const PRIVATE_FILES: [&str; 2] = [SECRET_FILE, SCRAM_FILE];
@@ -64,7 +69,7 @@ fn delete_copy(folder: &Path) -> std::io::Result<()> {
         if path.is_dir() && name.starts_with("dibs.") {
             std::fs::remove_dir_all(path)?;
         } else if STORE_FILES.contains(&&*name)
-            || [COPIED_TOPICS_FILE, COPIED_POSITION_FILE].contains(&&*name)
+            || [COPIED_TOPICS_FILE, COPIED_POSITION_FILE, WITNESS_FILE].contains(&&*name)
             || is_snapshot_file(&name)
         {
             std::fs::remove_file(path)?;
@@ -159,6 +164,7 @@ fn append_restore(folder: &Path, store: &Arc<Store>, clock: &Clock) -> anyhow::R
             "this data directory is a backup, and may lack the last wins of the original. See `dibs take-over show`"
         );
     }
+    stamp::renew(folder)?;
     Ok(dibs_backup::forget_restore(folder)?)
 }
 
@@ -176,8 +182,38 @@ pub fn declare_restored(folder: &Path) -> anyhow::Result<()> {
         return Ok(());
     }
     let store = open_existing(folder)?;
-    dibs_backup::declare_restored(folder).with_context(|| format!("cannot write to {}", folder.display()))?;
-    Ok(store.close()?)
+    // A server that waits starts as soon as it sees the mark.
+    store.close()?;
+    drop(store);
+    dibs_backup::declare_restored(folder).with_context(|| format!("cannot write to {}", folder.display()))
+}
+
+/// Fails with an error that makes a server wait, if another program has copied the files of a log, and nobody
+/// has said whether they are complete.
+pub fn check_not_copied(folder: &Path) -> anyhow::Result<()> {
+    let is_replica = [COPIED_TOPICS_FILE, COPIED_POSITION_FILE].iter().any(|name| folder.join(name).exists());
+    if stamp::is_copied(folder) && !is_replica && !dibs_backup::may_lack_end(folder) {
+        return Err(Copied(folder.to_owned()).into());
+    }
+    Ok(())
+}
+
+/// Says that the copied files of a data directory lack nothing.
+pub fn declare_moved(folder: &Path) -> anyhow::Result<()> {
+    check_existing(folder)?;
+    if folder.join(COPIED_TOPICS_FILE).exists() {
+        bail!("{} belongs to a node of a cluster. If its database has moved, set --log", folder.display());
+    }
+    if dibs_backup::may_lack_end(folder) {
+        bail!("{} is a backup, which may lack its last wins. Start the server on it", folder.display());
+    }
+    stamp::renew(folder).with_context(|| format!("cannot write to {}", folder.display()))
+}
+
+/// The machine and the path of a data directory, for an operator.
+pub fn name_of(folder: &Path) -> String {
+    let path = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
+    format!("{}:{}", rustix::system::uname().nodename().to_string_lossy(), path.display())
 }
 
 /// Logs the result of the background verification. `None` means that the whole log is intact.

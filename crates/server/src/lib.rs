@@ -38,6 +38,7 @@ mod server;
 mod services;
 mod shared_log;
 pub mod socket;
+mod stamp;
 pub mod standby;
 mod take_over;
 mod test_clock;
@@ -45,7 +46,7 @@ mod test_database;
 pub mod text_file;
 
 pub use clock::check_clock;
-pub use database_restore::declare_database_restored;
+pub use database_restore::DatabaseRestore;
 pub use dibs_routes::Metrics;
 pub use error::{InvalidConfig, message};
 pub use ledger::open_ledger;

@@ -4,6 +4,7 @@ use std::{net::SocketAddr, path::PathBuf, sync::Arc};
 
 use anyhow::{Context, bail};
 use dibs_broker::Broker;
+use dibs_cluster::ClusterError;
 use dibs_health::TaskKind;
 use dibs_http::{Endpoint, Tls};
 use dibs_routes::{Metrics, router};
@@ -24,16 +25,19 @@ use crate::{
     protections,
     reload::ConfigReloader,
     services::Services,
+    stamp::Copied,
     standby::LedgerAway,
     take_over::{RETRY, save_receipts},
 };
 
 const ERASING: &str = "the server pauses to erase personal data; retry the request";
+const WAITING_FOR_LEDGER: &str = "the server waits for its ledger to take over; retry the request";
+const WAITING_FOR_OPERATOR: &str = "the log was restored or has moved, and waits for `dibs take-over declare`. The server's messages have the steps";
 
 /// A server that has started and listens. It has its own async runtime, so use it outside of async code.
 #[must_use = "connections wait until `run` is called, and only `run` closes the log"]
 pub struct Server {
-    /// `None` while a copy waits for its ledger.
+    /// `None` while it waits after a restore.
     running: Option<Running>,
     lasting: Lasting,
     /// The main one is first.
@@ -86,6 +90,7 @@ impl Server {
             tls: unbound_addresses.iter().find_map(|(_, endpoint)| endpoint.tls.clone()),
             listeners: Vec::new(),
             is_first: true,
+            wait: None,
         };
 
         let runtime = Runtime::new()?;
@@ -97,11 +102,10 @@ impl Server {
                 lasting.listen(std::mem::take(&mut unbound_addresses))?;
             }
             let placeholder = lasting.answer_in_pause("the node is downloading the log; ask another node")?;
-            let mut last_reported_error = String::new();
-            let running = lasting.try_start(config, &mut last_reported_error).await?;
+            let running = lasting.try_start(config).await?;
             placeholder.abort();
-            // `running` is `None` if this is a restored backup that still waits for its ledger. Then `run`
-            // makes the first start of the services.
+            // `running` is `None` if the log waits after a restore. Then `run` makes the first start of the
+            // services.
             lasting.is_first = running.is_none();
 
             if lasting.settings.test_clock {
@@ -174,10 +178,10 @@ impl Server {
         tracing::info!("the console is at {url}/console/");
         tracing::info!("create an event there, or with `dibs campaign create`. Ctrl-C stops the server");
 
-        // A restored backup may still wait for its ledger. If it is stopped meanwhile, nothing has started.
+        // A restored log may still wait. If the server is stopped meanwhile, nothing has started.
         let running = match running {
             Some(running) => Some(running),
-            None => runtime.block_on(lasting.wait_for_ledger())?,
+            None => runtime.block_on(lasting.wait_for_start())?,
         };
         let Some(mut running) = running else { return Ok(()) };
 
@@ -226,6 +230,8 @@ struct Lasting {
     /// Whether this is the first start of the services. A later one may come in the middle of a rolling
     /// change.
     is_first: bool,
+    /// What callers are told while the server waits after a restore, and what it has last logged.
+    wait: Option<(&'static str, String)>,
 }
 
 impl Lasting {
@@ -260,36 +266,37 @@ impl Lasting {
         Ok(Running { services, reloader, stop })
     }
 
-    /// Returns `None` if a copy must wait for its ledger. Logs the reason, unless it is the `reported` one.
-    async fn try_start(
-        &self,
-        config: ServerConfig,
-        reported: &mut String,
-    ) -> anyhow::Result<Option<Running>> {
-        match self.start(config).await {
-            Err(error) if error.is::<LedgerAway>() => {
-                if std::mem::replace(reported, message(&error)) != *reported {
-                    tracing::error!("{reported}");
-                }
-                Ok(None)
-            }
-            started => started.map(Some),
+    /// Returns `None` if the server must wait after a restore. Logs each new reason.
+    async fn try_start(&mut self, config: ServerConfig) -> anyhow::Result<Option<Running>> {
+        let error = match self.start(config).await {
+            Ok(running) => return Ok(Some(running)),
+            Err(error) => error,
+        };
+        let reason = match (error.downcast_ref(), &self.wait) {
+            _ if error.is::<LedgerAway>() => WAITING_FOR_LEDGER,
+            _ if error.is::<Copied>() => WAITING_FOR_OPERATOR,
+            (Some(ClusterError::Waits), _) => WAITING_FOR_OPERATOR,
+            // The operator may be restoring the database once more.
+            (Some(ClusterError::Database(_)), Some((reason, _))) => reason,
+            _ => return Err(error),
+        };
+
+        let text = message(&error);
+        if self.wait.replace((reason, text.clone())).is_none_or(|(_, logged)| logged != text) {
+            tracing::error!("{text}");
         }
+        Ok(None)
     }
 
-    /// Starts the services as soon as the ledger answers. Returns `None` after a stop.
-    async fn wait_for_ledger(&mut self) -> anyhow::Result<Option<Running>> {
-        let answering =
-            self.answer_in_pause("the server waits for its ledger to take over; retry the request")?;
-        let mut reported = String::new();
+    /// Starts the services as soon as the wait ends. Returns `None` after a stop.
+    async fn wait_for_start(&mut self) -> anyhow::Result<Option<Running>> {
+        let answering = self.answer_in_pause(self.wait.as_ref().expect("the server waits").0)?;
         loop {
             tokio::select! {
                 () = tokio::time::sleep(RETRY) => {}
                 () = self.control.stop.notified() => return Ok(None),
             }
-            if let Some(running) =
-                self.try_start(ServerConfig::new(self.settings.clone())?, &mut reported).await?
-            {
+            if let Some(running) = self.try_start(ServerConfig::new(self.settings.clone())?).await? {
                 answering.abort();
                 self.is_first = false;
                 return Ok(Some(running));

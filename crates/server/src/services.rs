@@ -12,7 +12,7 @@ use dibs_health::TaskKind;
 use dibs_http::{App, Tls};
 use dibs_keys::Secret;
 use dibs_ledger::{AnyLedger, Ledger};
-use dibs_log::Store;
+use dibs_log::{Store, folder::WITNESS_FILE};
 use dibs_routes::{ErasureQueue, Host, Metrics, RouteState, TestClock};
 use dibs_saga::{
     Definition,
@@ -37,6 +37,7 @@ use crate::{
     presses::PressThread,
     saga_coupons::{cancel_coupon, read_coupons},
     shared_log::SharedLog,
+    stamp,
     take_over::{SharedLedger, TakeOver, prepare_folder, save_receipts},
     test_clock::TimedParts,
     test_database::{TestDatabase, check_table_for_tests},
@@ -91,7 +92,7 @@ impl Services {
             Arc::new(open_ledger(&config.ledger, &config.ledger_server, config.coupon_table.clone())?);
         let risks = DatabaseRisks::new(&config, &ledger);
         let cluster = match config.cluster.take() {
-            Some(cluster) => Some(SharedLog::connect(store.clone(), cluster).await?),
+            Some(cluster) => Some(SharedLog::connect(store.clone(), &config.data, cluster).await?),
             None => None,
         };
         config.flow.has_filled_table = memory::has_filled_table(&store)?;
@@ -105,7 +106,7 @@ impl Services {
         if let Some(cluster) = &cluster {
             cluster.attach(&flow);
         }
-        tokio::spawn(watch_clock(flow.clone(), stopped.clone()));
+        tokio::spawn(watch_clock(flow.clone(), config.data.clone(), stopped.clone()));
         let taking_over = start_issuing(&flow, &ledger, heartbeat.clone(), &config, stopped.clone()).await?;
 
         // Everything that reads or writes topics: events, sagas, attempts and intake.
@@ -261,6 +262,9 @@ async fn open_folder(config: &mut ServerConfig) -> anyhow::Result<(Arc<Store>, O
     // First all checks that change nothing.
     memory::check(config).context(InvalidConfig)?;
     check_ledger_has_no_nodes(config).await.context(InvalidConfig)?;
+    if config.cluster.is_none() {
+        data::check_not_copied(folder)?;
+    }
     let last_seen = match config.log_database() {
         Some(database) => check_against_database(database, config.confirmed_time).await.map(|()| None)?,
         None => check_start(folder, config.confirmed_time)?,
@@ -285,6 +289,12 @@ async fn open_folder(config: &mut ServerConfig) -> anyhow::Result<(Arc<Store>, O
         None => data::open(folder, config.kafka.topic_defaults())?,
     };
     data::check_kind(&store, folder, wants_test_clock)?;
+    // A copy of a node's directory can lack its end, so it proves nothing about the log.
+    if stamp::is_copied(folder) {
+        store.remove(WITNESS_FILE)?;
+    }
+    // On a full disk, the old stamp stays.
+    drop(stamp::renew(folder));
 
     if last_seen.is_none() {
         // An error is ignored here. The task that watches the clock tries again, and reports a failure.

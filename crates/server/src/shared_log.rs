@@ -1,13 +1,14 @@
 //! The log that the nodes of a cluster share, wherever it is.
 
-use std::sync::Arc;
+use std::{path::Path, sync::Arc};
 
+use anyhow::bail;
 use dibs_client::ClientConfig;
-use dibs_cluster::{DatabaseLog, KafkaLog, NoIntakeTopics};
+use dibs_cluster::{ClusterError, DatabaseLog, DatabaseLogConfig, KafkaLog, NoIntakeTopics};
 use dibs_flow::{Flow, FlowError, RemoteLog, intake::IntakeTopics};
 use dibs_log::Store;
 
-use crate::config::ClusterConfig;
+use crate::{config::ClusterConfig, data, database_restore::save_forked_wins};
 
 /// The connection of a node to the shared log.
 pub(crate) enum SharedLog {
@@ -28,15 +29,31 @@ impl SharedLog {
         }
     }
 
-    /// Connects, and copies into `store` what the pipeline needs to start.
-    pub(crate) async fn connect(store: Arc<Store>, config: ClusterConfig) -> anyhow::Result<SharedLog> {
+    /// Connects, and copies into `store` what the pipeline needs to start. `folder` is the path of `store`.
+    pub(crate) async fn connect(
+        store: Arc<Store>,
+        folder: &Path,
+        config: ClusterConfig,
+    ) -> anyhow::Result<SharedLog> {
         Ok(match config {
             ClusterConfig::Kafka(config) => {
                 let client = Box::new(config.client.clone());
                 SharedLog::Kafka(KafkaLog::connect(store, *config).await?, client)
             }
             ClusterConfig::Database(config) => {
-                SharedLog::Database(DatabaseLog::connect(store, *config).await?)
+                let secret = config.database.secret.clone();
+                let config = DatabaseLogConfig { name: data::name_of(folder), ..*config };
+                match DatabaseLog::connect(store.clone(), config).await {
+                    Ok(log) => SharedLog::Database(log),
+                    Err(error @ ClusterError::Forked) => {
+                        bail!("{error}. {}", save_forked_wins(&store, &secret, folder)?)
+                    }
+                    Err(error) => {
+                        // A node that waits opens the folder again.
+                        store.close()?;
+                        return Err(error.into());
+                    }
+                }
             }
         })
     }

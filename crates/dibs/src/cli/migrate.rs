@@ -24,10 +24,8 @@ use dibs_sql::DatabaseUrl;
 use super::{config_file::ConfigFile, ledger::LedgerLogin, outcome::InvalidConfig, process::StopSignals};
 
 /// An export or one node's folder cannot prove that the log is complete.
-const AFTER_RESTORE: &str = "The database has all records of this folder, but another node may have had later wins. Before you start any node:
-1. Unless this folder was exported after the nodes had stopped, run this command for the folder of every other node.
-2. Run `dibs take-over declare` with the settings of a node (docs/database-log.md).
-Your own tables may lack writes too, such as orders and used coupons";
+const AFTER_RESTORE: &str = "The database has all records of this folder. After a restore, start the nodes, and run \
+     `dibs take-over declare` (docs/disaster-recovery.md)";
 
 /// `dibs migrate`
 #[derive(clap::Args)]
@@ -104,6 +102,11 @@ impl Drop for FolderCopy {
     }
 }
 
+/// Whether it is an export, or the data directory of a node.
+fn is_replica_of_database(store: &Store) -> anyhow::Result<bool> {
+    Ok(store.get(COPIED_POSITION_FILE)?.is_some())
+}
+
 /// Whether another process has the folder open.
 fn is_in_use(error: &anyhow::Error) -> bool {
     matches!(error.downcast_ref(), Some(OpenError::Locked { .. }))
@@ -158,6 +161,15 @@ pub(crate) fn run(command: &MigrateCommand) -> anyhow::Result<()> {
                     bail!("{data} belongs to another secret. Set --secret-file as for `dibs serve`");
                 }
                 let database = command.database(url, secret)?;
+                if is_replica_of_database(store)? {
+                    let name = data::name_of(Path::new(data));
+                    return copying.run(dibs_cluster::write_back_folder(
+                        store,
+                        &database,
+                        &name,
+                        accepts_unsynced,
+                    ));
+                }
                 copying.run(dibs_cluster::copy_to_database(store, &database, is_stopped, accepts_unsynced))
             })
         }
@@ -226,6 +238,7 @@ impl MigrateCommand {
         data: &Path,
         copy: impl FnOnce(&Store, bool) -> anyhow::Result<u64>,
     ) -> anyhow::Result<()> {
+        data::check_not_copied(data)?;
         // A running server has locked its folder, so a copy of it is read.
         let (store, snapshot) = match data::open_existing(data) {
             Err(error) if is_in_use(&error) => {
@@ -239,12 +252,8 @@ impl MigrateCommand {
         dibs_flow::check_log_version(&store)?;
 
         let is_stopped = snapshot.is_none();
-        // A node keeps a replica of the shared log in its folder. Copying that into a database restores the
-        // log.
-        let is_replica =
-            dibs_cluster::copied_id(&store)?.is_some() || store.get(COPIED_POSITION_FILE)?.is_some();
         let is_database = matches!(self.to.place()?, LogPlace::Database(_));
-        let is_restore = is_replica && is_database;
+        let is_restore = is_database && is_replica_of_database(&store)?;
 
         let copied = copy(&store, is_stopped)?;
         store.close()?;

@@ -1,6 +1,7 @@
 //! `dibs take-over`: recovery of lost wins after a failover or a restore.
 
 mod database;
+mod declare;
 mod resume;
 
 use std::{
@@ -12,7 +13,6 @@ use std::{
 use anyhow::{Context, ensure};
 use clap::Subcommand;
 use dibs_api::operations::{LostReceipts, ReceiptOutcomes, Recovery, TakeOver, UnsettledCampaign};
-use dibs_server::data;
 use serde_json::json;
 
 use self::database::NodeSettings;
@@ -38,15 +38,9 @@ pub(crate) enum TakeOverCommand {
     },
     /// Resume all campaigns that a restore has paused
     Resume(resume::ResumeAll),
-    /// Mark a data directory or the database of --log as restored. Stop the server or the nodes first.
-    /// Backups from `dibs backup` are already marked
-    Declare {
-        /// The data directory
-        #[arg(long, env = "DIBS_DATA", value_name = "DIR", default_value = "dibs-data")]
-        data: PathBuf,
-        #[command(flatten)]
-        node: Box<NodeSettings>,
-    },
+    /// Open a log that waits after a restore, or declare a restore that Dibs cannot see. It needs no ready
+    /// node
+    Declare(Box<declare::Declare>),
     /// Remove the report of lost commits from `dibs status`. Repair your own tables first
     Acknowledge(Box<NodeSettings>),
 }
@@ -60,16 +54,7 @@ pub(crate) fn run(command: &TakeOverCommand, api: &ApiClient) -> anyhow::Result<
         TakeOverCommand::Receipts { file, restock } => return send_receipts(api, file, *restock),
         TakeOverCommand::Resume(command) => return resume::run(command, api),
         TakeOverCommand::Acknowledge(node) => node.acknowledge()?,
-        TakeOverCommand::Declare { node, data } if let Some(database) = node.database()? => {
-            node.declare(&database, data)?
-        }
-        TakeOverCommand::Declare { data, .. } => {
-            data::declare_restored(data)?;
-            println!(
-                "{} is now marked as restored, and may lack its last wins. Start the server, and run `dibs take-over show`",
-                data.display()
-            );
-        }
+        TakeOverCommand::Declare(command) => declare::run(command)?,
     }
     Ok(Outcome::Success)
 }
@@ -127,14 +112,12 @@ fn describe_campaigns(campaigns: &[UnsettledCampaign]) -> String {
 
 const NEXT_STEPS: &str = "
 WINS MISSING AT MOST is the worst case: all unsold or reserved units. It does not mean that any win was lost.
-It omits a lost restock or a lost higher total. Repeating either oversells, so first find out how many of its
-units were sold. Applying a file with that higher `stock` repeats it too, so hold back your deployments.
+Units that you add now raise it, because the lost records may have added and sold them too.
 A win with the quantity 3 counts as 3.
 
-With the log in a database, nothing is lost if `dibs migrate` had the data directory of every node, or an export
-from after their stop. Then run: dibs take-over resume --missing-wins 0
+If `dibs take-over declare` has said that no win is missing, N is 0, and only step 3 is left.
 
-Otherwise (docs/disaster-recovery.md):
+The steps (docs/disaster-recovery.md):
 1. Repeat lost payments, redemptions and cancellations. Each cancellation raises the worst case.
    Also repeat lost revocations of API keys and links, and lost erasures.
 2. Recover the wins that have a receipt: dibs take-over receipts FILE

@@ -5,9 +5,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use dibs_log::folder::STAMP_FILE;
 use serde_json::{Value, json};
 
 use crate::support::{
+    broker::expect_exit,
     commands::{back_up, stderr, stdout, text},
     contract::{Api, Coverage},
     ledger::wait_for_exact_ledger,
@@ -207,6 +209,8 @@ fn a_snapshot_of_the_disk_continues_only_when_it_is_declared() {
     again.wait_for_ledger();
     again.stop();
 
+    // A snapshot keeps the times of its files.
+    fs::remove_file(snapshot.join(STAMP_FILE)).unwrap();
     assert!(refusal(&snapshot, &ledger).contains("dibs take-over declare"));
     assert!(
         dibs_command(&["take-over", "declare", "--data", text(&snapshot)]).output().unwrap().status.success()
@@ -215,6 +219,67 @@ fn a_snapshot_of_the_disk_continues_only_when_it_is_declared() {
     let api = Api::new(&server.address);
     assert_eq!(api.claim("c", "kim").expect_status(200)["code"], lost["code"]);
     assert_eq!(api.claim("c", "lee").json()["verdict"], "paused");
+}
+
+#[test]
+fn files_that_were_copied_wait_for_the_operator() {
+    let copy = |from: &Path, to: &Path| {
+        expect_exit(&std::process::Command::new("cp").arg("-aT").args([from, to]).output().unwrap(), 0);
+    };
+    let start_waiting = |folder: &Path| {
+        let server = Server::start_in(folder, &[]);
+        server.wait_for_log("were copied");
+        Api::new(&server.address).claim("c", "lee").expect_status(503);
+        server
+    };
+    let declare = |server: &Server, more: &[&str]| {
+        let args = ["take-over", "declare", "--data", text(server.folder())];
+        expect_exit(&dibs_command(&[&args[..], more].concat()).output().unwrap(), 0);
+        server.wait_until_ready();
+    };
+
+    let folder = tempfile::tempdir().unwrap();
+    let [saved, moved, restored] = ["saved", "moved", "restored"].map(|name| folder.path().join(name));
+    let mut first = start_first(&[], 3);
+    first.stop();
+    copy(first.folder(), &saved);
+    let mut again = Server::start_in(first.folder(), &[]);
+    let kim = Api::new(&again.address).claim("c", "kim").expect_status(201);
+    again.stop();
+
+    copy(first.folder(), &moved);
+    let server = start_waiting(&moved);
+    declare(&server, &["--moved"]);
+    assert_eq!(Api::new(&server.address).claim("c", "lee").json()["rank"], kim["rank"].as_u64().unwrap() + 1);
+
+    // Into a new folder, and over the files of the server.
+    for folder in [&restored, first.folder()] {
+        copy(&saved, folder);
+        let server = start_waiting(folder);
+        declare(&server, &[]);
+        assert_eq!(Api::new(&server.address).claim("c", "lee").json()["verdict"], "paused");
+    }
+}
+
+#[test]
+fn units_that_are_added_during_a_recovery_count_as_missing() {
+    let first = start_first(&[], 10);
+    let folder = tempfile::tempdir().unwrap();
+    let run = |args: &[&str]| expect_exit(&dibs_command(args).output().unwrap(), 0).0;
+    run(&["backup", "--data", text(first.folder()), "--to", text(folder.path())]);
+    let server = Server::start_in(folder.path(), &[]);
+    let campaign = |args: &[&str]| run(&[&["campaign"], args, &["--url", &server.url()]].concat());
+    let remaining = || Api::new(&server.address).get("/v1/campaigns/c").json()["remaining"].clone();
+
+    // A deployment repeats a lost restock after the operator has read the worst case, and another one later.
+    let resume = ["resume", "c", "--missing-wins", "9"];
+    campaign(&["restock", "c", "5"]);
+    campaign(&resume);
+    campaign(&["restock", "c", "2"]);
+    assert_eq!(remaining(), 0);
+
+    campaign(&resume);
+    assert_eq!(remaining(), 7);
 }
 
 #[test]

@@ -45,10 +45,33 @@ impl Installation {
     }
 
     pub(crate) fn start(&self, name: &str, more: &[&str]) -> Server {
-        let args = ["--log", &self.log, "--secret", SECRET, "--partitions", "2"];
-        let node = Server::start_in(self.path(name).as_ref(), &[&args[..], more].concat());
+        let node = self.launch(name, more);
         ready(&node);
         node
+    }
+
+    /// Starts a node that must wait after a restore.
+    #[track_caller]
+    pub(crate) fn start_waiting(&self, name: &str) -> Server {
+        let node = self.launch(name, &[]);
+        node.wait_for_log("its log may lack wins, and waits");
+        assert!(
+            Api::new(&node.address).claim("c", "early").expect_status(503).to_string().contains("declare")
+        );
+        node
+    }
+
+    fn launch(&self, name: &str, more: &[&str]) -> Server {
+        let args = ["--log", &self.log, "--secret", SECRET, "--partitions", "2"];
+        Server::start_in(self.path(name).as_ref(), &[&args[..], more].concat())
+    }
+
+    /// Runs `dibs take-over declare`, and returns what it prints.
+    #[track_caller]
+    pub(crate) fn declare(&self, more: &[&str], code: i32) -> String {
+        let args = ["take-over", "declare", "--log", &self.log, "--secret", SECRET];
+        let (stdout, stderr) = expect_exit(&run_dibs(&[&args[..], more].concat()), code);
+        stdout + &stderr
     }
 
     fn serve(&self, name: &str, secret: &str) -> Output {
@@ -275,93 +298,6 @@ fn one_node_is_normal_until_it_has_lost_another_one() {
 }
 
 #[test]
-fn a_stale_folder_changes_nothing_at_a_start_and_restores_lost_commits_on_request() {
-    for variable in ["DIBS_TEST_POSTGRES", "DIBS_TEST_MARIADB"] {
-        let cluster = Installation::new(variable);
-        let mut node = cluster.start("a", &[]);
-        create(&node, &json!({"id": "c", "stock": 2}));
-        claim(&node, "c", "kept");
-        let kept = cluster.last_block();
-        let lost = claim(&node, "c", "lost");
-        node.kill();
-        cluster.lose_blocks_after(&kept);
-        assert!(cluster.fail_to_start("a", SECRET).contains("has lost commits"));
-        assert_eq!(cluster.last_block(), kept, "the node has appended nothing");
-        let folder = cluster.path("a");
-        let declare = ["take-over", "declare", "--log", &cluster.log, "--secret", SECRET, "--data", &folder];
-        assert!(expect_exit(&run_dibs(&declare), 3).1.contains("First run `dibs migrate"));
-        assert_eq!(cluster.sql("SELECT is_open FROM @log_head"), ["1"]);
-
-        assert!(
-            cluster
-                .migrate(&cluster.path("a"), &cluster.log, 0)
-                .contains("another node may have had later wins")
-        );
-        expect_exit(&run_dibs(&declare), 0);
-        for name in ["a", "new"] {
-            let node = cluster.start(name, &[]);
-            let resume = ["campaign", "resume", "c", "--missing-wins", "0", "--url", &node.url()];
-            wait_until("the campaign resumes", || run_dibs(&resume).status.success().then_some(()));
-            assert_eq!(claim(&node, "c", "lost")["code"], lost["code"]);
-            assert_eq!(claim(&node, "c", "late")["verdict"], "sold_out");
-        }
-    }
-}
-
-#[test]
-fn a_folder_that_comes_after_the_declaration_is_not_called_behind() {
-    let cluster = Installation::new("DIBS_TEST_MARIADB");
-    let mut behind = cluster.start("behind", &[]);
-    create(&behind, &json!({"id": "c", "stock": 2}));
-    behind.wait_for_ledger();
-    assert!(behind.stop().success());
-
-    let kept = cluster.last_block();
-    let own_ledger = Installation::new("DIBS_TEST_MARIADB").log;
-    let mut forgotten = cluster.start("forgotten", &["--ledger", &own_ledger]);
-    claim(&forgotten, "c", "lost");
-    forgotten.kill();
-    cluster.lose_blocks_after(&kept);
-    expect_exit(&run_dibs(&["take-over", "declare", "--log", &cluster.log, "--secret", SECRET]), 0);
-
-    assert!(cluster.fail_to_start("forgotten", SECRET).contains("Keep this data directory"));
-    assert!(cluster.migrate(&cluster.path("forgotten"), &cluster.log, 3).contains("WINS MAY BE MISSING"));
-    assert!(cluster.migrate(&cluster.path("behind"), &cluster.log, 3).contains("go on with the folders"));
-}
-
-#[test]
-fn a_folder_restores_a_database_from_before_an_erasure_and_the_user_stays_erased() {
-    let cluster = Installation::new("DIBS_TEST_POSTGRES");
-    let mut node = cluster.start("a", &[]);
-    create(&node, &json!({"id": "c", "stock": 2}));
-    claim(&node, "c", GONE);
-    wait_for_exact_ledger(&node);
-    let schema = cluster.log.rsplit('=').next().unwrap();
-    let tables = cluster.sql(&format!("SELECT tablename::text FROM pg_tables WHERE schemaname = '{schema}'"));
-    assert!(node.stop().success());
-    for table in &tables {
-        cluster.sql(&format!("CREATE TABLE @dump_{table} AS TABLE @{table}"));
-    }
-    let mut node = cluster.start("a", &[]);
-    erase(&node, &["--user", GONE], 0);
-    let later = claim(&node, "c", "later");
-    assert!(node.stop().success());
-    for table in &tables {
-        cluster.sql(&format!("DELETE FROM @{table}"));
-        cluster.sql(&format!("INSERT INTO @{table} OVERRIDING SYSTEM VALUE TABLE @dump_{table}"));
-    }
-
-    assert!(cluster.fail_to_start("a", SECRET).contains("has lost commits"));
-    cluster.migrate(&cluster.path("a"), &cluster.log, 0);
-    let node = cluster.start("a", &[]);
-    assert_eq!(claim(&node, "c", "later")["code"], later["code"]);
-    cluster.sql("UPDATE @log_head SET replaced_ms = 0");
-    node.wait_for_log("user ids were erased");
-    assert!(cluster.sql("SELECT user_id FROM @coupons ORDER BY rank_no")[0].starts_with("erased:"));
-    wait_for_exact_ledger(&node);
-}
-
-#[test]
 fn a_node_never_takes_other_records_for_those_that_it_has_decided() {
     let cluster = Installation::new("DIBS_TEST_POSTGRES");
     // It has a ledger of its own, which would notice the difference too.
@@ -373,9 +309,10 @@ fn a_node_never_takes_other_records_for_those_that_it_has_decided() {
     node.kill();
     cluster.lose_blocks_after(&kept);
     assert_eq!(claim(&cluster.start("unaware", &[]), "c", "other")["rank"], 2);
-    assert!(cluster.fail_to_start("a", SECRET).contains("has lost commits"));
-    assert!(cluster.migrate(&cluster.path("a"), &cluster.log, 3).contains("WINS MAY BE MISSING"));
     assert!(cluster.fail_to_start("b", &"cd".repeat(32)).contains("If this database is a copy"));
+    assert!(cluster.fail_to_start("a", SECRET).contains("WINS ARE MISSING"));
+    assert!(cluster.migrate(&cluster.path("a"), &cluster.log, 3).contains("WINS ARE MISSING"));
+    assert!(cluster.declare(&["--missing-wins", "0"], 1).contains("has other records than the log"));
 }
 
 #[test]

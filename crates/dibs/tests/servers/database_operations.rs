@@ -33,8 +33,38 @@ impl OwnServer {
     }
 
     pub(crate) fn start_with(kind: &str, settings: &[&str]) -> OwnServer {
+        OwnServer::start_in(OwnServer::create_folder(), kind, settings)
+    }
+
+    /// Copies this PostgreSQL, for [`OwnServer::recover`].
+    pub(crate) fn back_up(&self) -> TempDir {
+        let folder = OwnServer::create_folder();
+        expect_exit(
+            &database_script().args(["clone", &self.url]).arg(folder.path().join("db")).output().unwrap(),
+            0,
+        );
+        folder
+    }
+
+    /// Recovers a PostgreSQL to the time of its backup.
+    pub(crate) fn recover(backup: TempDir) -> OwnServer {
+        let data = backup.path().join("db/data");
+        fs::rename(data.join("standby.signal"), data.join("recovery.signal")).unwrap();
+        let target = ["restore_command=false", "recovery_target=immediate", "recovery_target_action=promote"];
+        let server = OwnServer::start_in(backup, "postgres", &target);
+        wait_until("the recovery ends", || {
+            (server.admin.sql("SELECT pg_is_in_recovery()::text") == ["false"]).then_some(())
+        });
+        server
+    }
+
+    fn create_folder() -> TempDir {
         let folder = tempfile::tempdir().unwrap();
         fs::set_permissions(&folder, fs::Permissions::from_mode(0o755)).unwrap();
+        folder
+    }
+
+    fn start_in(folder: TempDir, kind: &str, settings: &[&str]) -> OwnServer {
         let started = database_script()
             .args(["start", kind])
             .arg(folder.path().join("db"))
@@ -127,14 +157,14 @@ fn two_histories_seal_the_log_until_a_restore_is_declared() {
 
     wait_for_status(&unaware, "cannot be written back");
     assert_eq!(Api::new(&unaware.address).claim("c", "next").status, 503);
-    assert!(cluster.fail_to_start("new", SECRET).contains("sealed"));
-    let declare = ["take-over", "declare", "--log", &cluster.log, "--secret", SECRET];
-    let with_lost_ledger = run_dibs(&[&declare[..], &["--ledger", &lost_ledger]].concat());
-    assert!(expect_exit(&with_lost_ledger, 3).1.contains("the ledger has coupons that the log lacks"));
-    succeed(&declare);
+    let node = cluster.start_waiting("new");
+    assert!(cluster.declare(&["--moved"], 3).contains("has not only moved"));
+    assert!(
+        cluster.declare(&["--ledger", &lost_ledger], 3).contains("the ledger has coupons that the log lacks")
+    );
+    cluster.declare(&[], 0);
     assert!(!witness.wait().success());
 
-    let node = cluster.start("new", &[]);
     wait_for_status(&node, "[lost_commits]");
     assert_eq!(claim(&node, "c", "next")["verdict"], "paused");
     let resume = ["campaign", "resume", "c", "--missing-wins", "2", "--url", &node.url()];

@@ -5,6 +5,7 @@ use dibs_cluster::{
     storage::{
         BlockId, LogState, LogStorage, NewBlock,
         Placement::{Behind, NextTo},
+        Places,
     },
 };
 use dibs_keys::Secret;
@@ -34,6 +35,7 @@ async fn the_fake_and_all_servers_keep_one_contract() {
         println!("{name}");
         check_blocks(&mut *storage).await;
         check_head(&mut *storage).await;
+        check_places(&mut *storage).await;
         check_members(&mut *storage).await;
     }
 }
@@ -82,6 +84,15 @@ async fn check_head(log: &mut dyn LogStorage) {
     }
     let head = log.find_head().await.unwrap().unwrap();
     assert_eq!((head.partitions, head.stream, head.state), (2, 2, state));
+}
+
+async fn check_places(log: &mut dyn LogStorage) {
+    let first = log.find_places().await.unwrap();
+    assert_eq!(first.stored, None);
+    for place in [i64::MIN, first.current, first.current] {
+        log.store_place(place).await.unwrap();
+        assert_eq!(log.find_places().await.unwrap(), Places { stored: Some(place), ..first });
+    }
 }
 
 async fn check_members(log: &mut dyn LogStorage) {

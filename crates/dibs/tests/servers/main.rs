@@ -18,6 +18,7 @@ mod nodes;
 mod pgbouncer;
 mod reconcile;
 mod releases;
+mod restores;
 mod runbooks;
 mod valid_coupons;
 

@@ -46,7 +46,13 @@ fn an_older_release_neither_serves_nor_seals_a_log_in_a_database() {
     let store = dibs_server::data::open(cluster.path("newer").as_ref(), BTreeMap::new()).unwrap();
     let connect = DatabaseLog::connect(
         store,
-        DatabaseLogConfig { database, partitions: 2, presses: None, accepts_unsynced_commits: false },
+        DatabaseLogConfig {
+            database,
+            name: "newer".into(),
+            partitions: 2,
+            presses: None,
+            accepts_unsynced_commits: false,
+        },
     );
     let newer = tokio::runtime::Runtime::new().unwrap().block_on(connect).unwrap();
     let mut batch = BatchBuilder::new();

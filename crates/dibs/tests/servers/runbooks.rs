@@ -1,6 +1,6 @@
-//! Runs the runbooks of `docs/database-log.md` as printed, with the restrictions of the shipped containers.
+//! Runs the runbooks of a log in a database as printed, with the restrictions of the shipped containers.
 
-use std::{fs, process::Command};
+use std::fs;
 
 use serde_json::json;
 
@@ -17,16 +17,19 @@ use crate::{
 const NO_TMP: (&str, &str) = ("TMPDIR", "/dev/null");
 
 /// The commands of a section, which must be the same in both languages.
-fn read_commands<const N: usize>(english: &str, korean: &str) -> [String; N] {
+fn read_commands<const N: usize>(page: &str, english: &str, korean: &str) -> [String; N] {
     let read = |file: &str, heading: &str| {
         let page = fs::read_to_string(format!("{}/../../docs/{file}", env!("CARGO_MANIFEST_DIR"))).unwrap();
-        let section = page.split("\n### ").find(|section| section.starts_with(heading)).unwrap();
+        let section = page
+            .split("\n##")
+            .find(|section| section.trim_start_matches(['#', ' ']).starts_with(heading))
+            .unwrap();
         Vec::from_iter(
             section.lines().map(str::trim).filter(|line| line.starts_with("dibs ")).map(str::to_owned),
         )
     };
-    let commands = read("database-log.md", english);
-    assert_eq!(commands, read("database-log.ko.md", korean));
+    let commands = read(&format!("{page}.md"), english);
+    assert_eq!(commands, read(&format!("{page}.ko.md"), korean));
     commands.try_into().unwrap()
 }
 
@@ -53,43 +56,32 @@ fn start(cluster: &Installation, name: &str) -> Server {
 
 #[test]
 fn a_restore_and_a_rebuild_of_the_ledger_keep_what_happened_after_the_backup() {
-    let [show, resume, export, import, declare] = read_commands("Restore the database", "DB 복원");
+    let [export, import, declare] =
+        read_commands("disaster-recovery", "Nodes without volumes", "볼륨이 없는 노드");
     let cluster = Installation::new("DIBS_TEST_POSTGRES");
-    let (database, schema) = cluster.log.split_once("?schema=").unwrap();
-    let postgres = |program: &str, args: &[&str]| {
-        let mut command = Command::new(program);
-        expect_exit(&command.args(args).args(["-f", &cluster.path("dump"), database]).output().unwrap(), 0);
-    };
+    let (_, schema) = cluster.log.split_once("?schema=").unwrap();
     let mut node = start(&cluster, "first");
     for id in ["a", "b", "ended"] {
         create(&node, &json!({"id": id, "stock": 2}));
     }
     claim(&node, "ended", "erased-user");
     ready(&node).post("/v1/campaigns/ended/close", &json!({})).expect_status(200);
-    postgres("pg_dump", &["--schema", schema]);
+    cluster.dump();
     run(&cluster, &format!("dibs erase --user erased-user --data {}", cluster.path("first")), None);
 
     run(&cluster, &export, None);
     let kim = claim(&node, "a", "kim");
     assert!(node.stop().success());
     run(&cluster, &export, None);
-    cluster.sql(&format!("DROP SCHEMA {schema} CASCADE"));
-    postgres("psql", &[]);
+    cluster.load_dump();
     assert!(run(&cluster, &import, None).contains("take-over declare"));
-    run(&cluster, &declare, None);
+    assert_eq!(run(&cluster, &declare, None).matches("resumed").count(), 2);
     let mut node = start(&cluster, "second");
     node.wait_for_ledger();
-    assert!(run(&cluster, &show, Some(&node)).contains("dibs take-over resume"));
-    for count in [2, 0] {
-        assert_eq!(
-            run(&cluster, &resume, Some(&node)),
-            format!("{count} campaigns resumed, 0 still paused\n")
-        );
-    }
     assert_eq!(claim(&node, "a", "kim")["code"], kim["code"]);
     assert_eq!(["a", "b"].map(|id| claim(&node, id, "lee")["verdict"].clone()), ["won"; 2]);
 
-    let [list_tables, audit] = read_commands("Rebuild the ledger", "원장 재구축");
+    let [list_tables, audit] = read_commands("database-log", "Rebuild the ledger", "원장 재구축");
     assert!(node.stop().success());
     for definition in
         run(&cluster, &list_tables, None).replace("IF NOT EXISTS ", "").split("CREATE TABLE ").skip(1)

@@ -10,11 +10,12 @@
 //!                                           └── presses: the recorded claims of all nodes
 //! ```
 //!
-//! `follower`, `member` and `repair` know only the interface in `storage`, so the simulator runs them too.
-//! `tables` implements it in SQL. `block` is the format, and `reader` gives batches their offsets. `rewriter`
-//! replaces the log after an erasure, `migrate` moves it from or to a data directory, and `restore` continues
-//! it without lost commits.
+//! `admission`, `follower`, `member`, `repair` and `restore` know only the interface in `storage`, so the
+//! simulator runs them too. `tables` implements it in SQL. `block` is the format, and `reader` gives batches
+//! their offsets. `rewriter` replaces the log after an erasure, and `migrate` moves it from or to a data
+//! directory. After a restore, `admission` lets the log wait, and `restore` opens it.
 
+mod admission;
 mod block;
 mod budget;
 mod copy;
@@ -35,14 +36,16 @@ mod session;
 pub mod storage;
 mod tables;
 mod vitals;
+mod witness;
 mod writer;
 
 pub use intake::NoIntakeTopics;
 pub use log::{DatabaseLog, DatabaseLogConfig};
-pub use migrate::{Transfer, copy_from_database, copy_to_database};
+pub use migrate::{Transfer, copy_from_database, copy_to_database, write_back_folder};
 pub use node::Node;
-pub use restore::{DeclaredRestore, acknowledge_loss};
+pub use restore::{Doubt, RestoredLog, acknowledge_loss};
 pub use rewriter::{ConvertBatch, LogRewriter};
 pub use schema::{has_open_log, log_tables};
 pub use session::Database;
 pub use tables::Tables;
+pub use witness::Returned;

@@ -118,53 +118,52 @@ pub enum ClusterError {
     )]
     Migrating,
     /// The data directory has records that the database lacks.
-    #[error(
-        "the database has lost commits: it lacks records that this node has read, so their wins could be given out again. Keep this \
-         data directory. Stop all nodes, and follow \"Restore the database\" in docs/database-log.md from step 3, even if you have done \
-         that before"
-    )]
+    #[error("the database has lost commits: it lacks records that this node has read")]
     LostCommits,
+    /// A starting node finds the log sealed, or in another place.
+    #[error(
+        "the database was restored or has moved, so its log may lack wins, and waits. Start every node with the data directory that \
+         it has used: each writes back what the database lacks. Then run `dibs take-over declare --missing-wins 0` with the settings \
+         of a node. If the database has only moved, as in a failover, use --moved instead (docs/disaster-recovery.md)"
+    )]
+    Waits,
+    /// An operator calls a sealed log only moved.
+    #[error(
+        "the database has not only moved: a node has found that it lacked records. Nothing was changed. Use --missing-wins instead"
+    )]
+    NotMoved,
     /// A node has sealed the log, and may still complete it.
     #[error(
-        "the database has lost commits, and the log is sealed until a node has written them back. If this lasts, copy them from that \
-         node's data directory with `dibs migrate`, or give them up with `dibs take-over declare` (docs/database-log.md)"
+        "the database has lost commits, and the log is sealed until a node has written them back. If this lasts, start every node \
+         with its data directory, and run `dibs take-over declare` with the settings of a node (docs/disaster-recovery.md)"
     )]
     Incomplete,
     /// The log is sealed until an operator declares a restore.
     #[error(
         "the database has lost commits that cannot be written back, so the log is sealed. Some coupons may have two winners. To \
-         continue without the lost wins, run `dibs take-over declare` with the settings of a node (docs/database-log.md)"
+         continue without the lost wins, run `dibs take-over declare` with the settings of a node (docs/disaster-recovery.md)"
     )]
     Diverged,
-    /// An operator declares a restore, although a data directory has the records that the database lacks.
-    #[error(
-        "the data directory has records that the database lacks, and a restore would give their wins up. Nothing was changed. First run \
-         `dibs migrate` for each node, as \"Restore the database\" in docs/database-log.md shows"
-    )]
-    NotWrittenBack,
-    /// The replica has records that an operator has given up.
-    #[error(
-        "a restore was declared, and the log continues without some records of this node. Start it with an empty --data"
-    )]
-    GivenUp,
     /// A migration finds records in the database that its data directory lacks.
     #[error(
-        "the log in the database has records that the data directory lacks, so nothing was copied. To restore lost commits, go on with \
-         the folders of the other nodes. To move a server, use a database or a schema without a log"
+        "the log in the database has records that the data directory lacks, so nothing was copied. Use a database or a schema \
+         without a log"
     )]
     NoPrefix,
-    /// A replica and the database each have records that the other one lacks.
+    /// A replica has records that the log does not take.
     #[error(
-        "the data directory has records that the log lacks, and the log has gone on without them. They cannot be copied, so WINS MAY \
-         BE MISSING. Do not resume with --missing-wins 0, and pause the campaigns that are open. Keep this directory, start its node \
-         with an empty one, and see \"If a directory cannot be copied\" in docs/database-log.md"
+        "the data directory has records that the log lacks, and the log has gone on without them. Unless it is the directory of a \
+         test, WINS ARE MISSING, so pause the campaigns that are open. Move this directory away and keep it, and start its node with \
+         an empty one (docs/disaster-recovery.md)"
     )]
     Forked,
     /// A migration into a folder finds records there that the database lacks.
     #[error("the folder has records that the log in the database lacks. Copy to an empty folder")]
     UsedFolder,
     /// A block was appended while batches with fixed offsets were being copied.
-    #[error("another process writes to the log in the database. Stop all nodes, and run this again")]
+    #[error(
+        "another process writes to the log in the database. Run this again in a moment. If it lasts, stop all nodes"
+    )]
     OtherWriter,
     /// A thread cannot be started.
     #[error("cannot start a thread: {0}")]

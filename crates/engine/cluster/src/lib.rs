@@ -22,9 +22,9 @@ mod redis;
 mod thread;
 
 pub use database::{
-    ConvertBatch, Database, DatabaseLog, DatabaseLogConfig, DeclaredRestore, LogRewriter, NoIntakeTopics,
-    Node, Tables, Transfer, acknowledge_loss, copy_from_database, copy_to_database, has_open_log, log_tables,
-    storage,
+    ConvertBatch, Database, DatabaseLog, DatabaseLogConfig, Doubt, LogRewriter, NoIntakeTopics, Node,
+    RestoredLog, Returned, Tables, Transfer, acknowledge_loss, copy_from_database, copy_to_database,
+    has_open_log, log_tables, storage, write_back_folder,
 };
 pub use error::{ClusterError, GateUrlError};
 pub use gate::SharedGate;

@@ -64,5 +64,5 @@ pub use storage::{
     salt::salted_create,
     snapshot::{initial_state, latest_state, remove_snapshots, state_up_to},
     topics::{CLAIMS_TOPIC, CODES_TOPIC, Place, SETTINGS_TOPIC, partition_of, places},
-    versions::{OWN_RECORD, check_log_version, check_record_version, command_reader},
+    versions::{OWN_RECORD, check_log_version, check_record_version, command_reader, header_for},
 };

@@ -54,7 +54,10 @@ pub const LEDGER_FILE: &str = "ledger.db";
 pub const COPIED_TOPICS_FILE: &str = "copied.topics";
 /// Only on a node whose log is in a database: how far the copy is.
 pub const COPIED_POSITION_FILE: &str = "copied.position";
-/// Only on such a node: exists once another node has run beside it. An operator deletes it to go on with one.
+/// Only on such a node: where it has last seen the log.
+pub const WITNESS_FILE: &str = "copied.witness";
+/// Only on such a node: the largest number of nodes that have run, once another one has run beside it. An
+/// operator deletes it to go on with fewer.
 pub const OTHER_NODES_FILE: &str = "other-nodes.seen";
 /// The time at which a server last used the folder.
 pub const LAST_SEEN: &str = "last-seen";
@@ -107,6 +110,8 @@ pub const INCOMING: &str = "copy.incoming";
 pub const READY: &str = "copy.ready";
 /// The receipts of wins that the ledger may lack, for the server that continues it.
 pub const RECEIPTS_FILE: &str = "copy.receipts";
+/// Shows whether the files of this folder were copied by another program.
+pub const STAMP_FILE: &str = "copy.stamp";
 /// The restore point of the latest successful copy of this folder.
 pub const LAST_COPY: &str = ".last-copy";
 /// The latest restore point of `dibs backup --follow`. An operator deletes it when no standby follows any

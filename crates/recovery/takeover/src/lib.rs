@@ -6,7 +6,8 @@
 //!    and wait.
 //! 3. [`take_back_receipts`] adds the lost wins that customers prove. [`take_back_ledger`] does that for a
 //!    ledger without records.
-//! 4. A person, or [`settle_all`], says how many wins are still missing. The campaigns then continue.
+//! 4. A person, [`settle_all`] or [`record_settlements`] says how many wins are still missing. The campaigns
+//!    then continue.
 //!
 //! Each step can be repeated after a crash.
 
@@ -28,9 +29,12 @@ use dibs_log::records::RecordError;
 pub use self::{
     events::restore_events,
     ledger::take_back_ledger,
-    receipts::{CheckedReceipt, ReceiptOutcome, sign_unissued_wins, take_back_receipts},
+    receipts::{CheckedReceipt, ReceiptOutcome, sign_current_wins, sign_unissued_wins, take_back_receipts},
     records::{Fit, LedgerTail},
-    restore::{Unsettled, ranks_of_lost_grants, record_restore, settle_all, unsettled},
+    restore::{
+        Obstacle, Settlement, Unsettled, ranks_of_lost_grants, record_restore, record_settlements,
+        settle_all, unsettled,
+    },
 };
 
 /// Why a step of a failover has not finished.

@@ -1,9 +1,14 @@
 //! Recovers the lost wins that customers prove with their receipts.
 
+use std::sync::Arc;
+
 use dibs_coupon::receipt::{ReceiptError, ReceiptSigner, SignedWin, verify};
 use dibs_decide::{Campaign, Listing};
-use dibs_flow::{BoxFuture, CommandError, Flow};
-use dibs_model::{Command, LostWin, Offset, Verdict};
+use dibs_flow::{BoxFuture, CommandError, Flow, latest_state, places};
+use dibs_log::Store;
+use dibs_model::{Command, LostWin, Offset, Timestamp, Verdict};
+
+use crate::TakeOverError;
 
 /// What became of a receipt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,6 +144,21 @@ pub fn sign_unissued_wins(flow: &Flow) -> Vec<String> {
         }
     }
     receipts
+}
+
+/// Signs all valid wins of the campaigns that are not old, in a log that no server uses. Blocks.
+pub fn sign_current_wins(
+    store: &Arc<Store>,
+    signer: &ReceiptSigner,
+    now: Timestamp,
+) -> Result<Vec<String>, TakeOverError> {
+    let mut receipts = Vec::new();
+    for place in places(store) {
+        for listing in latest_state(store, place, now)?.current_after("", now) {
+            receipts.extend(sign_wins(listing.load(), place.number, 0, signer));
+        }
+    }
+    Ok(receipts)
 }
 
 /// Signs the live wins that the log has decided from an offset on.

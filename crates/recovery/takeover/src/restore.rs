@@ -5,7 +5,8 @@ use std::{fmt::Display, sync::Arc};
 use dibs_coupon::CodeLists;
 use dibs_decide::{Campaign, Listing, State};
 use dibs_flow::{
-    ACTOR_HEADER, CLAIMS_TOPIC, CODES_TOPIC, CommandError, Flow, Place, latest_state, partition_of, places,
+    ACTOR_HEADER, CLAIMS_TOPIC, CODES_TOPIC, CommandError, Flow, Place, header_for, latest_state,
+    partition_of, places,
 };
 use dibs_log::{Store, batch::Header};
 use dibs_model::{CampaignId, CampaignSpec, CodeSource, Command, LostRanks, Rank, Timestamp};
@@ -33,6 +34,30 @@ pub struct Unsettled {
     pub missing_codes: u64,
 }
 
+/// What a declared restore has done with a campaign.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Settlement {
+    /// The campaign.
+    pub id: CampaignId,
+    /// Why it stays paused. `None` if it goes on.
+    pub obstacle: Option<Obstacle>,
+    /// Units that it keeps for missing wins, if it goes on.
+    pub withheld: u64,
+}
+
+/// Why a campaign stays paused after a restore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// Nobody has said how many wins are missing.
+    Uncounted,
+    /// Its reservations may have been paid in the lost records.
+    Payments,
+    /// It lacks this many imported codes.
+    Codes(u64),
+    /// Staff had paused it.
+    Staff,
+}
+
 /// Records in a log that it was restored from a backup. Blocks.
 /// The backup was complete up to `since`, or up to its last record if that is later.
 ///
@@ -45,7 +70,6 @@ pub fn record_restore(
     now: Timestamp,
 ) -> Result<(), TakeOverError> {
     for place in places(store) {
-        let log = store.partition(CLAIMS_TOPIC, place.number).expect("the topic has this partition");
         let state = latest_state(store, place, now)?;
 
         // The log's time never goes back.
@@ -60,19 +84,68 @@ pub fn record_restore(
         for listing in state.campaigns().iter().filter(|listing| may_have_lost_wins(listing, since)) {
             let campaign: &Campaign = listing.load();
             let to = last_lost_rank(campaign, campaign.last_used_rank(), since, now);
+            // The older rules would sell the units of a repeated restock.
+            commands.extend((!campaign.is_upgraded()).then(|| (campaign.id().to_string(), Command::Upgrade)));
             commands.push((campaign.id().to_string(), Command::SetAside(LostRanks { to, wait: true })));
         }
         commands.extend(set_early_codes_aside(store, place, &state)?);
 
-        let failed = |error: &dyn Display| CommandError::Unavailable(error.to_string().into());
-        let actor = [Header { name: ACTOR_HEADER, value: Some(ACTOR.as_bytes()) }];
-        for (id, command) in commands {
-            log.append_with(Some(id.as_bytes()), Some(&command.to_json()), &actor)
-                .map_err(|error| failed(&error))?;
-        }
-        log.commit(now.0).map_err(|error| failed(&error))?;
+        append(store, place, commands, now)?;
     }
     Ok(())
+}
+
+/// Ends the wait of the campaigns that need nothing but the number of their missing wins, in a log that no
+/// server uses. Call it after [`record_restore`]. Blocks.
+pub fn record_settlements(
+    store: &Arc<Store>,
+    missing_wins: Option<u64>,
+    now: Timestamp,
+) -> Result<Vec<Settlement>, TakeOverError> {
+    let mut settlements = Vec::new();
+    for place in places(store) {
+        let state = latest_state(store, place, now)?;
+        let mut commands = Vec::new();
+        for Unsettled { id, missing_codes, .. } in unsettled_in(&state, now).filter(|campaign| campaign.waits)
+        {
+            let campaign = state.campaign(id.as_str()).expect("it is listed");
+            let units = missing_wins.map(|units| units_to_withhold(&state, id.as_str(), units));
+            let obstacle = match units {
+                None => Some(Obstacle::Uncounted),
+                Some(_) if missing_codes > 0 => Some(Obstacle::Codes(missing_codes)),
+                // If wins are lost, so may be payments, whose reservations would expire.
+                Some(1..) if campaign.pending_units() > 0 => Some(Obstacle::Payments),
+                Some(units) => {
+                    commands.push((id.to_string(), Command::Settle { units }));
+                    campaign.is_paused_by_staff(now).then_some(Obstacle::Staff)
+                }
+            };
+            let withheld = units.unwrap_or(0).min(campaign.uncertain_units());
+            settlements.push(Settlement { id, obstacle, withheld });
+        }
+        append(store, place, commands, now.max(state.now()))?;
+    }
+
+    settlements.sort_by(|left, right| left.id.cmp(&right.id));
+    Ok(settlements)
+}
+
+/// Commits commands, each for the campaign with this id.
+fn append(
+    store: &Store,
+    place: Place,
+    commands: Vec<(String, Command<'_>)>,
+    now: Timestamp,
+) -> Result<(), CommandError> {
+    let log = store.partition(CLAIMS_TOPIC, place.number).expect("the topic has this partition");
+    let failed = |error: &dyn Display| CommandError::Unavailable(error.to_string().into());
+    let actor = [Header { name: ACTOR_HEADER, value: Some(ACTOR.as_bytes()) }];
+    for (id, command) in commands {
+        let value = command.to_json();
+        let headers = Vec::from_iter(actor.into_iter().chain(header_for(&value)));
+        log.append_with(Some(id.as_bytes()), Some(&value), &headers).map_err(|error| failed(&error))?;
+    }
+    log.commit(now.0).map(drop).map_err(|error| failed(&error))
 }
 
 /// Returns the commands that set aside the codes of campaigns that do not exist yet, so that no code is
@@ -130,23 +203,24 @@ pub(crate) fn last_lost_rank(campaign: &Campaign, known: Rank, since: Timestamp,
 /// The campaigns that wait after a restore, or keep units for missing wins.
 pub fn unsettled(flow: &Flow) -> Vec<Unsettled> {
     let now = flow.clock().now();
-    let of_state = |state: &State| -> Vec<Unsettled> {
-        let current = state.current_after("", now).take_while(|_| state.timeline() > 0);
-        let campaigns =
-            current.filter(|c| c.summary().misses_wins && !c.summary().is_closed).map(Listing::load);
-        let describe = |campaign: &Campaign| Unsettled {
-            id: campaign.id().clone(),
-            waits: campaign.awaits_settlement(),
-            may_be_missing: campaign.uncertain_units(),
-            withheld: campaign.withheld(),
-            missing_codes: missing_codes(campaign),
-        };
-        campaigns.map(describe).collect()
-    };
-    let mut all: Vec<_> =
-        flow.partitions().iter().flat_map(|partition| of_state(&partition.state())).collect();
+    let mut all = Vec::new();
+    for partition in flow.partitions() {
+        all.extend(unsettled_in(&partition.state(), now));
+    }
     all.sort_by(|a, b| a.id.cmp(&b.id));
     all
+}
+
+fn unsettled_in(state: &State, now: Timestamp) -> impl Iterator<Item = Unsettled> {
+    let current = state.current_after("", now).take_while(|_| state.timeline() > 0);
+    let campaigns = current.filter(|c| c.summary().misses_wins && !c.summary().is_closed).map(Listing::load);
+    campaigns.map(|campaign| Unsettled {
+        id: campaign.id().clone(),
+        waits: campaign.awaits_settlement(),
+        may_be_missing: campaign.uncertain_units(),
+        withheld: campaign.withheld(),
+        missing_codes: missing_codes(campaign),
+    })
 }
 
 fn missing_codes(campaign: &Campaign) -> u64 {
@@ -163,8 +237,15 @@ fn is_winnable_by(spec: &CampaignSpec, time: Timestamp) -> bool {
     spec.has_begun(time) && spec.draw_end(1).is_none_or(|first_draw| first_draw <= time)
 }
 
-/// Settles every waiting campaign. Each withholds `units` for missing wins, unless no claim could win before
-/// the restore.
+/// A campaign withholds nothing if no claim could win before the restore.
+fn units_to_withhold(state: &State, id: &str, units: u64) -> u64 {
+    let restored_at = state.restores().next_back().map_or(state.now(), |restore| restore.at);
+    let may_lack_wins =
+        state.listing(id).is_some_and(|campaign| is_winnable_by(campaign.spec(), restored_at));
+    if may_lack_wins { units } else { 0 }
+}
+
+/// Settles every waiting campaign. Each withholds `units` for missing wins.
 ///
 /// A campaign that lacks imported codes keeps waiting. Its winners would get no code, or that of a lost win
 /// which is recovered later.
@@ -174,12 +255,7 @@ pub async fn settle_all(flow: &Flow, units: u64) -> Result<(), CommandError> {
     for Unsettled { id, .. } in unsettled(flow).into_iter().filter(can_continue) {
         let id = id.as_str();
         let partition = flow.partition(id);
-        let may_lack_wins = {
-            let state = partition.state();
-            let restored_at = state.restores().next_back().map_or(state.now(), |restore| restore.at);
-            state.listing(id).is_some_and(|campaign| is_winnable_by(campaign.spec(), restored_at))
-        };
-        let units = if may_lack_wins { units } else { 0 };
+        let units = units_to_withhold(&partition.state(), id, units);
         partition.command(id, &Command::Settle { units }, ACTOR).await?;
     }
     Ok(())

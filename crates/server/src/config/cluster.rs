@@ -58,9 +58,11 @@ pub(super) fn config(
             let password =
                 if url.to_string() == ledger.to_string() { ledger_password.cloned() } else { None };
             let database = Database { url, password, secret };
+            // The server names its data directory when it opens it.
+            let name = String::new();
             let presses = press_limits(settings)?;
             let accepts_unsynced_commits = FindingKind::UnsyncedCommits.is_named_in(accepted);
-            let config = DatabaseLogConfig { database, partitions, presses, accepts_unsynced_commits };
+            let config = DatabaseLogConfig { database, name, partitions, presses, accepts_unsynced_commits };
             Ok(Some(ClusterConfig::Database(Box::new(config))))
         }
         Some(LogPlace::Folder(log)) if settings.data.as_deref().is_some_and(|data| data != log) => {

@@ -1,11 +1,12 @@
 //! Nodes whose log is in a database. They run the real follower, lease and repair, on a `fake` of the SQL.
 //!
 //! `fleet` runs the nodes. This file has the random schedule, and `incidents` has one story for each promise
-//! of this mode.
+//! of this mode. `restore` has the longest.
 
 mod fake;
 mod fleet;
 mod incidents;
+mod restore;
 
 use std::sync::Arc;
 
@@ -48,7 +49,11 @@ fn run_schedule(fleet: &mut Fleet) -> Result<(), String> {
         }
     }
     fleet.heal()?;
-    if fleet.random.bool() { incidents::move_the_log(fleet) } else { incidents::diverge(fleet) }
+    match fleet.random.u32(..4) {
+        0 => incidents::move_the_log(fleet),
+        1 => incidents::diverge(fleet),
+        _ => restore::restore_a_dump(fleet),
+    }
 }
 
 fn step(fleet: &mut Fleet) -> Result<(), String> {

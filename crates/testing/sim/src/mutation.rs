@@ -28,4 +28,6 @@ pub enum Mutation {
     DeadNodesForgotten,
     /// Leases do not say how far the ledger is.
     ProgressUnshared,
+    /// A restored log is in the same place as before.
+    PlaceIgnored,
 }

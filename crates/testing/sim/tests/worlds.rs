@@ -118,6 +118,7 @@ fn each_broken_promise_of_nodes_on_a_database_is_found_out() {
         (Mutation::DeadlineIgnored, "expired in an outage"),
         (Mutation::DeadNodesForgotten, "expired in an outage"),
         (Mutation::ProgressUnshared, "do not report the same"),
+        (Mutation::PlaceIgnored, "has two owners"),
     ] {
         find_violation(DATABASE, mutation, |what| what.contains(violation));
     }

@@ -1,13 +1,11 @@
 //! The commands of `dibs take-over` that write to a log in a database. They need no running node.
 
-use std::path::Path;
-
 use anyhow::Context;
 use dibs_cluster::Database;
-use dibs_ledger::ServerOptions;
+use dibs_ledger::{AnyLedger, ServerOptions};
 use dibs_server::{
     config::{LogPlace, LogSetting},
-    declare_database_restored, open_ledger,
+    open_ledger,
 };
 use dibs_sql::DatabaseUrl;
 
@@ -44,16 +42,9 @@ impl NodeSettings {
         Ok(Some(Database { url, password, secret: secret.context(InvalidConfig)? }))
     }
 
-    pub(super) fn declare(&self, database: &Database, data: &Path) -> anyhow::Result<()> {
+    pub(super) fn open_ledger(&self, database: &Database) -> anyhow::Result<AnyLedger> {
         let options = ServerOptions { password: self.login.password()?, ..ServerOptions::default() };
-        let ledger = open_ledger(self.ledger.as_ref().unwrap_or(&database.url), &options, None)?;
-        block_on(declare_database_restored(database, &ledger, data))??;
-        println!(
-            "The log in {} is now marked as restored, and may lack its last wins. Start the nodes, and run \
-             `dibs take-over show`",
-            database.url
-        );
-        Ok(())
+        open_ledger(self.ledger.as_ref().unwrap_or(&database.url), &options, None)
     }
 
     pub(super) fn acknowledge(&self) -> anyhow::Result<()> {
@@ -65,6 +56,6 @@ impl NodeSettings {
     }
 }
 
-fn block_on<T>(work: impl Future<Output = T>) -> std::io::Result<T> {
+pub(super) fn block_on<T>(work: impl Future<Output = T>) -> std::io::Result<T> {
     Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(work))
 }

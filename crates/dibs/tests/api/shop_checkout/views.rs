@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{HEAD, SHAPES, Shop};
-use crate::support::server::{ADMIN_KEY, run_dibs};
+use crate::support::server::{ADMIN_KEY, run_dibs, wait_until};
 
 /// A campaign in which `kim` has used her coupon in the shop, and `lee` has not. Returns their paths.
 fn with_one_use(shop: &Shop) -> [String; 2] {
@@ -59,7 +59,7 @@ fn views_are_dated_or_say_unknown_while_the_table_cannot_be_read() {
     let output = run_dibs(&[&recall[..], &["--url", &shop.server.url(), "--admin-key", ADMIN_KEY]].concat());
     assert!(String::from_utf8_lossy(&output.stdout).contains("People affected: unknown"), "{output:?}");
     shop.run("ALTER TABLE away RENAME TO wallet");
-    assert_eq!(total()["used"], 1);
+    wait_until("the pause after the failed reads ends", || (total()["used"] == 1).then_some(()));
 }
 
 #[test]

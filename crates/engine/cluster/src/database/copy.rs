@@ -153,8 +153,43 @@ impl LocalCopy {
                     }
                 }
             }
+            if self.flow.get().is_none() {
+                self.logs.iter().try_for_each(|log| commit(log))?;
+            }
             if is_last {
                 return Ok(());
+            }
+        }
+    }
+
+    /// Checks that the replica has every record of a stream from before an erasure, and returns the end of
+    /// that stream. An erasure keeps the offsets and the time of each batch.
+    ///
+    /// # Errors
+    /// [`ClusterError::LostCommits`] if it lacks one.
+    pub(super) async fn check_covers(
+        &self,
+        storage: &mut dyn LogStorage,
+        mut position: Position,
+    ) -> Result<Position, ClusterError> {
+        let outline = |batch: &[u8]| {
+            let header = BatchHeader::parse(batch).ok()?;
+            Some((header.base_offset, header.next_offset(), header.max_timestamp))
+        };
+        loop {
+            let page = position.fetch(storage).await?;
+            let is_last = page.is_last();
+            for block in page.blocks {
+                for (index, batch) in position.advance(storage, block).await? {
+                    if own_batch(&self.logs[index], &batch)?
+                        .is_none_or(|own| outline(&own) != outline(&batch))
+                    {
+                        return Err(ClusterError::LostCommits);
+                    }
+                }
+            }
+            if is_last {
+                return Ok(position);
             }
         }
     }

@@ -18,8 +18,9 @@ use tokio::{
 use uuid::Uuid;
 
 use super::{
+    admission::Admission,
     block::Layout,
-    copy::{LocalCopy, mark_as_copy},
+    copy::mark_as_copy,
     follower::{Follower, Inputs, Request},
     member::Member,
     node::Node,
@@ -43,6 +44,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct DatabaseLogConfig {
     /// Where the log is.
     pub database: Database,
+    /// The machine and the path of the data directory.
+    pub name: String,
     /// Number of partitions of `dibs.claims` when the log is created.
     pub partitions: u32,
     /// How many attempts are kept. `None` if this node records none.
@@ -84,17 +87,29 @@ impl DatabaseLog {
     /// runs the node.
     ///
     /// `blocks` and `leases` are two connections to the storage. `node` is the node's id, and must differ for
-    /// each call.
+    /// each call. `name` tells the operator which data directory `store` is.
+    ///
+    /// # Errors
+    /// [`ClusterError::Waits`] while the log waits after a restore. Call it again later.
     pub fn join(
         store: Arc<Store>,
         mut blocks: Box<dyn LogStorage>,
         leases: Box<dyn LogStorage>,
         node: i64,
+        name: String,
     ) -> StorageFuture<'static, (DatabaseLog, Node)> {
         Box::pin(async move {
-            let copy = LocalCopy::of_node(&mut *blocks, &store).await?;
+            let admission = Admission::begin(&mut *blocks, &store, node).await?;
+            let copy = admission.admit(node, &name).await.map_err(|error| match error {
+                // Another directory writes its records back.
+                ClusterError::OtherWriter => ClusterError::Waits,
+                error => error,
+            })?;
             let head = read_head(&mut *blocks).await?;
-            head.state.ensure_open()?;
+            match head.state {
+                LogState::Incomplete { .. } => return Err(ClusterError::Waits),
+                state => state.ensure_open()?,
+            }
 
             let vitals = SharedVitals::default();
             let mut member = Member::new(leases, node, vitals.clone(), store.clone());
@@ -238,16 +253,21 @@ async fn connect(store: Arc<Store>, config: DatabaseLogConfig) -> Result<(Databa
     let database = &config.database;
     let mut tables = Tables::new(database);
     create_if_missing(&mut tables, &store, &config).await?;
-    if let Ok(Some(risk)) = database.find_unsafe_settings().await {
-        tracing::warn!("the database can lose acknowledged wins: {risk}");
-    }
 
     if store.topic(CLAIMS_TOPIC).is_none() || identity::copied_id(&store)?.is_some() {
         mark_as_copy(&store, &database.url)?;
     }
-    let (mut log, mut node) =
-        DatabaseLog::join(store.clone(), Box::new(tables), Box::new(Tables::new(database)), random_id())
-            .await?;
+    let (mut log, mut node) = DatabaseLog::join(
+        store.clone(),
+        Box::new(tables),
+        Box::new(Tables::new(database)),
+        random_id(),
+        config.name.clone(),
+    )
+    .await?;
+    if let Ok(Some(risk)) = database.find_unsafe_settings().await {
+        tracing::warn!("the database can lose acknowledged wins: {risk}");
+    }
 
     presses::delete_cache(&store)?;
     if let Some(limits) = config.presses {
@@ -282,7 +302,8 @@ async fn create_if_missing(
             tables.create(Uuid::from_bytes(TopicId::random()?.0), config.partitions, LogState::OPEN).await?
         }
     };
-    head.state.ensure_open()
+    // Before the folder is marked as a replica.
+    if head.state == LogState::Moved { Err(ClusterError::Migrating) } else { Ok(()) }
 }
 
 /// Starts the exchange of attempts, with a connection and a thread of its own. So it cannot delay a claim.

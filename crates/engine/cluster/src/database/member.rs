@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep_until};
 use super::{
     storage::{LEASE_MS, Lease, LogStorage},
     vitals::{SharedVitals, WORKED, last_worked_ms},
+    witness::{Witness, nodes_seen},
 };
 use crate::ClusterError;
 
@@ -23,6 +24,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Age in ms from which a lease counts. After an outage of the database, all nodes are back by then, and none
 /// takes every partition.
 const WARM_UP_MS: i64 = 900;
+/// Time between two looks at the place of the log, while the database works.
+const PLACE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long before and after its last renewal a dead node may have lost attempts, in ms.
 const UNRECORDED_MS: i64 = 2_000;
 
@@ -49,6 +52,10 @@ pub(super) struct Member {
     assigned: BTreeSet<u32>,
     vitals: SharedVitals,
     store: Arc<Store>,
+    /// When the place was last read. `None` if a failover may have changed it since.
+    place_read_at: Option<Instant>,
+    /// A place that the head or the data directory does not have yet.
+    new_place: Option<i64>,
 }
 
 impl Member {
@@ -58,7 +65,16 @@ impl Member {
         vitals: SharedVitals,
         store: Arc<Store>,
     ) -> Member {
-        Member { storage, node, presses: None, assigned: BTreeSet::new(), vitals, store }
+        Member {
+            storage,
+            node,
+            presses: None,
+            assigned: BTreeSet::new(),
+            vitals,
+            store,
+            place_read_at: None,
+            new_place: None,
+        }
     }
 
     /// Learns until when the other nodes have worked. Returns false if there have been none.
@@ -81,9 +97,17 @@ impl Member {
             let is_sealed = self.vitals.lock().is_sealed;
             if !is_sealed {
                 match task.track(self.renew(flow, began)).await {
-                    Ok(()) => renewed_at = Instant::now(),
+                    Ok(()) => {
+                        renewed_at = Instant::now();
+                        if let Err(error) = self.watch_place().await {
+                            tracing::warn!(%error, "the place of the log is not checked");
+                        }
+                    }
                     // The follower logs a database that is down.
-                    Err(error) => tracing::debug!(%error, "the lease was not renewed"),
+                    Err(error) => {
+                        tracing::debug!(%error, "the lease was not renewed");
+                        (self.place_read_at, self.new_place) = (None, None);
+                    }
                 }
             }
             if is_sealed || renewed_at.elapsed().as_millis() as i64 >= LEASE_MS {
@@ -91,6 +115,29 @@ impl Member {
             }
             sleep_until(began + INTERVAL).await;
         }
+    }
+
+    /// Vouches for the log in a new place, once the follower has found there all that this node has read.
+    async fn watch_place(&mut self) -> Result<(), ClusterError> {
+        if let Some(place) = self.new_place {
+            let is_whole = {
+                let vitals = self.vitals.lock();
+                !vitals.is_sealed && vitals.read_at > self.place_read_at
+            };
+            if is_whole {
+                self.storage.store_place(place).await?;
+                let witness = Witness::load(&self.store).unwrap_or_default();
+                Witness { place: Some(place), ..witness }.save(&self.store)?;
+                self.new_place = None;
+                tracing::info!("the log is in another place, as after a failover, and has lost nothing");
+            }
+        } else if self.place_read_at.is_none_or(|at| at.elapsed() >= PLACE_INTERVAL) {
+            let places = self.storage.find_places().await?;
+            self.place_read_at = Some(Instant::now());
+            let known = [places.stored, Witness::load(&self.store).and_then(|witness| witness.place)];
+            self.new_place = (known != [Some(places.current); 2]).then_some(places.current);
+        }
+        Ok(())
     }
 
     /// Gives up the lease, so that other nodes take over at once.
@@ -129,10 +176,10 @@ impl Member {
 
     /// Notes in the data directory when another node appears. So its loss is reported after a restart too.
     fn record_running(&self, nodes: u64) {
-        let was_alone = self.vitals.lock().running_nodes <= 1;
-        if was_alone
-            && nodes > 1
-            && let Err(error) = self.store.put_file(OTHER_NODES_FILE, b"")
+        let has_grown = nodes > self.vitals.lock().running_nodes;
+        if has_grown
+            && nodes > nodes_seen(&self.store)
+            && let Err(error) = self.store.put_file(OTHER_NODES_FILE, format!("{nodes}\n").as_bytes())
         {
             tracing::warn!(%error, "cannot write {OTHER_NODES_FILE}, so the loss of a node may not be reported");
         }

@@ -10,34 +10,31 @@ use std::sync::Arc;
 use dibs_flow::{CLAIMS_TOPIC, check_log_version};
 use dibs_log::{
     PartitionLog, Store,
-    batch::BatchHeader,
     folder::{COPIED_POSITION_FILE, MOVED_FILE},
 };
-use dibs_model::{Offset, Timestamp};
+use dibs_model::Offset;
 use futures_util::future::LocalBoxFuture;
 use uuid::Uuid;
 
 use super::{
+    admission::Admission,
     block::{Layout, PartitionIndex},
-    copy::{LocalCopy, load_position, mark_as_copy, own_batch, save_position},
+    copy::{LocalCopy, mark_as_copy, own_batch, save_position},
     reader::Position,
-    restore::set_loss_time,
     session::Database,
-    storage::{LogState, LogStorage},
+    storage::{LogState, LogStorage, random_id},
     tables::Tables,
     writer::CopyWriter,
 };
 use crate::{ClusterError, identity};
 
-/// Copies the records of `store` that the database lacks, and returns their number. This also restores lost
-/// commits from the folder of a node.
+/// Copies the records of `store` that the database lacks, and returns their number.
 ///
 /// It can be interrupted and repeated. `is_complete` says that the folder will get no more records. The log
 /// in the database is then opened, so that nodes can start.
 ///
 /// # Errors
-/// [`ClusterError::NoPrefix`] if the database has a record that the folder lacks, and
-/// [`ClusterError::Forked`] if the folder is a replica that also has records of its own.
+/// [`ClusterError::NoPrefix`] if the database has a record that the folder lacks.
 /// [`ClusterError::UnsyncedCommits`] if a database without a log can lose commits.
 pub fn copy_to_database<'a>(
     store: &'a Store,
@@ -69,109 +66,74 @@ pub fn copy_to_database<'a>(
         let logs =
             Vec::from_iter(layout.partitions().map(|(topic, partition)| store.partition(topic, partition)));
 
-        // The folder has a later stream if the database was restored from a backup that is older than an
-        // erasure.
-        let later_stream =
-            load_position(store).map(|saved| saved.stream).filter(|stream| *stream > head.stream);
-        let is_erased_since = later_stream.is_some();
-        let start = Position::start(head.stream, &layout);
-        let is_older_stream = load_position(store).is_some_and(|saved| saved.stream < head.stream);
-        let position = match check_prefix(&mut tables, start, &logs, is_erased_since).await {
-            // The records of another server, or those from before an erasure, differ without any loss.
-            Err(ClusterError::Forked) if log_id != head.log_id || is_older_stream => {
-                Err(ClusterError::NoPrefix)
-            }
-            checked => checked,
-        }?;
-        let last = position.last().expect("a stream has a block");
-
-        // Normally, append to the database's stream. If the folder has a later one, copy everything into
-        // that.
-        let (mut writer, starts) = match later_stream {
-            None => (CopyWriter::new(head.stream, last), position.ends),
-            Some(stream) => {
-                // An interrupted attempt may have left a part of this stream.
-                tables.delete_stream(stream).await?;
-                let first = tables.create_stream(stream).await?.ok_or(ClusterError::OtherWriter)?;
-                (CopyWriter::new(stream, first), vec![0; logs.len()])
-            }
-        };
-
+        let position = check_prefix(&mut tables, Position::start(head.stream, &layout), &logs).await?;
+        let mut writer = CopyWriter::new(head.stream, position.last().expect("a stream has a block"));
         let mut copied = 0;
-        for (index, (log, from)) in logs.iter().zip(starts).enumerate() {
+        for (index, (log, from)) in logs.iter().zip(position.ends).enumerate() {
             let Some(log) = log else { continue };
             copied += writer.push_partition(&mut tables, index, log, from).await?;
         }
         writer.flush(&mut tables).await?;
 
-        // Make the later stream the current one. A node then finishes this erasure in the ledger, as it does
-        // for an interrupted erasure.
-        if is_erased_since && !writer.replace(&mut tables, head.stream, last).await? {
-            return Err(ClusterError::OtherWriter);
-        }
-
         if is_complete {
             mark_as_copy(store, &database.url)?;
-            let folder_records: Offset = logs.iter().flatten().map(|log| log.high_watermark()).sum();
-            open(&mut tables, head.state, folder_records).await?;
+            if head.state == LogState::Moved {
+                let place = tables.find_places().await?.current;
+                tables.store_place(place).await?;
+                tables.change_state(LogState::Moved, LogState::OPEN).await?;
+            }
+            tables.head().await?.state.ensure_open()?;
         }
         Ok(copied)
     })
 }
 
-/// Checks that the folder has every batch of the database from `position` on. Returns the end of the log.
+/// Gives a restored database the records of an export, or of a node's data directory, as a starting node
+/// does. Returns their number. `name` tells the operator which folder it was.
 ///
-/// With `is_erased_since`, an erasure has changed the folder's records, so only offsets and times must match.
+/// # Errors
+/// [`ClusterError::Forked`] if the log has gone on without records of the folder.
+pub fn write_back_folder<'a>(
+    store: &'a Store,
+    database: &'a Database,
+    name: &'a str,
+    accepts_unsynced_commits: bool,
+) -> LocalBoxFuture<'a, Result<u64, ClusterError>> {
+    Box::pin(async move {
+        let claims = store
+            .topic(CLAIMS_TOPIC)
+            .ok_or_else(|| ClusterError::copy("the data directory has no claims"))?;
+        let partitions = claims.partitions().len() as u32;
+        let copied_id = identity::copied_id(store)?;
+
+        let mut tables = Tables::new(database);
+        let head = match tables.find_head().await? {
+            Some(head) => head,
+            None => {
+                database.check_durability(accepts_unsynced_commits).await?;
+                let log_id = copied_id.unwrap_or(Uuid::from_bytes(claims.id().0));
+                tables.create(log_id, partitions, LogState::needing(1)).await?
+            }
+        };
+        if head.partitions != partitions || copied_id.is_some_and(|id| id != head.log_id) {
+            return Err(ClusterError::NoPrefix);
+        }
+        Admission::begin(&mut tables, store, random_id()).await?.bring_back(name).await
+    })
+}
+
+/// Checks that the folder has every batch of the database from `position` on. Returns the end of the log.
 async fn check_prefix(
     tables: &mut Tables,
     mut position: Position,
     logs: &[Option<Arc<PartitionLog>>],
-    is_erased_since: bool,
 ) -> Result<Position, ClusterError> {
-    let is_same = if is_erased_since { has_same_place } else { <[u8]>::eq };
-
-    // A partition that is only behind must not hide another one that differs.
-    let mut is_behind = false;
     let compare = async |_: &mut dyn LogStorage, index: PartitionIndex, batch: &[u8]| {
         let own = logs[index].as_ref().map(|log| own_batch(log, batch)).transpose()?.flatten();
-        match own {
-            Some(own) if !is_same(&own, batch) => return Err(ClusterError::Forked),
-            Some(_) => {}
-            None => is_behind = true,
-        }
-        Ok(())
+        if own.as_deref() == Some(batch) { Ok(()) } else { Err(ClusterError::NoPrefix) }
     };
     position.read_to_end(tables, compare).await?;
-    if !is_behind {
-        return Ok(position);
-    }
-
-    let mut partitions = logs.iter().zip(&position.ends);
-    let is_ahead = partitions.any(|(log, end)| log.as_ref().is_some_and(|log| log.high_watermark() > *end));
-    Err(if is_ahead { ClusterError::Forked } else { ClusterError::NoPrefix })
-}
-
-/// Lifts the seal `state`, if a folder with this many records has completed the log.
-async fn open(tables: &mut Tables, state: LogState, records: Offset) -> Result<(), ClusterError> {
-    let is_repaired =
-        matches!(state, LogState::Incomplete { records: needed } if records >= needed.cast_unsigned());
-    if is_repaired {
-        let head = tables.head().await?;
-        set_loss_time(tables, head.stream, Some(Timestamp(head.now_ms))).await?;
-    }
-    if is_repaired || state == LogState::Moved {
-        tables.change_state(state, LogState::OPEN).await?;
-    }
-    tables.head().await?.state.ensure_open()
-}
-
-/// Whether two batches have the same offsets and time. An erasure keeps these.
-fn has_same_place(one: &[u8], other: &[u8]) -> bool {
-    let place = |batch| {
-        BatchHeader::parse(batch)
-            .map(|header| (header.base_offset, header.next_offset(), header.max_timestamp))
-    };
-    place(one) == place(other)
+    Ok(position)
 }
 
 /// What happens to a log in a database after it was copied into a folder.

@@ -10,12 +10,14 @@ use std::time::Duration;
 use dibs_flow::lost_commits_batch;
 use dibs_model::Timestamp;
 use tokio::time::Instant;
+use uuid::Uuid;
 
 use super::{
     block::{BlockBuilder, Layout, SETTINGS_INDEX},
     copy::LocalCopy,
     reader::Position,
     storage::{BlockId, Head, LogState, LogStorage, NewBlock, Page, Placement, read_head},
+    writer::CopyWriter,
 };
 use crate::ClusterError;
 
@@ -45,42 +47,37 @@ impl Repair {
         storage: &mut dyn LogStorage,
         copy: &mut LocalCopy,
     ) -> Result<(), ClusterError> {
-        // The seal says how many records a replica needs to complete the log. Its stored form needs a
-        // positive number.
-        let own_seal = LogState::Incomplete { records: copy.position.records().max(1).cast_signed() };
-        let seal = if self.has_diverged { LogState::DIVERGED } else { own_seal };
-        let head = self.seal(storage, &copy.position, seal).await?;
+        let own_seal = LogState::needing(copy.position.records());
+        let seal = Seal { log_id: self.head.log_id, seen_ms: copy.position.written_ms() };
+        let head = seal.set(storage, if self.has_diverged { LogState::DIVERGED } else { own_seal }).await?;
         if self.has_diverged {
             return Err(ClusterError::Diverged);
         }
 
         let has_uncommitted_records =
             copy.logs.iter().any(|log| log.high_watermark() != log.log_end_offset());
-        // Each erasure copies the log into a new stream of blocks. Only `dibs migrate` repairs a database
-        // that has lost one.
-        let has_lost_erasure = head.stream != copy.position.stream;
-        if has_uncommitted_records || has_lost_erasure {
+        if has_uncommitted_records {
             return Err(ClusterError::Incomplete);
         }
 
-        // Each side gets what only the other has: the database from this replica, and the replica from other
-        // nodes.
-        let mut position = Position::start(head.stream, &Layout::new(head.partitions));
-        match exchange_records(storage, copy, &mut position).await {
-            Ok(records) => tracing::error!(
-                records,
-                "the database has lost commits, and now has all records of this node again"
-            ),
+        let position = match exchange_records(storage, copy, head).await {
+            Ok((position, records)) => {
+                tracing::error!(
+                    records,
+                    "the database has lost commits, and now has all records of this node again"
+                );
+                position
+            }
             // Another node writes the same records.
             Err(ClusterError::OtherWriter) => return Err(ClusterError::Incomplete),
             // A partition has other records at the same offsets by now.
             Err(ClusterError::LostCommits) => {
                 self.has_diverged = true;
-                self.seal(storage, &copy.position, LogState::DIVERGED).await?;
+                seal.set(storage, LogState::DIVERGED).await?;
                 return Err(ClusterError::Diverged);
             }
             Err(error) => return Err(error),
-        }
+        };
 
         if copy.logs.iter().zip(&position.ends).any(|(log, end)| log.log_end_offset() > *end) {
             // The database still lacks records of the replica, so a second failover has lost them again.
@@ -94,41 +91,6 @@ impl Repair {
         self.own_seal = Some((own_seal, lift_at));
         self.must_record_loss = true;
         Ok(())
-    }
-
-    /// Sets the log's state to `seal`, unless another node's seal demands at least as many records.
-    /// `lost` is the replica's position, which the database no longer has. Returns the head as it was read
-    /// before.
-    async fn seal(
-        &self,
-        storage: &mut dyn LogStorage,
-        lost: &Position,
-        seal: LogState,
-    ) -> Result<Head, ClusterError> {
-        loop {
-            let head = read_head(storage).await?;
-            if head.log_id != self.head.log_id {
-                return Err(ClusterError::OtherLog(self.head.log_id.to_string()));
-            }
-
-            let is_sealed = match (head.state, seal) {
-                (LogState::Moved, _) => return Err(ClusterError::Migrating),
-                // An operator has declared a restore since this node's last block.
-                (LogState::Open { restored_ms }, _) if restored_ms > lost.written_ms() => {
-                    return Err(ClusterError::GivenUp);
-                }
-                (LogState::Incomplete { records }, LogState::Incomplete { records: own_records })
-                    if records >= own_records =>
-                {
-                    true
-                }
-                // This fails if another node has changed the state meanwhile. Then look again.
-                (state, _) => storage.change_state(state, seal).await?,
-            };
-            if is_sealed {
-                return Ok(head);
-            }
-        }
     }
 
     /// Records the loss and opens the log, if that is due. `page` was read at `position`.
@@ -156,19 +118,85 @@ impl Repair {
     }
 }
 
-/// Gives the replica and the database each other's records, and moves `position` to the end of the log.
-/// Returns the number of records that the database has lacked.
-async fn exchange_records(
-    storage: &mut dyn LogStorage,
-    copy: &mut LocalCopy,
-    position: &mut Position,
-) -> Result<u64, ClusterError> {
-    copy.merge(storage, position).await?;
-    let records = copy.write_back(storage, position).await?;
+/// The right of a replica to seal its log.
+#[derive(Clone, Copy)]
+pub(super) struct Seal {
+    pub(super) log_id: Uuid,
+    /// The time of the replica's last record.
+    pub(super) seen_ms: i64,
+}
 
+impl Seal {
+    /// Sets the log's state to `seal`, unless another seal demands at least as many records. Returns the head
+    /// as it was read before.
+    pub(super) async fn set(
+        self,
+        storage: &mut dyn LogStorage,
+        seal: LogState,
+    ) -> Result<Head, ClusterError> {
+        loop {
+            let head = read_head(storage).await?;
+            if head.log_id != self.log_id {
+                return Err(ClusterError::OtherLog(self.log_id.to_string()));
+            }
+
+            let is_sealed = match (head.state, seal) {
+                (LogState::Moved, _) => return Err(ClusterError::Migrating),
+                // An operator has declared a restore since the replica's last record.
+                (LogState::Open { restored_ms }, _) if restored_ms > self.seen_ms.max(1) => {
+                    return Err(ClusterError::Forked);
+                }
+                (LogState::Incomplete { records }, LogState::Incomplete { records: own_records })
+                    if records >= own_records =>
+                {
+                    true
+                }
+                // This fails if another node has changed the state meanwhile. Then look again.
+                (state, _) => storage.change_state(state, seal).await?,
+            };
+            if is_sealed {
+                return Ok(head);
+            }
+        }
+    }
+}
+
+/// Gives the replica and the database each other's records. Returns the end of the log, and the number of
+/// records that the database has lacked.
+///
+/// If the database is older than an erasure, the replica's stream replaces that of the database. A node then
+/// finishes this erasure in the ledger, as it does for an interrupted one.
+///
+/// # Errors
+/// [`ClusterError::LostCommits`] if the two have diverged, and [`ClusterError::OtherWriter`] if another
+/// replica writes at the same time.
+pub(super) async fn exchange_records(
+    storage: &mut dyn LogStorage,
+    copy: &LocalCopy,
+    head: Head,
+) -> Result<(Position, u64), ClusterError> {
+    let layout = Layout::new(head.partitions);
+    let stream = copy.position.stream.max(head.stream);
+    let mut replaced = None;
+    if stream > head.stream {
+        replaced = Some(copy.check_covers(storage, Position::start(head.stream, &layout)).await?);
+        storage.ensure_stream(stream).await?;
+    }
+
+    let mut position = Position::start(stream, &layout);
+    copy.merge(storage, &mut position).await?;
+    let mut records = copy.write_back(storage, &position).await?;
     // Read past the blocks that were just written.
-    copy.merge(storage, position).await?;
-    Ok(records)
+    copy.merge(storage, &mut position).await?;
+
+    if let Some(old) = replaced {
+        let [own_last, old_last] = [&position, &old].map(|end| end.last().expect("a stream has a block"));
+        if !CopyWriter::new(stream, own_last).replace(storage, old.stream, old_last).await? {
+            return Err(ClusterError::OtherWriter);
+        }
+        records = position.records() - old.records();
+    }
+    Ok((position, records))
 }
 
 /// Sets or clears the time of a loss that `dibs status` reports. Returns false if the stream no longer has

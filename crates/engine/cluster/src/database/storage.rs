@@ -31,6 +31,15 @@ pub trait LogStorage: Send {
     /// may be a former primary.
     fn read(&mut self, stream: i64, after: i64, last: i64) -> StorageFuture<'_, Page>;
 
+    /// Creates a stream with its empty first block, unless it exists.
+    fn ensure_stream(&mut self, stream: i64) -> StorageFuture<'_, ()>;
+
+    /// Reads where the log is, and where its head remembers it.
+    fn find_places(&mut self) -> StorageFuture<'_, Places>;
+
+    /// Lets the head remember a place.
+    fn store_place(&mut self, place: i64) -> StorageFuture<'_, ()>;
+
     /// Seals or opens the log. Returns false if its state is not `from`.
     fn change_state(&mut self, from: LogState, to: LogState) -> StorageFuture<'_, bool>;
 
@@ -65,6 +74,23 @@ pub struct Head {
     pub now_ms: i64,
 }
 
+/// A *place* is a hash of what identifies the server and the log's table in it. A dump, a new server or a
+/// recovery to a point in time changes it, and no write does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Places {
+    /// Where the log is.
+    pub current: i64,
+    /// Where it was when somebody last vouched for it. `None` for a new log, or one of an earlier release.
+    pub stored: Option<i64>,
+}
+
+impl Places {
+    /// Whether the log may have lost records on its way here.
+    pub fn has_changed(self) -> bool {
+        self.stored.is_some_and(|stored| stored != self.current)
+    }
+}
+
 /// A node answers only from blocks that it has read together with the state `Open`. The other states seal the
 /// log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,6 +114,14 @@ impl LogState {
     pub const OPEN: LogState = LogState::Open { restored_ms: 1 };
     /// No replica can complete the log, so an operator must declare a restore.
     pub const DIVERGED: LogState = LogState::Incomplete { records: i64::MAX };
+
+    /// An operator has begun to declare a restore, so no node may open the log.
+    pub(super) const DECLARING: LogState = LogState::Incomplete { records: i64::MAX - 1 };
+
+    /// The seal of a replica with this many records.
+    pub(super) fn needing(records: u64) -> LogState {
+        LogState::Incomplete { records: records.max(1).cast_signed() }
+    }
 
     pub(super) fn ensure_open(self) -> Result<(), ClusterError> {
         match self {

@@ -20,6 +20,8 @@ use super::{
 use crate::ClusterError;
 
 pub(super) const PRESSES_STREAM: i64 = 0;
+/// No stream. Its row has the place that the head remembers, so that the tables need no new column.
+const PLACE_ROW: i64 = -1;
 /// The stream of a log before its first erasure. Later ones have higher numbers.
 const FIRST_LOG_STREAM: i64 = 1;
 /// Blocks that one statement deletes.

@@ -75,7 +75,8 @@ fn extend(worked_ms: i64, seen_ms: i64) -> i64 {
 
 /// The latest [`Vitals::worked_ms`] of all nodes, dead ones included. Nodes of version 0.3 report none.
 pub(super) fn last_worked_ms(leases: &[Lease]) -> Option<i64> {
-    leases.iter().map(|lease| extend(lease.reported(WORKED).unwrap_or(lease.seen_ms), lease.seen_ms)).max()
+    let worked_ms = |lease: &Lease| extend(lease.reported(WORKED).unwrap_or(lease.seen_ms), lease.seen_ms);
+    leases.iter().map(worked_ms).filter(|ms| *ms > 0).max()
 }
 
 /// The record that gives open reservations the time since `since_ms` back.

@@ -29,7 +29,7 @@ fn stated_rules(value: &[u8]) -> Option<u32> {
 }
 
 /// The header with which Dibs must append this command, if any.
-pub(crate) fn header_for(value: &[u8]) -> Option<Header<'static>> {
+pub fn header_for(value: &[u8]) -> Option<Header<'static>> {
     stated_rules(value).map(|_| OWN_RECORD)
 }
 

@@ -32,6 +32,10 @@ pub(super) struct Lost {
     missing: MissingUnits,
     /// The missing units that the latest `settle` declared.
     settled_with: u64,
+    /// The stock when the campaign began to wait.
+    stock_at_restore: u64,
+    /// Whether the latest `settle` has assumed the worst case, so that nobody knows what was lost.
+    assumes_worst: bool,
     /// The timeline in which `waits` was last set, so that a repeated `set_aside` counts as one restore.
     waited_in: u32,
     /// The timeline in which ranks were last set aside.
@@ -41,7 +45,18 @@ pub(super) struct Lost {
     offsets: BTreeMap<Rank, Offset>,
 }
 
-encode_fields!(Lost { timeline, waits, missing, settled_with, waited_in, set_aside_in, codes, offsets });
+encode_fields!(Lost {
+    timeline,
+    waits,
+    missing,
+    settled_with,
+    stock_at_restore,
+    assumes_worst,
+    waited_in,
+    set_aside_in,
+    codes,
+    offsets
+});
 
 impl Lost {
     pub(super) fn new(timeline: u32) -> Lost {
@@ -131,6 +146,7 @@ impl Campaign {
 
         if wait && !self.lost.waits {
             self.lost.waits = true;
+            self.lost.stock_at_restore = self.stock;
             // A repeated `set_aside` in the same timeline belongs to the same restore.
             if self.spec().has(Rule::KeptUnitsStay) && self.lost.waited_in != context.timeline {
                 self.lost.missing.begin_restore(last_rank);
@@ -169,6 +185,9 @@ impl Campaign {
         units: u64,
         emit: &mut impl FnMut(Event),
     ) -> Verdict {
+        let units = self.with_added_units(units);
+        self.lost.assumes_worst = self.is_upgraded() && units > 0 && units >= self.uncertain_units();
+
         let keeps_units = self.spec().has(Rule::KeptUnitsStay);
         // After `settle 10`, a recovered reservation can expire and raise the withheld units to 11.
         // A repeated `settle 10` then keeps all 11. Only a smaller number puts units on sale.
@@ -189,6 +208,27 @@ impl Campaign {
             self.serve_waitlist(context, emit);
         }
         Verdict::Done
+    }
+
+    /// Raises a number of missing wins that was the worst case before the stock grew. The lost records may
+    /// have added and sold the same units.
+    ///
+    /// Example: 40 units are free, and a deployment repeats a lost restock of 50. `settle 40` then withholds
+    /// all 90.
+    fn with_added_units(&self, units: u64) -> u64 {
+        let added = self.stock.saturating_sub(self.lost.stock_at_restore);
+        let worst = self.uncertain_units();
+        let was_worst = self.is_upgraded() && self.lost.waits && units.saturating_add(added) >= worst;
+        if was_worst { units.max(worst) } else { units }
+    }
+
+    /// Does the same for units that staff add after `settle`. Another `settle` puts them on sale.
+    pub(super) fn withhold_added_units(&mut self, stock_before: u64) {
+        if self.lost.assumes_worst && !self.lost.waits && self.lost.missing.of_latest() > 0 {
+            let added = self.stock.saturating_sub(stock_before);
+            self.lost.missing.withhold(added);
+            self.lost.settled_with = self.lost.settled_with.saturating_add(added);
+        }
     }
 
     /// Withholds the units of a cancelled or expired win, if the lost records may have given them to another

@@ -118,7 +118,8 @@ impl Campaign {
         if stock < self.stock && (self.is_committed(now) || self.do_grants_need_restocks()) {
             self.restocks.lowered_at = Some(now);
         }
-        self.stock = stock;
+        let before = core::mem::replace(&mut self.stock, stock);
+        self.withhold_added_units(before);
     }
 
     /// When a new stock last took free units from a running campaign.
@@ -180,7 +181,9 @@ impl Campaign {
             Reach::Row => (0, ChangeKind::Change),
             Reach::Stock => (difference, ChangeKind::Reduce { units: difference.unsigned_abs() }),
         };
+        let before = self.stock;
         self.add_units(counters, difference, to_stock);
+        self.withhold_added_units(before);
         kind
     }
 
@@ -234,7 +237,9 @@ impl Campaign {
 
         let per = if counters.is_empty() { Keys::new() } else { per.clone() };
         self.plan_difference(&per, Reach::Stock, units as i64, context.now);
+        let before = self.stock;
         self.add_units(counters, units as i64, units as i64);
+        self.withhold_added_units(before);
         self.remember_restock_key(key);
 
         self.record_change_per(context, ChangeKind::Restock { units }, per);

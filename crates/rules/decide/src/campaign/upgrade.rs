@@ -39,7 +39,7 @@ impl Encoded for Reach {
 
 impl Campaign {
     /// Whether the campaign follows rules 12. See [`dibs_model::Command::Upgrade`].
-    pub(super) fn is_upgraded(&self) -> bool {
+    pub fn is_upgraded(&self) -> bool {
         self.older_rules.is_none()
     }
 

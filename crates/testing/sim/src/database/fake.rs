@@ -9,7 +9,8 @@ use std::{
 use dibs_cluster::{
     ClusterError,
     storage::{
-        Block, BlockId, Head, LEASE_MS, Lease, LogState, LogStorage, NewBlock, Page, Placement, StorageFuture,
+        Block, BlockId, Head, LEASE_MS, Lease, LogState, LogStorage, NewBlock, Page, Placement, Places,
+        StorageFuture,
     },
 };
 use dibs_sql::{SqlError, TransientCause};
@@ -55,6 +56,15 @@ pub(super) struct Server {
     /// Held by an append until its commit.
     turn: Arc<tokio::sync::Mutex<()>>,
     leases: BTreeMap<i64, Lease>,
+    pub(super) places: Places,
+}
+
+/// The tables of the log at one time.
+pub(super) struct Dump {
+    state: LogState,
+    blocks: Vec<Block>,
+    leases: BTreeMap<i64, Lease>,
+    stored_place: Option<i64>,
 }
 
 impl FakeDatabase {
@@ -73,6 +83,7 @@ impl FakeDatabase {
             blocks: vec![Block { id: BlockId { number: 0, tag: 0 }, written_ms: BEGIN, content: Vec::new() }],
             turn: Arc::default(),
             leases: BTreeMap::new(),
+            places: Places { current: 1, stored: None },
         })))
     }
 
@@ -117,10 +128,31 @@ impl Server {
         BEGIN + self.started.elapsed().as_millis() as i64
     }
 
-    /// Fails over to a replica that has only the first blocks.
-    pub(super) fn fail_over(&mut self, kept: usize) {
+    /// Goes back to a snapshot that has only the first blocks, in the same place.
+    pub(super) fn roll_back(&mut self, kept: usize) {
         self.blocks.truncate(kept);
         self.failovers += 1;
+    }
+
+    /// Fails over to a replica that has only the first blocks.
+    pub(super) fn fail_over(&mut self, kept: usize) {
+        self.roll_back(kept);
+        self.places.current += i64::from(self.mutation != Mutation::PlaceIgnored);
+    }
+
+    pub(super) fn dump(&self) -> Dump {
+        let (blocks, leases) = (self.blocks.clone(), self.leases.clone());
+        Dump { state: self.state, blocks, leases, stored_place: self.places.stored }
+    }
+
+    pub(super) fn load(&mut self, dump: Dump) {
+        self.fail_over(0);
+        Dump {
+            state: self.state,
+            blocks: self.blocks,
+            leases: self.leases,
+            stored_place: self.places.stored,
+        } = dump;
     }
 
     fn append(&mut self, block: NewBlock, placement: Placement, now_ms: i64) -> bool {
@@ -210,6 +242,18 @@ impl LogStorage for Connection {
                 now_ms,
             }
         })
+    }
+
+    fn ensure_stream(&mut self, _: i64) -> StorageFuture<'_, ()> {
+        unreachable!("the simulation has no erasure")
+    }
+
+    fn find_places(&mut self) -> StorageFuture<'_, Places> {
+        self.send(Kind::Read, |server, _| server.places)
+    }
+
+    fn store_place(&mut self, place: i64) -> StorageFuture<'_, ()> {
+        self.send(Kind::OtherWrite, move |server, _| server.places.stored = Some(place))
     }
 
     fn change_state(&mut self, from: LogState, to: LogState) -> StorageFuture<'_, bool> {

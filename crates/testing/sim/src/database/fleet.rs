@@ -33,7 +33,7 @@ const READY_MS: i64 = 5_100;
 
 /// The nodes and their environment.
 pub(super) struct Fleet {
-    runtime: Arc<Runtime>,
+    pub(super) runtime: Arc<Runtime>,
     pub(super) random: fastrand::Rng,
     pub(super) database: FakeDatabase,
     pub(super) ledger: Arc<FaultyLedger>,
@@ -84,6 +84,10 @@ impl Fleet {
     /// The pipelines of the running nodes.
     pub(super) fn flows(&self) -> impl Iterator<Item = &Flow> {
         self.servers.iter().flatten().map(|server| &*server.process.flow)
+    }
+
+    pub(super) fn flow_of(&self, node: usize) -> Option<&Flow> {
+        self.servers[node].as_ref().map(|server| &*server.process.flow)
     }
 
     pub(super) fn log_step(&mut self, what: &str) {
@@ -150,7 +154,7 @@ impl Fleet {
         self.disks[node] = MemoryStorage::new(self.random.u64(..));
     }
 
-    fn kill(&mut self, node: usize) {
+    pub(super) fn kill(&mut self, node: usize) {
         self.log_step(&format!("node {node} is killed"));
         if let Some(server) = self.servers[node].take() {
             server.process.kill(&mut self.clients);
@@ -167,8 +171,8 @@ impl Fleet {
         self.log_step(&format!("node {node} starts"));
         let store = Store::open(Arc::new(self.disks[node].clone()), process::store_config(&mut self.random));
         let store = Arc::new(store.map_err(|error| error.to_string())?);
-        let connect = || self.database.connect(node);
-        let joining = DatabaseLog::join(store.clone(), connect(), connect(), self.random.i64(0..));
+        let (connect, name) = (|| self.database.connect(node), format!("node {node}"));
+        let joining = DatabaseLog::join(store.clone(), connect(), connect(), self.random.i64(0..), name);
         let (log, tasks) = self.runtime.block_on(joining).map_err(|error| error.to_string())?;
         let tasks = JoinSet::from_iter([tasks.run()]);
         let remote = Arc::new(DrivenLog { log, runtime: self.runtime.clone() });

@@ -1,6 +1,6 @@
 //! Incidents with random details. Each begins on a healthy fleet, and checks one promise.
 
-use dibs_cluster::storage::LogState;
+use dibs_cluster::{ClusterError, storage::LogState};
 use dibs_decide::Status;
 use dibs_flow::Flow;
 use dibs_model::{CampaignSpec, Command, Timestamp};
@@ -26,7 +26,7 @@ pub(super) fn create_campaigns(fleet: &mut Fleet) -> Result<(), String> {
 }
 
 /// Sends the claim of a new user, and returns that user.
-fn claim(fleet: &mut Fleet, node: usize, campaign: &str) -> String {
+pub(super) fn claim(fleet: &mut Fleet, node: usize, campaign: &str) -> String {
     let user = format!("buyer{}", fleet.random.u32(..));
     let claim = Command::Claim { user: user.clone().into(), key: "".into(), params: None };
     fleet.send_to(node, Request::command(campaign.into(), claim));
@@ -100,6 +100,8 @@ pub(super) fn lose_the_end(fleet: &mut Fleet) -> Result<(), String> {
     };
     fleet.run_until("a lost end is not written back", is_reported)?;
     fleet.heal()?;
+    fleet
+        .run_until("no node vouches for a failover", |fleet| !fleet.database.server().places.has_changed())?;
     fleet.nodes().for_each(|node| fleet.discard(node));
     fleet.heal()?;
     fleet.run_until("a repaired loss is forgotten", is_reported)
@@ -131,15 +133,15 @@ pub(super) fn move_the_log(fleet: &mut Fleet) -> Result<(), String> {
     expect_no_wins(fleet, "a claim wins after the seal")
 }
 
-/// An empty node sells on a log that has lost its end. The other nodes then seal it, for their successors
-/// too.
+/// An empty node sells on a log that was rolled back in place. The other nodes then seal it, for their
+/// successors too.
 pub(super) fn diverge(fleet: &mut Fleet) -> Result<(), String> {
     let kept = fleet.database.server().blocks.len();
     claim(fleet, 1, SALE);
     fleet.pass_time(1_000)?;
     fleet.discard(0);
     fleet.nodes().skip(1).for_each(|node| fleet.cut(node));
-    fleet.database.server().fail_over(kept);
+    fleet.database.server().roll_back(kept);
     fleet.ledger.fail_over(usize::MAX);
     fleet.start(0)?;
     fleet.pass_time(3 * TICK_MS)?;
@@ -151,7 +153,7 @@ pub(super) fn diverge(fleet: &mut Fleet) -> Result<(), String> {
     expect_no_wins(fleet, "a node sells although another one has seen a loss")?;
     fleet.nodes().for_each(|node| fleet.discard(node));
     match fleet.start(0) {
-        Err(why) if why.contains("sealed") => Ok(()),
+        Err(why) if why == ClusterError::Waits.to_string() => Ok(()),
         started => Err(format!("a new node does not know that another one has seen a loss: {started:?}")),
     }
 }

@@ -2,14 +2,14 @@
 
 use dibs_sql::{Sql, SqlError, Value};
 
-use super::{Tables, decode_state, encode_state};
+use super::{PLACE_ROW, Tables, decode_state, encode_state};
 use crate::{
     ClusterError,
     database::{
         schema::{self, BLOCKS, FORMAT, HEAD, NODES, STREAMS},
         session::{Row, numbers},
         storage::{
-            Block, BlockId, Head, LEASE_MS, Lease, LogState, LogStorage, NewBlock, Page, Placement,
+            Block, BlockId, Head, LEASE_MS, Lease, LogState, LogStorage, NewBlock, Page, Placement, Places,
             StorageFuture,
         },
     },
@@ -96,11 +96,40 @@ impl LogStorage for Tables {
         })
     }
 
+    fn ensure_stream(&mut self, stream: i64) -> StorageFuture<'_, ()> {
+        Box::pin(async move { Ok(self.create_stream(stream).await.map(drop)?) })
+    }
+
+    fn find_places(&mut self) -> StorageFuture<'_, Places> {
+        let stored =
+            format!("(SELECT last_number FROM {} WHERE stream = {PLACE_ROW})", self.session.table(STREAMS));
+        let sql = if self.session.is_postgres() {
+            self.place_in_postgres(&stored)
+        } else {
+            self.place_in_mysql(&stored)
+        };
+        Box::pin(async move {
+            let row = self.session.query(&sql).await?.pop().unwrap_or_default();
+            let [current] = numbers(&row)?;
+            Ok(Places { current, stored: numbers(&row[1..]).ok().map(|[stored]| stored) })
+        })
+    }
+
+    fn store_place(&mut self, place: i64) -> StorageFuture<'_, ()> {
+        let upsert = match self.session.is_postgres() {
+            true => format!("WHERE {} ON CONFLICT (stream) DO UPDATE SET", self.session.durably()),
+            false => "ON DUPLICATE KEY UPDATE".to_owned(),
+        };
+        let sql = Sql::new(format!("INSERT INTO {} SELECT {PLACE_ROW}, ", self.session.table(STREAMS)));
+        self.write(sql.param(place).text(&format!(" {upsert} last_number = ")).param(place))
+    }
+
     fn change_state(&mut self, from: LogState, to: LogState) -> StorageFuture<'_, bool> {
         let sql =
             Sql::new(format!("UPDATE {} SET is_open = ", self.session.table(HEAD))).param(encode_state(to));
-        let sql =
-            sql.text(&format!(" WHERE {} AND is_open = ", self.session.durably())).param(encode_state(from));
+        let sql = sql
+            .text(&format!(" WHERE {} AND id = 1 AND is_open = ", self.session.durably()))
+            .param(encode_state(from));
         Box::pin(self.change_row(sql))
     }
 
@@ -153,6 +182,29 @@ impl LogStorage for Tables {
 }
 
 impl Tables {
+    /// A new cluster has another system identifier, a copy of the database another id, and a loaded dump
+    /// another file node. A recovery or a promotion begins a timeline. The control file shows that only after
+    /// the next checkpoint, so it comes from the name of the WAL file. Aurora rejects that function.
+    fn place_in_postgres(&self, stored: &str) -> Sql<'static> {
+        let timeline = "CASE WHEN to_regproc('aurora_version') IS NULL THEN left(pg_walfile_name(pg_current_wal_lsn()), 8) END";
+        Sql::new(format!(
+            "SELECT hashtextextended(concat_ws(' ', (SELECT system_identifier FROM pg_control_system()), {timeline}, \
+             (SELECT oid FROM pg_database WHERE datname = current_database()), pg_relation_filenode(to_regclass("
+        ))
+        .param(self.session.table(BLOCKS))
+        .text(&format!("))), 0), {stored}"))
+    }
+
+    /// MariaDB has no `server_uuid`, and skips this comment. Its `create_time` is that of the table's file,
+    /// and follows the session's zone, which is always UTC.
+    fn place_in_mysql(&self, stored: &str) -> Sql<'static> {
+        Sql::new(format!(
+            "SELECT CAST(CRC32(CONCAT_WS(' ', create_time /*!80000 , @@server_uuid */)) AS SIGNED), {stored} \
+             FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = "
+        ))
+        .param(self.session.url().own_table(BLOCKS).name)
+    }
+
     /// Locks the stream's row, inserts the block if it may be placed, and advances `last_number`.
     fn append_in_postgres(&self, block: &NewBlock, placement: Placement) -> Sql<'static> {
         let [blocks, streams] = [BLOCKS, STREAMS].map(|name| self.session.table(name));

@@ -54,6 +54,11 @@ impl MissingUnits {
         before != (self.withheld, self.owed)
     }
 
+    /// Counts further units as missing in the latest restore.
+    pub(super) fn withhold(&mut self, units: u64) {
+        self.withheld += units;
+    }
+
     /// Takes the units of a recovered win from the restore that lost it. Takes fewer if that restore has
     /// fewer left.
     pub(super) fn take_for_win(&mut self, rank: Rank, quantity: u64) {

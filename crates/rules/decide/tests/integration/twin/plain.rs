@@ -106,6 +106,8 @@ pub(crate) struct Twin {
     kept: Vec<(usize, u64)>,
     owed: u64,
     settled_with: u64,
+    stock_at_restore: u64,
+    assumes_worst: bool,
     is_restored_anew: bool,
     must_skip_ranks: bool,
     /// Rank of each lost win, and the number of its code.
@@ -623,7 +625,7 @@ impl Twin {
                 return Verdict::StockLimit;
             }
         }
-        self.stock += units;
+        self.set_stock(self.stock + units);
         self.events.push(Event::Campaign);
         self.restocks.push((key.to_string(), self.stock));
         self.serve_waitlist();

@@ -66,7 +66,7 @@ impl Twin {
         self.opened &= !changed.draft && self.now >= changed.opens_at.0;
         let is_changed = (&changed, stock) != (&spec, self.stock);
         let old_draw = (spec.draw_end(0).map(|_| self.draw_end()), spec.draw_beacon);
-        self.stock = stock;
+        self.set_stock(stock);
         self.created_as.truncate(1);
         self.created_as.push(changed.clone());
         self.spec = Some(changed.clone());

@@ -83,10 +83,24 @@ impl Twin {
             self.kept.push((last, 0));
             *self.kept_for(last).unwrap() += latest;
         }
-        self.note_if(wait && !self.waits, |twin| twin.waits = true)
+        self.note_if(wait && !self.waits, |twin| (twin.waits, twin.stock_at_restore) = (true, twin.stock))
     }
 
-    pub(super) fn settle(&mut self, units: u64) -> Verdict {
+    pub(super) fn set_stock(&mut self, stock: u64) {
+        if self.assumes_worst && !self.waits && self.withheld + self.owed > self.kept_earlier() {
+            self.withheld += stock.saturating_sub(self.stock);
+            self.settled_with += stock.saturating_sub(self.stock);
+        }
+        self.stock = stock;
+    }
+
+    pub(super) fn settle(&mut self, mut units: u64) -> Verdict {
+        let added = self.stock.saturating_sub(self.stock_at_restore);
+        if self.is_upgraded && self.waits && units + added >= self.uncertain() {
+            units = units.max(self.uncertain());
+        }
+        self.assumes_worst = self.is_upgraded && units >= self.uncertain().max(1);
+
         let most = if self.rules() >= 7 { self.stock } else { self.uncertain() };
         let frees_nothing = self.rules() >= 7 && !self.waits && self.settled_with <= units;
         self.settled_with = units;
