@@ -115,13 +115,15 @@ WINS MISSING AT MOST is the worst case: all unsold or reserved units. It does no
 Units that you add now raise it, because the lost records may have added and sold them too.
 A win with the quantity 3 counts as 3.
 
-If `dibs take-over declare` has said that no win is missing, N is 0, and only step 3 is left.
+If `dibs take-over declare` has said that no win is missing, N is 0, and you can skip steps 1 and 2.
 
 The steps (docs/disaster-recovery.md):
 1. Repeat lost payments, redemptions and cancellations. Each cancellation raises the worst case.
    Also repeat lost revocations of API keys and links, and lost erasures.
 2. Recover the wins that have a receipt: dibs take-over receipts FILE
-3. Resume each campaign, and keep N units unsold for the wins that are still missing:
+3. A campaign with a partner's codes needs new ones, because a lost winner may have any unassigned code.
+   Only if no win is missing, release the old ones with `dibs campaign remove-codes CAMPAIGN FILE`, and import them again.
+4. Resume each campaign, and keep N units unsold for the wins that are still missing:
    dibs campaign resume CAMPAIGN --missing-wins N
    Or all of them, each with the same N: dibs take-over resume --missing-wins N
    This protects the total stock, but not the limit of a choice or a round.

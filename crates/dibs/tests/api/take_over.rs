@@ -271,7 +271,15 @@ fn units_that_are_added_during_a_recovery_count_as_missing() {
     let campaign = |args: &[&str]| run(&[&["campaign"], args, &["--url", &server.url()]].concat());
     let remaining = || Api::new(&server.address).get("/v1/campaigns/c").json()["remaining"].clone();
 
-    // A deployment repeats a lost restock after the operator has read the worst case, and another one later.
+    // A deployment repeats a campaign that the backup lacks. One that opens later cannot have had winners.
+    let api = Api::new(&server.address);
+    let create = |spec: Value| api.post("/v1/campaigns", &spec).expect_status(201)["state"].take();
+    assert_eq!(create(json!({"id": "lost", "stock": 3})), "paused");
+    assert_eq!(create(json!({"id": "later", "stock": 3, "opens_at": api.time_in(3_600)})), "scheduled");
+    campaign(&["resume", "lost", "--missing-wins", "2"]);
+    assert_eq!(["kim", "lee"].map(|user| api.claim("lost", user).status), [201, 409]);
+
+    // It repeats a lost restock after the operator has read the worst case, and another one later.
     let resume = ["resume", "c", "--missing-wins", "9"];
     campaign(&["restock", "c", "5"]);
     campaign(&resume);
@@ -280,6 +288,7 @@ fn units_that_are_added_during_a_recovery_count_as_missing() {
 
     campaign(&resume);
     assert_eq!(remaining(), 7);
+    assert_eq!(create(json!({"id": "new", "stock": 3})), "open");
 }
 
 #[test]

@@ -131,6 +131,7 @@ fn nodes_write_back_what_a_dump_lacks_and_wait_for_one_command() {
             ["/kept", "/stale", "No win is missing", "resumed"].iter().all(|text| report.contains(text)),
             "{report}"
         );
+        assert!(cluster.declare(&NOTHING_MISSING, 1).contains("The log is open, and no node waits"));
         for node in [&kept, &stale, &empty] {
             assert_eq!(claim(node, "c", "lost")["code"], lost["code"]);
         }

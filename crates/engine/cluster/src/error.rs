@@ -123,8 +123,8 @@ pub enum ClusterError {
     /// A starting node finds the log sealed, or in another place.
     #[error(
         "the database was restored or has moved, so its log may lack wins, and waits. Start every node with the data directory that \
-         it has used: each writes back what the database lacks. Then run `dibs take-over declare --missing-wins 0` with the settings \
-         of a node. If the database has only moved, as in a failover, use --moved instead (docs/disaster-recovery.md)"
+         it has used: each writes back what the database lacks. Then run `dibs take-over declare --missing-wins 0` with the --config \
+         or the variables of a node. If the database has only moved, as in a failover, use --moved instead (docs/disaster-recovery.md)"
     )]
     Waits,
     /// An operator calls a sealed log only moved.
@@ -153,8 +153,8 @@ pub enum ClusterError {
     /// A replica has records that the log does not take.
     #[error(
         "the data directory has records that the log lacks, and the log has gone on without them. Unless it is the directory of a \
-         test, WINS ARE MISSING, so pause the campaigns that are open. Move this directory away and keep it, and start its node with \
-         an empty one (docs/disaster-recovery.md)"
+         test, WINS ARE MISSING, so pause the campaigns that are open. Keep this directory, and start its node with an empty one \
+         (docs/disaster-recovery.md)"
     )]
     Forked,
     /// A migration into a folder finds records there that the database lacks.

@@ -32,8 +32,8 @@ pub use self::{
     receipts::{CheckedReceipt, ReceiptOutcome, sign_current_wins, sign_unissued_wins, take_back_receipts},
     records::{Fit, LedgerTail},
     restore::{
-        Obstacle, Settlement, Unsettled, ranks_of_lost_grants, record_restore, record_settlements,
-        settle_all, unsettled,
+        Obstacle, Settlement, Unsettled, may_repeat_lost_campaign, ranks_of_lost_grants, record_restore,
+        record_settlements, settle_all, unsettled,
     },
 };
 

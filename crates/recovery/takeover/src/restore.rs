@@ -186,6 +186,17 @@ pub fn ranks_of_lost_grants(state: &State, id: &str) -> Option<LostRanks> {
     campaign.may_reuse_lost_rank(restore.timeline).then_some(LostRanks { to, wait: true })
 }
 
+/// Whether a new campaign must wait like the others, because the lost records may have created and sold it
+/// too. That holds until the last campaign has resumed.
+pub fn may_repeat_lost_campaign(flow: &Flow, id: &str, spec: &CampaignSpec) -> bool {
+    let restored_at = {
+        let state = flow.partition(id).state();
+        state.restores().next_back().filter(|_| state.listing(id).is_none()).map(|restore| restore.at)
+    };
+    restored_at.is_some_and(|at| is_winnable_by(spec, at))
+        && unsettled(flow).iter().any(|campaign| campaign.waits)
+}
+
 /// Highest rank that the lost records can have used. New wins start above it, so that they never get the code
 /// of a lost win.
 ///

@@ -47,7 +47,7 @@ pub(super) fn run(command: &Declare) -> anyhow::Result<()> {
 impl Declare {
     fn declare_on_disk(&self) -> anyhow::Result<()> {
         if self.missing_wins.is_some() || self.dry_run {
-            let why = "--missing-wins and --dry-run need the database of the nodes in --log. With the log on disk, leave them out";
+            let why = "--missing-wins and --dry-run need the database of the nodes, from --config or --log. With the log on disk, leave them out";
             return Err(anyhow!(why).context(InvalidConfig));
         }
 
@@ -67,10 +67,24 @@ impl Declare {
 
     async fn declare_in_database(&self, database: &Database) -> anyhow::Result<()> {
         let restore = DatabaseRestore::read(database, &self.data).await?;
-        print!("{}", describe_returned(&restore.log));
+        if restore.log.waits {
+            print!("{}", describe_returned(&restore.log));
+        } else {
+            println!(
+                "The log is open, and no node waits for it. `dibs take-over show` lists earlier restores."
+            );
+        }
         if self.dry_run {
             println!("This was a dry run, and nothing was changed.");
             return Ok(());
+        }
+        if !restore.log.waits && self.moved {
+            return Ok(());
+        }
+        if !restore.log.waits && self.missing_wins.is_some() {
+            let why = "nothing was changed. If you have declared this restore already, you are done. Only a restore that Dibs \
+                       cannot see needs this command without --missing-wins, which pauses all campaigns";
+            return Err(Refused(why.into()).into());
         }
         if self.moved {
             self.confirm
@@ -87,8 +101,11 @@ impl Declare {
             ))
             .into());
         }
-        self.confirm
-            .ask(|| Ok("A data directory that comes later cannot be written back. Open the log?".into()))?;
+        let question = match restore.log.waits {
+            true => "A data directory that comes later cannot be written back. Open the log?",
+            false => "Declare a restore anyway, and pause all campaigns?",
+        };
+        self.confirm.ask(|| Ok(question.into()))?;
 
         let ledger = self.node.open_ledger(database)?;
         let settlements = restore.declare(&ledger, self.missing_wins).await.context("the log still waits")?;
@@ -128,7 +145,9 @@ fn describe_settlements(settlements: &[Settlement]) -> String {
             None => "resumed".into(),
             Some(Obstacle::Uncounted) => "paused: count its missing wins".into(),
             Some(Obstacle::Payments) => "paused: confirm the lost payments of its reservations".into(),
-            Some(Obstacle::Codes(count)) => format!("paused: import {count} new codes"),
+            Some(Obstacle::Codes(count)) => {
+                format!("paused: its unassigned codes are set aside, and it needs {count}")
+            }
             Some(Obstacle::Staff) => "paused by staff, as before".into(),
         };
         vec![settlement.id.to_string(), state]

@@ -50,7 +50,17 @@ pub(super) fn run(command: &ResumeAll, api: &ApiClient) -> anyhow::Result<Outcom
     let mut resumed = Vec::new();
     for id in resumable {
         match api.post(&format!("/v1/campaigns/{}/resume", encode_segment(id)), None, &request)?.into_body() {
-            Ok(_) => resumed.push(id),
+            Ok(campaign) => {
+                // Units that were added during the recovery can raise the number.
+                if let Some(withheld) =
+                    campaign["withheld"].as_u64().filter(|units| *units > command.missing_wins)
+                {
+                    eprintln!(
+                        "{id}: {withheld} units are withheld. `dibs campaign resume {id} --missing-wins N` changes that"
+                    );
+                }
+                resumed.push(id);
+            }
             Err(error) if error.is::<Refused>() => {
                 eprintln!("{id}: {error}");
                 paused.push(id);

@@ -92,7 +92,7 @@ impl<'a> Admission<'a> {
     }
 
     fn waits(&self) -> bool {
-        self.head.state.ensure_open().is_err() || self.places.has_changed()
+        self.head.waits_in(self.places)
     }
 
     /// Whether the directory would know of any record that the log has lost on its way to this place.

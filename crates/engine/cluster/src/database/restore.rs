@@ -21,6 +21,8 @@ pub struct RestoredLog {
     copy: LocalCopy,
     /// The log before this process has sealed it.
     head: Head,
+    /// Whether nodes wait for it.
+    pub waits: bool,
     /// The directories that have come back, by name.
     pub returned: Vec<Returned>,
 }
@@ -57,16 +59,16 @@ impl RestoredLog {
             }
 
             // The reports come first, so that the replica has all records that they tell of.
-            let place = storage.find_places().await?.current;
+            let places = storage.find_places().await?;
             let leases = storage.members().await?;
             let mut returned = Vec::from_iter(leases.iter().filter_map(Returned::in_lease));
-            returned.retain(|directory| directory.place == place);
+            returned.retain(|directory| directory.place == places.current);
             returned.sort_by(|left, right| left.name.cmp(&right.name));
 
             let mut copy = LocalCopy::open(store, head)?;
             copy.catch_up(&mut *storage).await?;
             dibs_flow::check_log_version(store).map_err(ClusterError::Unreadable)?;
-            Ok(RestoredLog { storage, copy, head, returned })
+            Ok(RestoredLog { storage, copy, head, waits: head.waits_in(places), returned })
         })
     }
 

@@ -74,6 +74,13 @@ pub struct Head {
     pub now_ms: i64,
 }
 
+impl Head {
+    /// Whether the log is sealed, or in a place for which nobody has vouched.
+    pub(super) fn waits_in(self, places: Places) -> bool {
+        self.state.ensure_open().is_err() || places.has_changed()
+    }
+}
+
 /// A *place* is a hash of what identifies the server and the log's table in it. A dump, a new server or a
 /// recovery to a point in time changes it, and no write does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

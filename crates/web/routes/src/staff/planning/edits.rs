@@ -7,7 +7,7 @@ use dibs_decide::{Campaign, Mutability};
 use dibs_flow::{Work, now};
 use dibs_http::App;
 use dibs_model::{
-    CampaignId, CampaignSpec, CodeSource, Command, Keys, Setting, SpecChange, Verdict,
+    CampaignId, CampaignSpec, CodeSource, Command, Keys, LostRanks, Setting, SpecChange, Verdict,
     campaign::{self, SettingValues},
 };
 use hyper::StatusCode;
@@ -102,7 +102,19 @@ pub(super) fn check_data(app: &RouteState, spec: &CampaignSpec) -> Result<(), Pr
 }
 
 pub(super) async fn send_create(write: &Write, id: &CampaignId, spec: CampaignSpec) -> Result<(), Problem> {
-    match write.send(id.as_str(), &dibs_flow::salted_create(spec.clone())).await? {
+    let must_wait = dibs_takeover::may_repeat_lost_campaign(&write.app.flow, id.as_str(), &spec);
+    let (create, wait) =
+        (dibs_flow::salted_create(spec.clone()), Command::SetAside(LostRanks { to: 0, wait: true }));
+    let pause = async {
+        if must_wait {
+            write.app.flow.partition(id.as_str()).command(id.as_str(), &wait, &write.caller.key).await?;
+        }
+        Ok(())
+    };
+    // Both are appended before either has its verdict, so that no claim wins between them.
+    let (refusal, ()) = tokio::try_join!(biased; write.send(id.as_str(), &create), pause)?;
+
+    match refusal {
         None if spec.codes == CodeSource::Imported => {
             Ok(write.app.flow.announce_codes(id, &write.caller.key).await?)
         }
