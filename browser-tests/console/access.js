@@ -19,7 +19,7 @@ for (const size of ['phone', 'desk']) {
     await signIn(page, KEY);
     await press(page, '권한 주기');
     const dialog = page.getByRole('dialog');
-    await dialog.getByLabel('마케팅·고객 지원').check();
+    await dialog.getByLabel('마케팅').check();
     await dialog.getByLabel('쓰는 사람이나 매장').fill('김지우 <매니저>');
     await inspect(page, `access-give-${size}`);
     for (const [name, end, text] of [

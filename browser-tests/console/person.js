@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { equal, inspect, open, serve, test } from './kit.js';
+import { equal, inspect, newVisitor, open, secretFile, serve, test } from './kit.js';
 import {
   claim,
   couponsOfLoweredLimit,
@@ -355,6 +355,23 @@ await test('after a restore, no answer claims to know what the backup lacks', as
   rmSync(folder, { recursive: true });
 });
 
+await test('support explains a claim that was not eligible, and leaves the use of a partner’s code open', async () => {
+  await create(server, { id: 'vips', title: 'VIP 쿠폰', stock: 5, require: { grade: ['vip'] } });
+  await claim(server, 'vips', 'basic-member', { facts: { grade: 'basic' } });
+  await recorded('vips', 'basic-member');
+  const page = await openPerson();
+  await find(page, 'basic-member', '참여 조건에 맞지 않았습니다');
+  includes(await answerOf(page), '참여 조건(등급)');
+
+  await server.api('campaigns/partner-gift/codes', 'PARTNER-GIFT-1\n');
+  await create(server, { id: 'partner-gift', title: '제휴 선물', stock: 1, imported_codes: true });
+  await claim(server, 'partner-gift', 'gifted');
+  await find(page, 'gifted', '당첨되었습니다');
+  includes(await answerOf(page), '사용 여부는 제휴사에서');
+  await lacks(page, '사용하지 않았습니다');
+  await page.finish();
+});
+
 await server.stop();
 
 await test('people in a draw have entered, and are not waiting', async () => {
@@ -385,6 +402,49 @@ await test('support sees that somebody else has used the card of a refused entry
   await heading(page, 'Someone else already used this card');
   await page.finish();
 });
+
+// The flags of each way in which customers log in, and the headers that a signed-in customer's browser then has.
+const LOGINS = {
+  'a backend': [[], {}],
+  'personal links': [['--links-only'], {}],
+  'a proxy': [['--user-header', 'X-User'], { 'X-User': 'minji' }],
+  'a JWT': [['--jwt-hmac-secret-file', secretFile()], {}],
+};
+
+for (const [login, [flags, headers]] of Object.entries(LOGINS)) {
+  await test(`support staff who are customers too see and help the customer, with ${login}`, async () => {
+    const shop = await serve(flags, KEY);
+    const codes = {};
+    for (const [id, user] of [
+      ['older', 'kim'],
+      ['newer', 'kim'],
+      ['own', 'minji'],
+    ]) {
+      await create(shop, { id, stock: 5 });
+      codes[id] = (await claim(shop, id, user)).code;
+    }
+    const { key } = await shop.api('api-keys', { name: 'desk', role: 'support' });
+    const context = await newVisitor();
+    await context.setExtraHTTPHeaders(headers);
+    const page = await open(`${shop.url}/console/person`, { context, ignore: /status of [45]/ });
+    await signIn(page, key);
+    await page.getByRole('searchbox').waitFor();
+    await find(page, 'kim', '당첨되었습니다');
+
+    const answer = await answerOf(page);
+    equal(
+      [codes.older, codes.newer, codes.own].map((code) => answer.includes(code)),
+      [true, true, false],
+      answer,
+    );
+    const offered = await Promise.all(
+      ['cancel', 'grant', 'erase'].map((name) => page.locator(`[data-do=${name}]`).count()),
+    );
+    equal(offered, [1, 1, 0]);
+    await page.finish();
+    await shop.stop();
+  });
+}
 
 await test('people who were not drawn have lost, also in an earlier round', async () => {
   const page = await open(`${draws.url}/console/person`);

@@ -24,11 +24,11 @@ const DAY_MS: i64 = 86_400_000;
 const MAX_PAUSE_DAYS: i64 = 14;
 /// Time between two checks of the clock.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Time between two reports of a wrong clock, and between two records of the time while no reservation is
-/// open, in ticks of [`INTERVAL`].
+/// Time between two reports of a wrong clock, in ticks of [`INTERVAL`].
 const TICKS_PER_CYCLE: u32 = 600;
-/// Time between two renewals of the [stamp], in ticks. A copy from before the last one is noticed.
-const TICKS_PER_STAMP: u32 = 10;
+/// Time between two renewals of the [stamp], and between two records of the time while no reservation is
+/// open, in ticks.
+const TICKS_PER_RECORD: u32 = 10;
 /// The log's time can be this far ahead of a right clock, in ms.
 const TOLERANCE_MS: i64 = 60_000;
 
@@ -150,9 +150,9 @@ pub(crate) async fn watch_clock(flow: Arc<Flow>, folder: PathBuf, mut stopped: w
             was_wrong = is_wrong;
 
             // A restart extends open reservations by the time since the last record. So the time is recorded
-            // at each tick while a reservation is open, and otherwise once in each cycle.
+            // at each tick while a reservation is open, and otherwise less often.
             let has_deadlines = flow.partitions().iter().any(|partition| partition.state().has_deadlines());
-            is_record_due |= is_new_cycle || has_deadlines;
+            is_record_due |= tick % TICKS_PER_RECORD == 0 || has_deadlines;
             // Until the log knows of the last outage, the old record is its only trace and must not be
             // overwritten.
             if is_record_due && !flow.has_unrecorded_outage() {
@@ -161,7 +161,7 @@ pub(crate) async fn watch_clock(flow: Arc<Flow>, folder: PathBuf, mut stopped: w
                 // A failed record is tried again at the next tick.
                 is_record_due = task.track(recording).await.is_err();
             }
-            if tick % TICKS_PER_STAMP == 0 {
+            if tick % TICKS_PER_RECORD == 0 {
                 let folder = folder.clone();
                 drop(tokio::task::spawn_blocking(move || stamp::renew(&folder)).await);
             }

@@ -9,6 +9,7 @@ use dibs_health::TaskKind;
 use dibs_http::Presses;
 use dibs_ledger::lower_thread_priority;
 use dibs_log::folder::PRESSES_FILE;
+use dibs_model::Timestamp;
 use dibs_presses::{PressReader, SharedPresses, TopicLimits, Writer};
 use tokio::sync::watch;
 
@@ -26,6 +27,7 @@ impl PressThread {
         limits: Option<TopicLimits>,
         kafka: ClientConfig,
         shared: Option<Arc<dyn SharedPresses>>,
+        last_seen: Option<Timestamp>,
     ) -> anyhow::Result<(PressThread, Option<Presses>)> {
         let store = flow.store().clone();
 
@@ -41,9 +43,10 @@ impl PressThread {
         let (stop, stopped) = watch::channel(false);
         let task = flow.health().register(TaskKind::Attempts, "");
 
+        let last_seen_us = last_seen.map_or(0, |time| time.0 * 1_000);
         let write = move || {
             lower_thread_priority();
-            let final_state = runtime.block_on(writer.run(saved_state, task, stopped));
+            let final_state = runtime.block_on(writer.run(saved_state, last_seen_us, task, stopped));
             if let Some(state) = final_state
                 && let Err(error) = store.put_file(PRESSES_FILE, &state)
             {

@@ -145,6 +145,7 @@ impl Services {
             config.presses,
             kafka.clone(),
             log_in_database.and_then(DatabaseLog::presses),
+            config.flow.last_seen,
         )?;
         let attempts = presses.as_ref().map(|presses| presses.for_intake(flow.clone()));
         let feeding =

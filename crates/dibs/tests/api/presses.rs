@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::support::{
     contract::{Api, Coverage},
-    server::{ADMIN_KEY, Server, wait_until},
+    server::{ADMIN_KEY, Server, files_with, wait_until},
 };
 
 fn press(api: &Api<'_>, user: &str, status: u16) {
@@ -69,6 +69,51 @@ pub(crate) fn check_recorded_presses(coverage: &Coverage) {
         (found["complete_since"].as_str() > late["at"].as_str()).then_some(())
     });
     assert_eq!(opening_with(&api, 3)["last_coupon"]["number"], 2);
+}
+
+#[test]
+fn an_ineligible_claim_is_recorded_with_the_name_of_its_fact_and_without_its_value() {
+    let mut server = Server::start(&["--admin-key", ADMIN_KEY]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 2, "require": {"grade": ["vip"]}}))
+        .expect_status(201);
+    let admin = format!("Bearer {ADMIN_KEY}");
+    let headers = [("authorization", &*admin), ("idempotency-key", "k")];
+    for (user, headers) in [("ann", &headers[..1]), ("bob", &headers[..])] {
+        let body = json!({"user": user, "facts": {"grade": "tin-member"}}).to_string();
+        api.call("POST", "/v1/campaigns/c/claims", headers, body.as_bytes())
+            .expect_problem(403, "not_eligible");
+        let press = wait_until("the record", || presses_of(&api, user)["presses"].get(0).cloned());
+        assert_eq!([&press["verdict"], &press["fact"]], ["not_eligible", "grade"]);
+    }
+    assert!(server.stop().success());
+    assert!(files_with(server.folder(), "tin-member").is_empty());
+}
+
+#[test]
+fn a_crash_leaves_the_attempts_of_an_event_complete_that_had_ended_before_it() {
+    let args = ["--admin-key", ADMIN_KEY];
+    let mut server = Server::start(&args);
+    let api = Api::new(&server.address);
+    for id in ["c", "running"] {
+        api.post("/v1/campaigns", &json!({"id": id, "stock": 2})).expect_status(201);
+    }
+    press(&api, "ann", 201);
+    opening_with(&api, 1);
+    api.post("/v1/campaigns/c/close", &json!({})).expect_status(200);
+    let long_after = jiff::Timestamp::now().as_millisecond() + 5_000;
+    wait_until("the server has outlived the event", || {
+        let last_seen = std::fs::read_to_string(server.folder().join("last-seen")).ok()?;
+        (last_seen.trim().parse::<jiff::Timestamp>().ok()?.as_millisecond() > long_after).then_some(())
+    });
+    server.kill();
+
+    let server = Server::start_in(server.folder(), &args);
+    let api = Api::new(&server.address);
+    let tried =
+        |id: &str| api.get_as_admin(&format!("/v1/campaigns/{id}/results")).json()["total"]["pressed"].take();
+    wait_until("the gap is recorded", || tried("running").is_null().then_some(()));
+    assert_eq!(tried("c"), 1);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::support::{
     server::{ADMIN_KEY, Server, dibs_command, fixture, run_dibs, wait_until},
 };
 
-const ROLES: [&str; 6] = ["viewer", "till", "service", "backend", "operator", "admin"];
+const ROLES: [&str; 7] = ["viewer", "till", "service", "backend", "support", "operator", "admin"];
 
 /// Sends a request with an API key, or without one.
 #[track_caller]
@@ -70,6 +70,46 @@ pub(crate) fn check_roles_of_every_operation(coverage: &Coverage) {
                     .expect_problem(401, "admin_key_required");
             }
         }
+    }
+}
+
+#[test]
+fn support_helps_one_customer_and_cannot_change_an_event() {
+    let server = Server::start(&["--admin-key", ADMIN_KEY]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 2})).expect_status(201);
+    let key = create_key(&api, "desk", "support");
+    let post = |path: &str, body: Value| call(&api, Some(&key), "POST", path, &body);
+
+    let grant = json!({"user": "kim", "grant_reason": "complaint"});
+    let first = post("/v1/campaigns/c/grants", grant.clone()).expect_status(200)["coupon"].take();
+    let replace = json!({"user": "kim", "grant_reason": "complaint", "replaces_rank": first["rank"]});
+    let code = post("/v1/campaigns/c/grants", replace).expect_status(200)["coupon"]["code"].take();
+    post(&format!("/v1/coupons/{}/cancel", code.as_str().unwrap()), Value::Null).expect_status(200);
+    assert_eq!(call(&api, Some(&key), "GET", "/v1/people?find=kim", &Value::Null).json()["user"], "kim");
+
+    for action in ["recall", "pause", "close", "restock", "links"] {
+        post(&format!("/v1/campaigns/c/{action}"), Value::Null).expect_problem(403, "wrong_role");
+    }
+}
+
+#[test]
+fn staff_who_are_customers_too_get_the_coupons_of_the_user_that_they_name() {
+    let server = Server::start(&["--admin-key", ADMIN_KEY, "--user-header", "X-User"]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 2})).expect_status(201);
+    for user in ["kim", "minji"] {
+        api.call("POST", "/v1/campaigns/c/claims", &[("x-user", user)], b"").expect_status(201);
+    }
+    let own_page = ("sec-fetch-site", "same-origin");
+    let signed_in =
+        api.call("POST", "/v1/session", &[own_page], json!({"key": ADMIN_KEY}).to_string().as_bytes());
+    let cookie = signed_in.header("set-cookie").unwrap().split(';').next().unwrap();
+
+    let headers = [own_page, ("cookie", cookie), ("x-user", "minji")];
+    for (named, owner) in [("kim", "kim"), ("me", "minji")] {
+        let found = api.call("GET", &format!("/v1/users/{named}/coupons"), &headers, b"").expect_status(200);
+        assert_eq!(found["coupons"][0]["user"], owner);
     }
 }
 

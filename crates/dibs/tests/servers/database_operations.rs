@@ -175,6 +175,26 @@ fn two_histories_seal_the_log_until_a_restore_is_declared() {
 }
 
 #[test]
+fn an_outage_of_the_database_leaves_a_gap_in_the_history_of_attempts() {
+    let server = OwnServer::start("postgres");
+    let cluster = Installation::at(&server.url);
+    let node = cluster.start("a", &[]);
+    create(&node, &json!({"id": "c", "stock": 2}));
+    let complete_since =
+        || ready(&node).get("/v1/campaigns/c/presses?user=kim").json()["complete_since"].take();
+    claim(&node, "c", "lee");
+    let before =
+        wait_until("attempts are recorded", || Some(complete_since()).filter(|time| !time.is_null()));
+
+    // A load balancer sends this node no claim meanwhile.
+    server.admin.sql("ALTER ROLE dibs NOLOGIN");
+    server.admin.sql("SELECT pg_terminate_backend(pid)::text FROM pg_stat_activity WHERE usename = 'dibs'");
+    wait_until("the node is not ready", || (get(&node.address, "/readyz").status == 503).then_some(()));
+    server.admin.sql("ALTER ROLE dibs LOGIN");
+    wait_until("the gap is recorded", || (complete_since().as_str() > before.as_str()).then_some(()));
+}
+
+#[test]
 fn an_export_leaves_the_log_to_its_nodes_and_a_move_stops_them() {
     let cluster = Installation::new("DIBS_TEST_MYSQL");
     let migrate = |flag| {

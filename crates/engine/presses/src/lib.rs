@@ -24,7 +24,7 @@ pub use opening::{FirstPress, LastCoupon, Opening, STEP_MS};
 pub use reader::{Crowd, PressReader, UserPresses};
 pub use record::{PRESSES_TOPIC, PressRecord, TokenRefusal};
 pub use recorder::{LatePress, PressAnswer, PressCounts, Recorder, now_us};
-pub use rejections::{NOT_ELIGIBLE, Rejection};
+pub use rejections::Rejection;
 pub use shared::{SharedPresses, gap_batch};
 pub use topic::TopicLimits;
 pub use writer::Writer;

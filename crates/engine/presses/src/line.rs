@@ -47,7 +47,7 @@ impl Line {
     /// the same win: the second one arrives before the first one is answered.
     pub(crate) fn add<'p>(&mut self, press: &'p Press) -> Option<PressRecord<'p>> {
         // A bot that tries each store must not fill the disk, so the choice is that of the first attempt.
-        let hash = self.hasher.hash_one((&press.campaign, &press.user, press.answer));
+        let hash = self.hasher.hash_one((&press.campaign, &press.user, press.answer, &press.fact));
         if self.is_repeated(hash, press) {
             return None;
         }
@@ -115,7 +115,7 @@ mod tests {
 
     fn press(user: &str, at_us: i64, verdict: &'static str) -> Press {
         let answer = PressAnswer { verdict, ..PressAnswer::default() };
-        Press { at_us, answer, campaign: "c".into(), user: user.into(), choice: Keys::new() }
+        Press { at_us, answer, campaign: "c".into(), user: user.into(), choice: Keys::new(), fact: None }
     }
 
     /// Returns the records of repeated attempts.

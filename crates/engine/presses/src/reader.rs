@@ -241,18 +241,19 @@ impl PressReader {
         })
     }
 
-    /// Counts the different people who have pressed since a time. `round_at` gives the round of a time. All
-    /// times are in µs.
+    /// Counts the different people who have pressed. `period` lasts from the creation of the campaign to its
+    /// end. `round_at` gives the round of a time. All times are in µs.
     ///
     /// # Errors
     /// If the topic cannot be read.
     pub fn crowd<'a>(
         &'a self,
         campaign: &'a str,
-        since_us: i64,
+        period: Range<i64>,
         round_at: Box<dyn Fn(i64) -> u32 + Send + Sync + 'a>,
     ) -> ClientFuture<'a, Crowd> {
         Box::pin(async move {
+            let since_us = period.start;
             let hasher = RandomState::default();
             let mut seen = HashSet::with_hasher(RandomState::default());
             let mut crowd = Crowd { people: BTreeMap::new(), complete_since_us: since_us };
@@ -267,7 +268,7 @@ impl PressReader {
                     }
                 }
                 Found::Gap(gap) => {
-                    crowd.complete_since_us = crowd.complete_since_us.max(gap.missing_until_us)
+                    crowd.complete_since_us = crowd.complete_since_us.max(gap.complete_since_us(&period))
                 }
             })
             .await?;
@@ -370,7 +371,7 @@ impl PressReader {
         Ok(())
     }
 
-    /// Returns the attempts of a user since a time, in µs since the epoch.
+    /// Returns the attempts of a user. `period` is as for [`PressReader::crowd`].
     ///
     /// # Errors
     /// If the topic cannot be read.
@@ -378,9 +379,10 @@ impl PressReader {
         &'a self,
         campaign: &'a str,
         user: &'a str,
-        since_us: i64,
+        period: Range<i64>,
     ) -> ClientFuture<'a, UserPresses> {
         Box::pin(async move {
+            let since_us = period.start;
             let users = &[user];
             let mut presses = BTreeMap::new();
             let mut complete_since_us = since_us;
@@ -394,7 +396,7 @@ impl PressReader {
                     }
                 }
                 Found::Press(..) => {}
-                Found::Gap(gap) => complete_since_us = complete_since_us.max(gap.missing_until_us),
+                Found::Gap(gap) => complete_since_us = complete_since_us.max(gap.complete_since_us(&period)),
             });
             let has_topic = search.await?;
             if !has_topic {

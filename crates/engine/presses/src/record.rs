@@ -1,6 +1,6 @@
 //! The records of the topic.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, ops::Range};
 
 use dibs_model::Keys;
 use serde::{Deserialize, Serialize};
@@ -40,6 +40,9 @@ pub struct PressRecord<'a> {
     /// Index of the limit without a person that had no capacity for the attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub full_limit: Option<u8>,
+    /// With `not_eligible`: the name of the fact that was missing or not allowed. Its value is not recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fact: Option<Box<str>>,
 }
 
 /// Why a token that once proved its user is refused. Its record is no attempt, and tells support why there is
@@ -85,6 +88,7 @@ impl PressRecord<'_> {
             limit_of_others: self.limit_of_others,
             choice: self.choice,
             full_limit: self.full_limit,
+            fact: self.fact,
         }
     }
 }
@@ -104,6 +108,13 @@ fn is_one(count: &u64) -> bool {
 pub(crate) struct Gap {
     pub(crate) missing_from_us: i64,
     pub(crate) missing_until_us: i64,
+}
+
+impl Gap {
+    /// Since when the attempts of this period are complete, as far as this gap tells.
+    pub(crate) fn complete_since_us(self, period: &Range<i64>) -> i64 {
+        if self.missing_from_us < period.end { self.missing_until_us } else { period.start }
+    }
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ use crate::{
     index::Index,
     latest::Latest,
     record::{PressRecord, TOO_LATE, TokenRefusal},
+    rejections::NOT_ELIGIBLE,
 };
 
 /// How long the writer waits for the answers to earlier attempts, in µs. A win is answered later than a
@@ -73,7 +74,7 @@ struct OpenChunk(Mutex<Chunk>);
 #[derive(Default)]
 pub(crate) struct Chunk {
     presses: Vec<ChunkEntry>,
-    /// Campaign, user and choice of each attempt. A NUL ends each name and value of the choice.
+    /// Campaign, user, choice and fact of each attempt. A NUL ends each name and value of the choice.
     texts: String,
 }
 
@@ -83,6 +84,7 @@ struct ChunkEntry {
     campaign_bytes: u8,
     user_bytes: u8,
     choice_bytes: u16,
+    fact_bytes: u16,
 }
 
 /// The recorded outcome of an attempt.
@@ -106,6 +108,7 @@ pub(crate) struct Press {
     pub(crate) campaign: Box<str>,
     pub(crate) user: Box<str>,
     pub(crate) choice: Keys,
+    pub(crate) fact: Option<Box<str>>,
 }
 
 impl Press {
@@ -122,6 +125,7 @@ impl Press {
             limit_of_others,
             choice: self.choice.clone(),
             full_limit,
+            fact: self.fact.clone(),
         }
     }
 }
@@ -222,8 +226,23 @@ impl Recorder {
         at_us: i64,
         answer: PressAnswer,
     ) {
+        self.push(|chunk| chunk.push(campaign, (user, choice, ""), at_us, answer));
+    }
+
+    /// Records an attempt that the fact with this name has disqualified.
+    pub fn record_ineligible(&self, campaign: &str, user: &str, fact: &str, at_us: i64) {
+        let answer = PressAnswer { verdict: NOT_ELIGIBLE, ..PressAnswer::default() };
+        self.push(|chunk| chunk.push(campaign, (user, None, fact), at_us, answer));
+    }
+
+    /// Records that an attempt has got no verdict, so that the history has a gap.
+    pub fn record_unanswered(&self) {
+        self.lost.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn push(&self, add: impl FnOnce(&mut Chunk)) {
         let mut chunk = self.open[THREAD.with(|number| *number) % self.open.len()].lock();
-        chunk.push(campaign, (user, choice), at_us, answer);
+        add(&mut chunk);
         if chunk.presses.len() >= CHUNK {
             let full = std::mem::take(&mut *chunk);
             drop(chunk);
@@ -260,7 +279,7 @@ impl Chunk {
     fn push(
         &mut self,
         campaign: &str,
-        (user, choice): (&str, Option<&Keys>),
+        (user, choice, fact): (&str, Option<&Keys>, &str),
         at_us: i64,
         answer: PressAnswer,
     ) {
@@ -273,7 +292,9 @@ impl Chunk {
         let campaign_bytes = campaign.len() as u8;
         let user_bytes = user.len() as u8;
         let choice_bytes = (self.texts.len() - before) as u16;
-        self.presses.push(ChunkEntry { at_us, answer, campaign_bytes, user_bytes, choice_bytes });
+        let fact_bytes = fact.len() as u16;
+        self.texts.push_str(fact);
+        self.presses.push(ChunkEntry { at_us, answer, campaign_bytes, user_bytes, choice_bytes, fact_bytes });
     }
 
     pub(crate) fn presses(&self) -> impl Iterator<Item = Press> {
@@ -282,6 +303,7 @@ impl Chunk {
             let (campaign, after) = rest.split_at(entry.campaign_bytes.into());
             let (user, after) = after.split_at(entry.user_bytes.into());
             let (choice, after) = after.split_at(entry.choice_bytes.into());
+            let (fact, after) = after.split_at(entry.fact_bytes.into());
             rest = after;
             let mut words = choice.split_terminator('\0');
             let choice = std::iter::from_fn(|| words.next().zip(words.next())).collect();
@@ -291,6 +313,7 @@ impl Chunk {
                 campaign: campaign.into(),
                 user: user.into(),
                 choice,
+                fact: (!fact.is_empty()).then(|| fact.into()),
             }
         })
     }
@@ -326,6 +349,7 @@ mod tests {
             campaign: "c".into(),
             user: "김".into(),
             choice,
+            fact: None,
         };
         assert_eq!(taken.last(), Some(&last));
     }

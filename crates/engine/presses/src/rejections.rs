@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The recorded verdict of a request whose facts do not meet the campaign's conditions.
-pub const NOT_ELIGIBLE: &str = "not_eligible";
+pub(crate) const NOT_ELIGIBLE: &str = "not_eligible";
 /// The verdicts of attempts that have lost.
 const LOST: [&str; 6] = [TOO_LATE, "not_open", "closed", "limit_reached", "invalid_wish", NOT_ELIGIBLE];
 /// Minimum number of users that are remembered. They need up to 105 MB.

@@ -34,6 +34,8 @@ const CHUNKS_AT_ONCE: usize = 64;
 const GROUP: usize = 128;
 /// Delay between two records about the repeated attempts of a user, in µs.
 const REPEATED_EVERY_US: i64 = 10_000_000;
+/// How long a running process may take to write an attempt, in µs.
+const LONGEST_LAG_US: i64 = 5_000_000;
 /// Delay before a failed connection is tried again.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Size of a batch, in bytes.
@@ -67,13 +69,15 @@ impl Writer {
     /// Writes until `stop` is true and all attempts are written.
     ///
     /// Attempts are numbered per campaign. `last_end` has the last numbers, as the previous process returned
-    /// them. Without it, a record says that earlier attempts may be missing.
+    /// them. Without it, a record says that earlier attempts may be missing. That process still ran at
+    /// `last_seen_us`.
     ///
     /// Returns the `last_end` for the next process, or `None` if this process could not write all of its
     /// attempts.
     pub fn run(
         self,
         last_end: Option<Vec<u8>>,
+        last_seen_us: i64,
         task: Task,
         mut stop: watch::Receiver<bool>,
     ) -> BoxFuture<'static, Option<Vec<u8>>> {
@@ -92,7 +96,7 @@ impl Writer {
                 // In a cluster, the other nodes have recorded attempts meanwhile, and readers renumber all
                 // attempts anyway.
                 None if self.shared.is_some() => HashMap::new(),
-                None => output.recover(self.recorder.started_us()).await,
+                None => output.recover(last_seen_us, self.recorder.started_us()).await,
             };
 
             let line = self.write_until_stopped(&mut output, Line::new(numbers), stop).await;
@@ -223,8 +227,8 @@ impl Output {
     }
 
     /// Continues after a crash, or after a time without a writer. Returns the last number of each campaign,
-    /// and records that attempts may be missing between the last record and the start.
-    async fn recover(&mut self, started_us: i64) -> HashMap<Box<str>, u64> {
+    /// and records that attempts may be missing between the crash and the start.
+    async fn recover(&mut self, last_seen_us: i64, started_us: i64) -> HashMap<Box<str>, u64> {
         let mut numbers = HashMap::<Box<str>, u64>::new();
         let mut last_at = 0;
         let read = async {
@@ -243,7 +247,8 @@ impl Output {
         if let Err(error) = read.await {
             tracing::warn!(%error, "{PRESSES_TOPIC} cannot be read: the numbers of its records start again");
         }
-        self.gap = Some(Gap { missing_from_us: last_at, missing_until_us: started_us });
+        let missing_from_us = last_at.max(last_seen_us - LONGEST_LAG_US);
+        self.gap = Some(Gap { missing_from_us, missing_until_us: started_us });
         numbers
     }
 

@@ -11,7 +11,7 @@ pub const DISPLAY_NAME_CHARS: usize = 64;
 
 names! {
     /// What an API key permits.
-    Role { Viewer = "viewer", Till = "till", Service = "service", Backend = "backend", Operator = "operator", Admin = "admin" }
+    Role { Viewer = "viewer", Till = "till", Service = "service", Backend = "backend", Support = "support", Operator = "operator", Admin = "admin" }
 }
 
 /// A new API key.

@@ -127,8 +127,9 @@ pub struct OfUser {
 pub struct PressesOfUser {
     /// In the order of their arrival.
     pub presses: Vec<PressOfUser>,
-    /// Since when all attempts are recorded. Before this time, some may be missing. `null` if none are
-    /// recorded, or if the campaign has an intake topic, whose records are not listed.
+    /// Since when all attempts are recorded, up to the end of the campaign. Before this time, some may be
+    /// missing. `null` if none are recorded, or if the campaign has an intake topic, whose records are not
+    /// listed.
     #[serialize_always]
     pub complete_since: Option<Time>,
     /// Use as `after` for the next page. Absent on the last page.
@@ -151,6 +152,8 @@ pub struct PressOfUser {
     pub verdict: String,
     /// With `limit_reached`: the facts, such as a card, with which somebody else had won or entered the draw.
     pub used_by_other: Option<Vec<String>>,
+    /// With `not_eligible`: the name of the fact that was missing or not allowed.
+    pub fact: Option<String>,
     /// What the first of them chose.
     pub choice: Option<std::collections::BTreeMap<String, String>>,
     /// With `sold_out`, for the first 20 entries of a page: when the last unit for this attempt went.

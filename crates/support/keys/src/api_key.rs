@@ -21,6 +21,8 @@ pub enum Role {
     Service,
     /// Both of them, for a shop's backend.
     Backend,
+    /// Find people, and grant, replace and cancel single coupons.
+    Support,
     /// Manage campaigns.
     Operator,
     /// Everything, API keys included.
@@ -29,8 +31,8 @@ pub enum Role {
 
 impl Role {
     /// All roles.
-    pub const ALL: [Role; 6] =
-        [Role::Viewer, Role::Till, Role::Service, Role::Backend, Role::Operator, Role::Admin];
+    pub const ALL: [Role; 7] =
+        [Role::Viewer, Role::Till, Role::Service, Role::Backend, Role::Support, Role::Operator, Role::Admin];
 
     /// The stable name.
     pub fn name(self) -> &'static str {
@@ -39,6 +41,7 @@ impl Role {
             Role::Till => "till",
             Role::Service => "service",
             Role::Backend => "backend",
+            Role::Support => "support",
             Role::Operator => "operator",
             Role::Admin => "admin",
         }

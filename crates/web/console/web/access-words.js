@@ -27,7 +27,8 @@ export const words = {
     end: '만료일 (선택)',
     endHint: '이날까지 쓸 수 있습니다. 비워 두면 폐기할 때까지 쓸 수 있습니다.',
     roles: {
-      operator: { name: '마케팅·고객 지원', may: '이벤트 운영, 고객 조회, 쿠폰 취소, 개인정보 삭제' },
+      operator: { name: '마케팅', may: '이벤트 운영, 고객 조회, 쿠폰 취소, 개인정보 삭제' },
+      support: { name: '고객 상담', may: '고객 조회, 쿠폰 한 장씩 발급·재발급·취소' },
       till: { name: '매장 계산대', may: '쿠폰 확인, 사용 처리, 되돌리기' },
       viewer: {
         name: '보기 전용',
@@ -97,7 +98,8 @@ export const words = {
     end: 'Expiry date (optional)',
     endHint: 'The key works through this day. Without a date, it works until you revoke it.',
     roles: {
-      operator: { name: 'Marketing and support', may: 'Runs events, finds people, cancels coupons, erases users' },
+      operator: { name: 'Marketing', may: 'Runs events, finds people, cancels coupons, erases users' },
+      support: { name: 'Support', may: 'Finds people, and grants, replaces and cancels single coupons' },
       till: { name: 'POS', may: 'Checks and redeems coupons, and undoes that' },
       viewer: {
         name: 'Read-only',

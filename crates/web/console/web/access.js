@@ -9,7 +9,7 @@ import { flag, html, Icon } from './html.js';
 import { me, mount } from './ui.js';
 
 // Those of people come first.
-const ROLES = ['operator', 'till', 'viewer', 'admin', 'backend', 'service'];
+const ROLES = ['operator', 'support', 'till', 'viewer', 'admin', 'backend', 'service'];
 
 async function load() {
   const [{ api_keys: keys }, restore] = await Promise.all([api('api-keys'), latestRestore()]);

@@ -103,6 +103,17 @@ const answers = {
         : '쿠폰 번호를 준비하고 있어요. 번호가 나온 뒤에 사용하실 수 있어요.',
       p.valid_until ? `${koTime(lastMoment(p))}까지 사용하실 수 있어요.` : p.code && '지금 바로 사용하실 수 있어요.',
     ],
+    with_partner: (p) => [
+      koWon(p),
+      `쿠폰 번호는 다음과 같아요: ${p.code}.`,
+      p.valid_until && `사용 기한은 ${koTime(lastMoment(p))}까지예요.`,
+      '사용 여부는 제휴사에서 확인하실 수 있어요.',
+    ],
+    row_rejected: (p) => [koWon(p), '다만 쿠폰이 아직 쿠폰함에 들어가지 않았어요. 확인한 뒤 다시 안내해 드릴게요.'],
+    not_eligible: (p) => [
+      koPressed(p),
+      `다만 참여 조건${koUsed(p) && `(${koUsed(p)})`}에 맞지 않아 접수되지 않았어요.`,
+    ],
     ended: (p) => [
       koWon(p),
       `다만 ${koCoupon(p)}의 사용 기한${p.valid_until ? `(${koTime(lastMoment(p))})` : ''}이 지나 지금은 사용하실 수 없어요.`,
@@ -227,6 +238,17 @@ const answers = {
       p.code ? `Your code is ${p.code}.` : 'We are preparing its code, which you need to use it.',
       p.valid_until ? `You can use it until ${enTime(lastMoment(p))}.` : p.code && 'You can use it now.',
     ],
+    with_partner: (p) => [
+      enWon(p),
+      `Your code is ${p.code}.`,
+      p.valid_until && `It is valid until ${enTime(lastMoment(p))}.`,
+      'Our partner can tell you whether it has been used.',
+    ],
+    row_rejected: (p) => [
+      enWon(p),
+      'Your coupon has not reached your account yet. We will check, and get back to you.',
+    ],
+    not_eligible: (p) => [enPressed(p), `You did not meet a condition of this event${enUsed(p) && ` (${enUsed(p)})`}.`],
     ended: (p) => [
       enWon(p),
       `${enCoupon(p)} expired${p.valid_until ? ` at ${enTime(lastMoment(p))}` : ''}, and can no longer be used.`,

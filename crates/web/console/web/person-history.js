@@ -14,6 +14,7 @@ import {
   placeOf,
   REFUSED,
   restoredAt,
+  unmetIn,
   usedByOther,
   wasEnded,
 } from './person-judge.js';
@@ -56,6 +57,7 @@ function pressSteps(s, data, press) {
     isInLine && s.nth(number),
     answer,
     used.length > 0 && s.used({ used }),
+    press.fact && s.unmet({ used: unmetIn(data, press) }),
   ];
   return [
     step(at, s.pressed, details, verdict === 'sold_out' ? 'late' : 'open'),

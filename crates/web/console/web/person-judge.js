@@ -22,13 +22,16 @@ export const hasOneLine = ({ rounds, choices, limits, draw, max_quantity: most =
 export const isInDraw = (data, { at }) =>
   Date.parse(at) < roundAt(data, at).start + (data.campaign.draw?.seconds ?? NaN) * 1000;
 
+const named = ({ page }, keys) => keys.map((key) => ({ key, name: page?.names?.[key] }));
+
 // The facts of a refused press that somebody else had used, with the names that the event's page has for them.
-export const usedByOther = ({ page }, { used_by_other: keys = [] }) =>
-  keys.map((key) => ({ key, name: page?.names?.[key] }));
+export const usedByOther = (data, { used_by_other: keys = [] }) => named(data, keys);
+
+// The fact that has made a press ineligible, in the same form.
+export const unmetIn = (data, { fact }) => named(data, fact ? [fact] : []);
 
 // What a press or a coupon has chosen, with the names that the event's page has for it.
-export const chosenIn = ({ page }, { choice = {} }) =>
-  Object.values(choice).map((key) => ({ key, name: page?.names?.[key] }));
+export const chosenIn = (data, { choice = {} }) => named(data, Object.values(choice));
 
 // When a restore first interrupted the event, if one has. The event may lack wins from before this time.
 export const restoredAt = ({ changes = [] }) => changes.find(({ change }) => change === 'set_aside')?.at;
@@ -82,9 +85,19 @@ export const mayHaveLapsed = (data, claim) => isPaced(data) && !admittedAt(data,
 export const paySeconds = ({ campaign }) =>
   campaign.hold_until || campaign.hold_for_round || campaign.offer_seconds ? undefined : campaign.hold_seconds;
 
+// A valid coupon does not work while the database rejects its row. Only a partner knows whether its code was used, unless
+// the shop's table tells.
+export function supportVerdict(campaign, coupon) {
+  const verdict = couponVerdict(coupon);
+  if (['won', 'early'].includes(verdict) && coupon.issuance?.refused) return 'row_rejected';
+  return verdict === 'won' && isPartners(campaign, coupon) ? 'with_partner' : verdict;
+}
+
+const isPartners = (campaign, coupon) => Boolean(campaign.imported_codes && coupon.code && !coupon.checkout_in_shop);
+
 function ofCoupon(data, coupon) {
   const { admitted = Infinity, pace_per_minute: pace } = data.campaign;
-  const verdict = couponVerdict(coupon);
+  const verdict = supportVerdict(data.campaign, coupon);
   const queuePlace = Math.max(1, coupon.queue_number - admitted);
   const payment = {
     mustPay: data.campaign.hold_seconds > 0,
@@ -99,6 +112,7 @@ function ofCoupon(data, coupon) {
       ...placeOf(data, coupon),
       ...payment,
       chosen: chosenIn(data, coupon),
+      isPartners: isPartners(data.campaign, coupon),
       queuePlace,
       pace,
       waitMinutes: pace ? queuePlace / pace : 0,
@@ -202,6 +216,8 @@ function ofPress(data, press) {
     case 'cancelled':
       // A round begins only after the draw of the one before.
       return { verdict: isInDraw(data, press) && facts.round < draw.campaign_round ? 'lost' : 'left', facts };
+    case 'not_eligible':
+      return { verdict: 'not_eligible', facts: { ...facts, used: unmetIn(data, press) } };
     case 'paused':
       return { verdict: 'paused', facts: { ...facts, reopensAt: reopening && next?.at } };
     case 'not_open':
@@ -221,7 +237,7 @@ function ofSilence({ campaign, campaigns, presses_searched: isSearched, record, 
   const isComplete = Date.parse(from) <= Date.parse(since);
   if (!isSearched || !isComplete || hasPressed || hasPlace)
     return { verdict: 'none', facts: { from: !isComplete && from } };
-  // The server records no press that it refuses for a condition, or for a fact that a limit needs.
+  // The event page gives a customer who is not eligible no button to press.
   return { verdict: needsFacts(campaign) ? 'not_accepted' : 'never', facts: { since } };
 }
 
@@ -297,7 +313,9 @@ export function newsOf(data) {
 
   const missed = missedOf(data);
   const isUnavailable = ['sold_out', 'scheduled'].includes(campaign.state) || verdict === 'none_left';
-  const canReturn = coupon ? missed.soldOutAt : !['limit_reached', 'used_by_other', 'part_ended'].includes(verdict);
+  const canReturn = coupon
+    ? missed.soldOutAt
+    : !['limit_reached', 'used_by_other', 'not_eligible', 'part_ended'].includes(verdict);
   const namesOpening = isUnavailable && canReturn && !facts.reopensAt;
   return { ...missed, opensAt: namesOpening ? campaign.next_opening?.at : undefined };
 }

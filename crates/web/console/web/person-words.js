@@ -82,6 +82,8 @@ export const words = {
     lane: (n) => `점 하나가 ${n === 1 ? '한 ' : count(n)}명, 채운 점이 당첨입니다`,
     states: {
       won: '사용 전',
+      with_partner: '발급됨',
+      row_rejected: '저장 안 됨',
       redeemed: '사용 완료',
       unreadable: '확인 불가',
       ended: '기한 만료',
@@ -105,9 +107,19 @@ export const words = {
         (p) =>
           `${koWon(p)} ${p.code ? '쿠폰은 아직 사용하지 않았습니다.' : '쿠폰 번호가 없습니다. 이벤트 화면에서 번호를 추가해 주세요.'}`,
       ],
+      with_partner: ['당첨되었습니다', (p) => `${koWon(p)} 제휴사 번호라서 사용 여부는 제휴사만 알 수 있습니다.`],
+      row_rejected: [
+        '당첨되었지만 쿠폰이 아직 저장되지 않았습니다',
+        (p) => `${koWon(p)} DB가 이 쿠폰의 행을 거부하고 있어 쇼핑몰에 보이지 않습니다. 개발팀에 알려 주세요.`,
+      ],
+      not_eligible: [
+        '참여 조건에 맞지 않았습니다',
+        (p) => `${koTime(p.pressedAt)}에 눌렀습니다. 맞지 않은 조건: ${koUsed(p) || '기록 없음'}`,
+      ],
       ended: [
         '쿠폰의 기한이 지났습니다',
-        (p) => `${koWon(p)} ${p.valid_until ? koTime(lastMoment(p)) : '기한'}까지 사용하지 않았습니다.`,
+        (p) =>
+          `${koWon(p)} ${p.isPartners ? '사용 여부는 제휴사만 알 수 있습니다.' : `${p.valid_until ? koTime(lastMoment(p)) : '기한'}까지 사용하지 않았습니다.`}`,
       ],
       useless: [
         '사용 한도가 소진되었습니다',
@@ -231,6 +243,7 @@ export const words = {
       round: (n) => `${n}회차`,
       nth: koNth,
       used: (p) => `다른 고객이 쓴 ${koUsed(p)}`,
+      unmet: koUsed,
       again: (n) => `${n === 1 ? '한 ' : count(n)}번 더 누름`,
       sameAnswer: '같은 결과를 안내했습니다. 순서는 처음 누른 시각 그대로입니다.',
       won: '당첨',
@@ -347,6 +360,8 @@ export const words = {
     lane: (n) => `Each dot is ${n === 1 ? 'one person' : `${count(n)} people`}. Filled dots are winners.`,
     states: {
       won: 'Unused',
+      with_partner: 'Issued',
+      row_rejected: 'Not saved',
       redeemed: 'Used',
       unreadable: 'Unknown',
       ended: 'Expired',
@@ -373,9 +388,19 @@ export const words = {
         (p) =>
           `${enWon(p)} ${p.code ? 'The coupon has not been used.' : 'It has no code. Add codes on the page of the event.'}`,
       ],
+      with_partner: ['Won', (p) => `${enWon(p)} Only the partner knows whether its code was used.`],
+      row_rejected: [
+        'Won, but the coupon is not saved yet',
+        (p) => `${enWon(p)} The database rejects its row, so the shop does not show it. Tell your developers.`,
+      ],
+      not_eligible: [
+        'Was not eligible',
+        (p) => `They tried at ${enTime(p.pressedAt)}. Condition not met: ${enUsed(p) || 'not recorded'}`,
+      ],
       ended: [
         'The coupon has expired',
-        (p) => `${enWon(p)} It was not used by ${p.valid_until ? enTime(lastMoment(p)) : 'its expiry'}.`,
+        (p) =>
+          `${enWon(p)} ${p.isPartners ? 'Only the partner knows whether its code was used.' : `It was not used by ${p.valid_until ? enTime(lastMoment(p)) : 'its expiry'}.`}`,
       ],
       useless: ['Redemption limit reached', (p) => `${enWon(p)} The event allows no further redemptions.`],
       queued: [
@@ -478,7 +503,7 @@ export const words = {
       none: [
         'Did not win in this event',
         (p) =>
-          `The record of attempts${p.from ? ` before ${enTime(p.from)}` : ''} is incomplete. The customer was either too late or never tried.`,
+          `The record of attempts${p.from ? ` before ${enTime(p.from)}` : ''} is incomplete. The customer may have tried without success, or not at all.`,
       ],
     },
     steps: {
@@ -493,6 +518,7 @@ export const words = {
       round: (n) => `Round ${n}`,
       nth: (n) => `Number ${count(n)}`,
       used: (p) => `Someone else had used this ${enUsed(p)}`,
+      unmet: enUsed,
       again: (n) => (n === 1 ? 'Tried once more' : `Tried ${count(n)} more times`),
       sameAnswer: 'Same result. The first attempt counts.',
       won: 'Won',

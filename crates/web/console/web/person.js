@@ -9,12 +9,12 @@ import { flag, html, Icon, Select } from './html.js';
 import { answerOf } from './person-answers.js';
 import { askToErase, Erasure, followErasure } from './person-erase.js';
 import { History } from './person-history.js';
-import { hasTrace, judge, newsOf, refusalOf, restoredAt, withPauses } from './person-judge.js';
+import { hasTrace, judge, newsOf, refusalOf, restoredAt, supportVerdict, withPauses } from './person-judge.js';
 import { Link, linkActions } from './person-link.js';
 import { words } from './person-words.js';
 import { roundNames } from './round-names.js';
 import { benefitOf, choicesOf, couponVerdict, offerOf, shopOrderOf } from './till-offer.js';
-import { can, canOperate, me, mount } from './ui.js';
+import { canCancel, canGrant, canOperate, me, mount } from './ui.js';
 
 const LANGUAGES = { ko: '한국어', en: 'English' };
 const VOID = ['cancelled', 'expired', 'lapsed', 'ended'];
@@ -50,7 +50,7 @@ async function recordsOf({ campaign, user }) {
   const [record, opening, all, takeOver, history, live] = await Promise.all([
     optional(`${campaignPath(campaign.id)}/presses?${query({ user })}`),
     optional(`${campaignPath(campaign.id)}/opening`),
-    optional(`users/${encodeURIComponent(user)}/coupons`),
+    api(`users/${encodeURIComponent(user)}/coupons`),
     optional('take-over'),
     optional(`${campaignPath(campaign.id)}/changes`),
     campaign.rounds ? optional(`${campaignPath(campaign.id)}/live`) : undefined,
@@ -65,7 +65,7 @@ async function recordsOf({ campaign, user }) {
     latestRound: live?.latest_round,
     endings: history?.changes.filter(({ change }) => change === 'close_part'),
     changes: restore && history?.changes,
-    coupons: await withOffers(all?.coupons ?? []),
+    coupons: await withOffers(all.coupons),
   };
 }
 
@@ -124,7 +124,8 @@ const remainingOf = (data) =>
 // The codes that the reply names. Whoever sends only a code may not own them.
 const usableOf = (data) =>
   validOthers(data)
-    .filter((coupon) => data.found_by !== 'code' && coupon.code && couponVerdict(coupon) === 'won')
+    .filter((coupon) => data.found_by !== 'code' && coupon.code)
+    .filter((coupon) => supportVerdict(coupon.offer.campaign, coupon) === 'won')
     .map(({ code, offer }) => (offer.campaign.id === data.campaign.id ? code : `${code} (${titleOf(offer.campaign)})`));
 
 function Answer(t, data) {
@@ -167,8 +168,8 @@ const termsOf = (t, { campaign, page }, coupon) =>
 
 function Coupon(t, data) {
   const { coupon } = data;
-  const mayCancel = coupon.can_cancel && coupon.code && (canOperate() || can('backend', 'service'));
-  const mayReplace = coupon.can_replace && canOperate() && !isErased(data.user);
+  const mayCancel = coupon.can_cancel && coupon.code && canCancel();
+  const mayReplace = coupon.can_replace && canGrant() && !isErased(data.user);
   const successor = coupon.replaced_by_user;
   return html`
     <div class="coupon">
@@ -203,7 +204,7 @@ const couponRows = (t, { coupons = [], coupon: shown, problem, text }) =>
     ]
       .filter(Boolean)
       .join(' · '),
-    state: t.states[couponVerdict(coupon)],
+    state: t.states[supportVerdict(offer.campaign, coupon)],
     isShown: isSame(coupon, shown),
   }));
 
@@ -263,7 +264,7 @@ function Result(t, data) {
     ${Rows(t.coupons, couponRows(t, data))}
     ${Rows(data.presses_searched ? t.events : t.knownEvents, eventRows(data))}
     ${Similar(t, data)}
-    ${!isErased(user) && canOperate() && [Grant(data), Erase(t)]}`;
+    ${!isErased(user) && [canGrant() && Grant(data), canOperate() && Erase(t)]}`;
 }
 
 function Nowhere(t, data) {

@@ -18,6 +18,8 @@ export let me;
 let signInDays;
 export const can = (...roles) => roles.includes(me?.role);
 export const canOperate = () => can('operator', 'admin');
+export const canGrant = () => canOperate() || can('support');
+export const canCancel = () => canGrant() || can('backend', 'service');
 export const canRedeem = () => can('till', 'backend', 'admin');
 export const isDark = () => (root.dataset.theme ? root.dataset.theme === 'dark' : darkScheme.matches);
 

@@ -9,7 +9,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use dibs_flow::Flow;
 use dibs_health::TaskKind;
 use dibs_log::{Store, folder::OTHER_NODES_FILE};
-use dibs_presses::{SharedPresses, gap_batch};
+use dibs_presses::{SharedPresses, gap_batch, now_us};
 use tokio::time::{Instant, sleep_until};
 
 use super::{
@@ -98,7 +98,7 @@ impl Member {
             if !is_sealed {
                 match task.track(self.renew(flow, began)).await {
                     Ok(()) => {
-                        renewed_at = Instant::now();
+                        self.record_absence(std::mem::replace(&mut renewed_at, Instant::now()).elapsed());
                         if let Err(error) = self.watch_place().await {
                             tracing::warn!(%error, "the place of the log is not checked");
                         }
@@ -114,6 +114,15 @@ impl Member {
                 self.assign(flow, BTreeSet::new());
             }
             sleep_until(began + INTERVAL).await;
+        }
+    }
+
+    /// Customers whom a node could not serve have left no attempt, even if a load balancer has answered them.
+    fn record_absence(&self, since_renewal: Duration) {
+        let absent_ms = since_renewal.as_millis() as i64;
+        if let Some(presses) = self.presses.as_ref().filter(|_| absent_ms >= LEASE_MS) {
+            let now_ms = now_us() / 1_000;
+            presses.push(gap_batch(now_ms - absent_ms, now_ms));
         }
     }
 

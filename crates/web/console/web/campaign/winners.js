@@ -10,7 +10,7 @@ import { knownUses, openingNames } from '../quantities-texts.js';
 import { quantityWords } from '../quantities-words.js';
 import { keyName } from '../rules.js';
 import { clockTime, day } from '../times.js';
-import { can } from '../ui.js';
+import { canCancel } from '../ui.js';
 import { Pager, Search } from './pager.js';
 import { eventWords } from './words.js';
 
@@ -24,8 +24,6 @@ const PAGE = 10;
 
 /** @type {Wanted} */
 export const FIRST_WINNERS = { filter: {}, cursors: [0] };
-
-const canCancel = () => can('service', 'backend', 'operator', 'admin');
 
 /** Leaves out the empty fields. @param {Wanted['filter']} filter */
 const given = (filter) =>

@@ -7,6 +7,7 @@ use axum::{
     extract::{FromRequestParts, RawPathParams, Request},
 };
 use dibs_api::campaigns::Users;
+use dibs_console::cookie;
 use dibs_flow::Spelling;
 use dibs_keys::{Role, TokenHash};
 use dibs_presses::{PressAnswer, now_us};
@@ -49,7 +50,8 @@ impl Access {
 }
 
 /// Roles that read data of any user.
-pub const READ_USER: &[Role] = &[Role::Viewer, Role::Service, Role::Backend, Role::Operator, Role::Admin];
+pub const READ_USER: &[Role] =
+    &[Role::Viewer, Role::Service, Role::Backend, Role::Support, Role::Operator, Role::Admin];
 /// Roles that claim, confirm and cancel for any user.
 pub const ACT_FOR_USER: &[Role] = &[Role::Service, Role::Backend, Role::Admin];
 /// Roles that look up coupons.
@@ -57,7 +59,9 @@ pub const READ: &[Role] = &Role::ALL;
 /// Roles that redeem coupons.
 pub const REDEEM: &[Role] = &[Role::Till, Role::Backend, Role::Admin];
 /// Roles that may cancel a coupon by its code.
-pub const CANCEL: &[Role] = &[Role::Service, Role::Backend, Role::Operator, Role::Admin];
+pub const CANCEL: &[Role] = &[Role::Service, Role::Backend, Role::Support, Role::Operator, Role::Admin];
+/// Roles that grant and replace single coupons.
+pub const GRANT: &[Role] = &[Role::Support, Role::Operator, Role::Admin];
 /// Roles that manage campaigns.
 pub const OPERATE: &[Role] = &[Role::Operator, Role::Admin];
 /// Roles that manage API keys.
@@ -214,8 +218,10 @@ impl App {
                 if let Some(key_holder) = self.key_holder(headers)
                     && !self.is_staff_as_customer(headers)
                 {
-                    let user = if is_from_console(headers) { None } else { self.user_beside_key(headers)? };
-                    return Ok(Caller { user, ..key_holder.must_be(permitted)? });
+                    return Ok(Caller {
+                        user: self.user_beside_key(headers)?,
+                        ..key_holder.must_be(permitted)?
+                    });
                 }
 
                 // A revoked or expired key must not pass as a caller without one, or be read as a JWT.
@@ -276,7 +282,7 @@ impl App {
     /// Whether only the console's cookie has a key, on a server whose pages name their users. Staff press
     /// like everybody else.
     fn is_staff_as_customer(&self, headers: &HeaderMap) -> bool {
-        bearer(headers).is_none() && !is_from_console(headers) && self.page_users() != Users::Body
+        bearer(headers).is_none() && self.page_users() != Users::Body
     }
 
     /// Whether the sender of a request that everybody may send could also read the data of customers.
@@ -313,9 +319,16 @@ impl App {
     }
 }
 
-/// Whether a page of the console has sent the request. It grants nothing: the key's role still decides.
-fn is_from_console(headers: &HeaderMap) -> bool {
-    headers.contains_key("dibs-console")
+/// Whether staff ask about a user: a page of the console says so, or its cookie comes with a path that names
+/// somebody. The event page asks only for `me`. This grants nothing, because the key's role still decides.
+async fn is_from_staff(request: &mut Request) -> bool {
+    let headers = request.headers();
+    if headers.contains_key("dibs-console") {
+        return true;
+    }
+    let has_only_session = bearer(headers).is_none() && cookie::session(headers).is_some();
+    let names_user = |path: RawPathParams| path.iter().any(|(name, value)| name == "user" && value != "me");
+    has_only_session && request.extract_parts().await.is_ok_and(names_user)
 }
 
 /// Name of the key that `--admin-key` configures.
@@ -385,7 +398,11 @@ fn has_pass(app: &App, request: &Request) -> bool {
 /// Admits or rejects a request to a route. The request is borrowed mutably, because its body cannot be shared
 /// between threads.
 pub async fn authorize(app: &App, access: Access, request: &mut Request) -> Result<Caller, Problem> {
-    let access = if has_pass(app, request) { Access::Anyone } else { access };
+    let access = match access {
+        _ if has_pass(app, request) => Access::Anyone,
+        Access::User(roles) if is_from_staff(request).await => Access::Key(roles),
+        _ => access,
+    };
     let campaign = campaign_of(request.uri().path()).unwrap_or_default();
     let caller = app.admit_to(campaign, access, request.headers()).await?;
     if access.needs_log() {

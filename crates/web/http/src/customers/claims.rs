@@ -108,7 +108,10 @@ impl<'a> ClaimRequest<'a> {
                     obstacle = Some(Obstacle::Ineligible(problem));
                     None
                 }
-                Err(problem) => return Err(problem),
+                Err(problem) => {
+                    app.record_ineligible(id, &self.user, &problem);
+                    return Err(problem);
+                }
             },
         };
 
@@ -212,7 +215,8 @@ impl CheckedClaim {
             // A claim with an obstacle cannot win, so it gives up its place in the order of arrival. It
             // succeeds only as the retry of an earlier claim.
             drop(arrival);
-            let verdict = Box::pin(find_verdict_of_retry(partition, id, claim, obstacle)).await?;
+            let verdict = Box::pin(find_verdict_of_retry(partition, id, claim, obstacle)).await;
+            let verdict = verdict.inspect_err(|problem| app.record_ineligible(id, claim.user, problem))?;
             return reply_without_win(app, id, claim, verdict, None);
         }
 

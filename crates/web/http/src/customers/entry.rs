@@ -107,6 +107,11 @@ impl<'a> ClaimEntry<'a> {
             }
             Err(problem) => Reply::Problem(problem),
         };
+        if let (Reply::Problem(problem), Some(presses)) = (&reply, &self.app.presses)
+            && !problem.is_refusal()
+        {
+            presses.recorder.record_unanswered();
+        }
         self.app.answer_times.record(self.started, Instant::now());
         reply
     }

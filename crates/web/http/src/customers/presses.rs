@@ -14,9 +14,7 @@ use dibs_flow::{
     intake::{Attempt, Attempts, Subscription},
 };
 use dibs_model::{Counter, Shortage, Timestamp, Verdict};
-use dibs_presses::{
-    FirstPress, NOT_ELIGIBLE, PressAnswer, PressCounts, PressReader, Recorder, STEP_MS, now_us,
-};
+use dibs_presses::{FirstPress, PressAnswer, PressCounts, PressReader, Recorder, STEP_MS, now_us};
 use tokio::time::timeout;
 
 use crate::{
@@ -99,9 +97,8 @@ impl Presses {
         let verdict = match result {
             Ok(verdict) => verdict,
             Err(Unfit::Invalid(_)) => Verdict::InvalidWish,
-            Err(Unfit::Refused(_) | Unfit::Missing(_)) => {
-                let answer = PressAnswer { verdict: NOT_ELIGIBLE, ..PressAnswer::default() };
-                return self.recorder.record(campaign, (claim.user, None), at_us, answer);
+            Err(Unfit::Refused(fact) | Unfit::Missing(fact)) => {
+                return self.recorder.record_ineligible(campaign, claim.user, fact, at_us);
             }
         };
         let partition = flow.partition(campaign);
@@ -114,6 +111,15 @@ impl Presses {
     /// attempts.
     pub fn counts(&self, campaign: &str, started_at: Timestamp) -> Option<PressCounts> {
         (self.recorder.started_us() <= started_at.0 * 1_000).then(|| self.recorder.counts(campaign))
+    }
+}
+
+impl App {
+    /// Records a claim whose facts do not qualify. Any other problem is no attempt.
+    pub(crate) fn record_ineligible(&self, id: &str, user: &str, problem: &Problem) {
+        if let (Some(presses), Some(fact)) = (&self.presses, problem.fact()) {
+            presses.recorder.record_ineligible(id, user, fact, now_us());
+        }
     }
 }
 

@@ -66,6 +66,11 @@ impl Problem {
         self.members.status < 500
     }
 
+    /// The fact that has made a claim ineligible.
+    pub(crate) fn fact(&self) -> Option<&str> {
+        self.members.fact.as_deref()
+    }
+
     /// Whether the log or the gate has decided it.
     pub(crate) fn is_verdict(&self) -> bool {
         self.members.verdict.is_some()

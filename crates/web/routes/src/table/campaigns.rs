@@ -27,7 +27,7 @@ use crate::{
     caller::{
         access::{
             Access::{Anyone, Key},
-            OPERATE, READ, READ_USER,
+            GRANT, OPERATE, READ, READ_USER,
         },
         wall_pass,
     },
@@ -151,7 +151,7 @@ fn running() -> Vec<Route> {
             .with_revision()
             .appends_command()
             .problems(&[DrawPending, Closed, CodesMissing, StockLimit, NoEffect, Hazardous, TooLate]),
-        write(Key(OPERATE), POST, "/v1/campaigns/{id}/grants", grants::grant)
+        write(Key(GRANT), POST, "/v1/campaigns/{id}/grants", grants::grant)
             .named("campaigns", "grantCoupon", "Issue a coupon to one user, optionally in place of an existing one")
             .note("It works before the opening and after the end, and needs no confirmation. Send an `Idempotency-Key`.")
             .body::<GrantCoupon>()

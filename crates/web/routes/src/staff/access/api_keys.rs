@@ -182,6 +182,7 @@ pub(super) fn shown_role(role: Role) -> api::Role {
         Role::Till => api::Role::Till,
         Role::Service => api::Role::Service,
         Role::Backend => api::Role::Backend,
+        Role::Support => api::Role::Support,
         Role::Operator => api::Role::Operator,
         Role::Admin => api::Role::Admin,
     }

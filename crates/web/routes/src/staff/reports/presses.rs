@@ -1,6 +1,6 @@
 //! What a user has pressed.
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 use axum::{Json, extract::State};
 use dibs_api::{
@@ -35,9 +35,10 @@ pub(crate) async fn of_user(
     Query(page): Query<PageOfPresses>,
 ) -> Result<Json<PressesOfUser>, Problem> {
     let user = app.named_user(&id, &user)?;
-    let (created_at, allotment) = read_creation(&app, &id)?;
+    let period = read_period(&app, &id)?;
+    let allotment = app.read_campaign(&id, |campaign, _| campaign.spec().allotment.clone())?;
     let found = match &app.presses {
-        Some(presses) => within(presses.reader.of_user(&id, &user, created_at.0 * 1_000)).await?,
+        Some(presses) => within(presses.reader.of_user(&id, &user, period)).await?,
         None => dibs_presses::UserPresses::default(),
     };
 
@@ -50,6 +51,7 @@ pub(crate) async fn of_user(
         number: press.number,
         verdict: press.verdict.to_string(),
         used_by_other: press.limit_of_others.and_then(|limit| facts_of_limit(&allotment, limit)),
+        fact: press.fact.as_deref().map(str::to_owned),
         choice: values_of(&press.choice),
         sold_out_at: if index < MAX_SOLD_OUT_SEARCHES { sold_out_at(&app, &id, press) } else { None },
         count: press.count,
@@ -62,11 +64,12 @@ pub(crate) async fn of_user(
     Ok(Json(PressesOfUser { presses: presses.collect(), complete_since, next }))
 }
 
-/// When a campaign was created, and its allotment. Earlier attempts belong to a deleted draft with its id.
-fn read_creation(app: &RouteState, id: &str) -> Result<(Timestamp, Arc<Allotment>), Problem> {
-    let (offset, allotment) =
-        app.read_campaign(id, |campaign, _| (campaign.created(), campaign.spec().allotment.clone()))?;
-    Ok((app.flow.partition(id).time_of(offset).unwrap_or(Timestamp(0)), allotment))
+/// From the creation of a campaign to its end, in µs. Earlier attempts belong to a deleted draft with its id.
+pub(super) fn read_period(app: &RouteState, id: &str) -> Result<Range<i64>, Problem> {
+    let (created, ends_at) =
+        app.read_campaign(id, |campaign, _| (campaign.created(), campaign.summary().closes_at))?;
+    let created_at = app.flow.partition(id).time_of(created).unwrap_or(Timestamp(0));
+    Ok(created_at.0 * 1_000..ends_at.0.saturating_mul(1_000))
 }
 
 /// The facts by which a limit tells persons apart, such as a card.

@@ -14,7 +14,7 @@ use dibs_model::{CampaignSpec, Timestamp, allotment::Limit};
 use dibs_presses::Crowd;
 use dibs_sheets::Workbook;
 
-use super::{live::read_wins, winners::state_of};
+use super::{live::read_wins, presses::read_period, winners::state_of};
 use crate::{
     RouteState,
     customers::presses::within,
@@ -324,6 +324,7 @@ async fn crowd(app: &RouteState, id: &str, spec: &CampaignSpec, created: Option<
 
     let created = created?;
     let round_at = Box::new(|us| spec.round_at(Timestamp(us / 1_000)));
-    let crowd = within(app.presses.as_ref()?.reader.crowd(id, created.0 * 1_000, round_at)).await.ok()?;
+    let period = read_period(app, id).ok()?;
+    let crowd = within(app.presses.as_ref()?.reader.crowd(id, period, round_at)).await.ok()?;
     (crowd.complete_since_us / 1_000 <= spec.opens_at.max(created).0).then_some(crowd)
 }
