@@ -20,6 +20,79 @@ const CONFIRMED_MS = 200_000;
 const FRESH_MS = 3000;
 // After these, the page can be at another entry of the history without having loaded again.
 const MOVES = ['hashchange', 'popstate', 'pageshow'];
+// A control that a tap has brought up or moved ignores taps for this time.
+const GUARD_MS = 500;
+const CONTROLS = 'a, button, summary, .choice';
+
+// Replaces the content of `view`, except for the field that is being edited and its ancestors.
+// A new field would lose the caret, the phone's keyboard, and the Korean syllable that is being typed.
+function replaceAround(view, markup, focused) {
+  const template = Object.assign(document.createElement('template'), { innerHTML: markup });
+  /** @type {any} */
+  let twin = /search|number/.test(focused?.type) && template.content.getElementById(focused.id);
+  if (!twin) return view.replaceChildren(template.content);
+
+  for (let kept = focused; kept !== view; kept = kept.parentNode) {
+    const siblings = [...twin.parentNode.childNodes];
+    const index = siblings.indexOf(twin);
+    for (const old of [...kept.parentNode.childNodes]) if (old !== kept) old.remove();
+    kept.before(...siblings.slice(0, index));
+    kept.after(...siblings.slice(index + 1));
+    twin = twin.parentNode;
+  }
+}
+
+// Identifies a control and its position across redraws.
+function placeOf(control) {
+  const { top, left } = control.getBoundingClientRect();
+  const name = control.querySelector('input')?.id ?? control.textContent;
+  return [name, control.value, control.parentNode.open, Math.round(top), Math.round(left)].join();
+}
+
+// Keeps the second half of a double tap away from the controls that the first half has brought up or moved.
+class TapGuard {
+  #root;
+  // The places of all controls at the last tap, and the height of the finger on the screen.
+  #places = new Set();
+  #fingerY = 0;
+  #timer;
+
+  constructor(root) {
+    this.#root = root;
+  }
+
+  // Call this before the tap has any effect.
+  noteTap({ target, clientY }) {
+    if (!target.closest(CONTROLS) || target.matches('.waiting')) return;
+    this.#places = new Set([...this.#root.querySelectorAll(CONTROLS)].map(placeOf));
+    this.#fingerY = clientY;
+    this.start();
+  }
+
+  // Call this again when a tap has a late effect, such as the server's response.
+  start() {
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.stop(), GUARD_MS);
+    this.update();
+  }
+
+  stop() {
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    for (const control of this.#root.querySelectorAll('.guarded')) control.classList.remove('guarded');
+  }
+
+  // Call this after each redraw and scroll.
+  update() {
+    if (!this.#timer) return;
+    for (const control of this.#root.querySelectorAll(CONTROLS)) {
+      const { top, bottom } = control.getBoundingClientRect();
+      // A customer who chooses and then claims is in a race. So that button waits only under the finger.
+      const isExempt = control.id === 'claim' && (this.#fingerY < top || this.#fingerY > bottom);
+      control.classList.toggle('guarded', !isExempt && !this.#places.has(placeOf(control)));
+    }
+  }
+}
 
 // Frameworks also load this module on their server, which has no elements.
 class DibsButton extends (globalThis.HTMLElement ?? Object) {
@@ -27,6 +100,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   /** @type {any} */
   client;
   #root;
+  #guard;
   #words;
   #offer;
   #shown;
@@ -161,10 +235,14 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   #attach(style) {
     const root = this.attachShadow({ mode: 'open' });
     root.innerHTML = `<link rel="stylesheet" href="${style}"><div id="view"></div><p id="say" role="status"></p>`;
-    root.addEventListener('click', (/** @type {any} */ event) => this.#act(event.target.closest('[data-do]')));
+    this.#guard = new TapGuard(root);
+    root.addEventListener('click', (/** @type {any} */ event) => {
+      this.#guard.noteTap(event);
+      this.#act(event.target.closest('[data-do]'));
+    });
     root.addEventListener('input', (event) => this.#input(event.target));
-    // The fixed bar would cover the question.
-    root.addEventListener('toggle', () => root.querySelector('[open]')?.scrollIntoView({ block: 'center' }), true);
+    root.addEventListener('focusout', () => this.#showQuantity());
+    root.addEventListener('toggle', () => this.#showQuestion(), true);
     // A personal link stays in the address of the other language.
     const other = this.#offer && document.querySelector('header a[lang]');
     other?.addEventListener('click', () => (other.hash = location.hash));
@@ -174,7 +252,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     return root;
   }
 
-  #act(button) {
+  async #act(button) {
     if (this.#visitor.isReplaced) return this.#followToken();
     const { client } = this;
     const show = (rank) => {
@@ -193,12 +271,21 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       },
       choose: () => this.#showChoice(),
       copy: () => this.#copy(button),
-      less: () => this.#setQuantity((this.quantity ?? 1) - 1),
-      plus: () => this.#setQuantity((this.quantity ?? 1) + 1),
+      less: () => this.#stepQuantity(-1),
+      plus: () => this.#stepQuantity(1),
       show: () => show(Number(button.value)),
       back: () => show(undefined),
     };
-    actions[button?.dataset.do]?.();
+    const action = actions[button?.dataset.do];
+    if (!action) return;
+    await action();
+    this.#guard.start();
+  }
+
+  // The fixed bar would cover the question.
+  #showQuestion() {
+    this.#root.querySelector('[open]')?.scrollIntoView({ block: 'center' });
+    this.#guard.update();
   }
 
   #showChoice() {
@@ -218,6 +305,18 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
 
   #setQuantity(quantity) {
     this.quantity = Math.max(1, Math.min(quantity, this.#offer.rules.max_quantity));
+  }
+
+  // Safari leaves the focus in the field when a button is tapped, so the redraw skips the field.
+  #stepQuantity(step) {
+    this.#setQuantity((this.quantity ?? 1) + step);
+    this.#showQuantity();
+  }
+
+  // While it is edited, the field can be empty or above the maximum.
+  #showQuantity() {
+    const field = this.#root.getElementById('quantity');
+    if (field) field.value = this.quantity ?? 1;
   }
 
   // The user, who may have coupons. A place in a later round hides those of earlier rounds from the client.
@@ -381,8 +480,9 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       root = this.#root;
     this.#countsSince = view.state === 'scheduled' ? (this.#countsSince ?? view.now) : undefined;
     const isSameState = this.dataset.state === view.state;
-    // A new field would break the syllable that is being typed.
-    if (markup !== this.#shown && !(isSameState && root.activeElement?.type === 'search')) {
+    // The button works from the instant of the opening, whatever was tapped before.
+    if (this.dataset.state === 'scheduled' && !isSameState && !view.showsWin) this.#guard.stop();
+    if (markup !== this.#shown) {
       this.#replace(markup);
       if (root.getElementById('say').textContent !== speech) root.getElementById('say').textContent = speech;
       if (!isSameState) this.#celebrate(view);
@@ -418,15 +518,19 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     );
     const answerOf = () => [...root.querySelectorAll('.answer h2, .code')].map((part) => part.textContent).join();
     const before = answerOf();
-    root.getElementById('view').innerHTML = this.#shown = markup;
+    replaceAround(root.getElementById('view'), markup, focused);
+    this.#shown = markup;
     if (this.#offer && answerOf() !== before) scrollTo(0, 0);
     for (const { id, value, ...position } of kept) {
       const part = root.getElementById(id);
-      if (part && value) this.#input(Object.assign(part, { value }));
-      if (part) Object.assign(part, position);
+      if (!part) continue;
+      if (value && part !== focused) part.value = value;
+      if (value) this.#input(part);
+      Object.assign(part, position);
     }
     if (focused) (root.getElementById(focused.id) ?? root.querySelector('h2')).focus({ preventScroll: true });
     paintSymbols(root);
+    this.#guard.update();
   }
 
   // Ticks follow the server's clock, so that the seconds change at the same moment on all pages.
