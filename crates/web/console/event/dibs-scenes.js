@@ -121,7 +121,7 @@ function limitWords(view, isPersonal) {
         own(t.per, key === 'round' && offer.rules.daily?.length === 1 ? 'day' : key) ??
         fill(t.per.other, { name: nameOf(view, key) }),
     );
-    const amount = fill(countsWins ? t.times : t.units, { n: max });
+    const amount = fill(!countsWins ? t.units : max === 1 ? t.once : t.times, { n: max });
     return join(t.locale === 'ko' ? [keys, amount] : [amount, keys], ' ');
   });
 }
@@ -422,8 +422,9 @@ function usage(view, isEarly) {
   if (win.redemptions_stopped) return t.stopped;
   const from = isEarly && fill(t.usableFrom, { time: timeWords(view, win.valid_from) });
   const until = win.valid_until && fill(t.until, { time: endWords(view, win.valid_until) });
-  // The rank is no order of arrival after a draw, or when coupons have come back.
-  const isInOrder = !view.campaign?.draw && !win.draw_entry && win.rank <= view.offer?.rules?.stock;
+  // The rank is no order of arrival after a draw, in a later round, or when coupons have come back.
+  const isDrawn = view.campaign?.draw || win.draw_entry;
+  const isInOrder = !isDrawn && !(win.round > 1) && win.rank <= view.offer?.rules?.stock;
   return [t.won[0], join([from, until], ' ') || (isInOrder && ((win.rank === 1 && t.first) || fill(t.won[1], win)))];
 }
 
