@@ -12,7 +12,7 @@ import words from './dibs-words.js';
 
 // The choices and what is left of them are read again after this time.
 const CHOICES_MS = 10_000;
-// A coupon is read again after this time, on average. That is the pace of the client.
+// A coupon that does not lead the page is read again after this time, on average.
 const COUPONS_MS = 60_000;
 // A coupon that the server has not confirmed for this time is a copy. Two of the longest pauses are shorter.
 const CONFIRMED_MS = 200_000;
@@ -259,6 +259,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       this.#aside = rank;
       this.#isChoosing = false;
       this.#loaded.wins = undefined;
+      this.#listDue = 0;
       this.#draw();
     };
     const actions = {
@@ -388,16 +389,18 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   }
 
   // The client only watches the coupon of its state. The others are read at random times, but not when an opening is near.
-  #planList({ has, next, isAside = false }) {
+  #planList({ has, next, showsWin, isAside = false }) {
     const { state, answer, campaign } = this.client;
     const isAdmitted = (win) => win.rank !== answer?.rank && hasTurn(win, campaign);
     if (this.#loaded.turns !== campaign && has.usable.some(isAdmitted)) this.#listReads++;
     this.#loaded.turns = campaign;
     if (document.hidden || Date.now() < this.#listDue) return;
-    const isWatched = (win) => win.state === 'queued' || (win.rank === answer?.rank && /^(won|held)$/.test(state));
+    const isWatched = (win) =>
+      win.state === 'queued' || (win.rank === answer?.rank && /^(won|held|redeemed)$/.test(state));
+    const mayChange = [...has.usable, ...has.wins.filter((win) => win.state === 'redeemed')];
     const isQuiet = next.opensIn <= LAST_SECONDS || /asking|user_unknown/.test(state);
-    if (this.#listDue && !isQuiet && (isAside || !has.usable.every(isWatched))) this.#listReads++;
-    this.#listDue = Date.now() + (0.5 + Math.random()) * COUPONS_MS;
+    if (this.#listDue && !isQuiet && (isAside || !mayChange.every(isWatched))) this.#listReads++;
+    this.#listDue = Date.now() + (0.5 + Math.random()) * (showsWin ? this.client.couponInterval : COUPONS_MS);
   }
 
   #loadFor({ state, answer, campaign, offer, next }) {

@@ -80,6 +80,10 @@ export class Dibs extends EventTarget {
   #choiceOpensAt;
   // When the latest claim was queued.
   #queuedAt = 0;
+  // When the page was opened or shown again, or its coupon changed, as `running()`.
+  #shownAt = running();
+  // Whether this page has claimed since it was last shown.
+  #hasJustClaimed = false;
   // Number of changes of the user. An answer for an earlier one is dropped.
   #turn = 0;
   // Increases with each lookup, answer and token. A lookup is dropped if this changed meanwhile.
@@ -424,6 +428,7 @@ export class Dibs extends EventTarget {
     this.#followRound();
     this.#answerRound = body.round ?? this.#round;
     this.#hasChosenAgain = false;
+    this.#hasJustClaimed = true;
     // An earlier try may have won before the token expired. So the press is not over until the user is known again.
     if (status !== 401) this.#memory.write({ hasPressed: true, round: this.#answerRound });
     const state = { sold_out: 'sold_out', paused: 'paused', closed: 'closed', not_open: 'scheduled' }[body.verdict];
@@ -455,7 +460,10 @@ export class Dibs extends EventTarget {
 
   #setAnswer(body) {
     this.#lookupEpoch++;
-    if (body.state !== this.answer?.state) this.#hasChosenAgain = false;
+    if (body.state !== this.answer?.state) {
+      this.#hasChosenAgain = false;
+      this.#shownAt = running();
+    }
     if (body.rank) this.win = body;
     this.answer = body;
   }
@@ -604,7 +612,10 @@ export class Dibs extends EventTarget {
   }
 
   #wake = () => {
-    if (!document.hidden) this.#look();
+    if (document.hidden) return;
+    this.#shownAt = running();
+    this.#hasJustClaimed = false;
+    this.#look();
   };
 
   async #look(isPoll = false) {
@@ -642,6 +653,13 @@ export class Dibs extends EventTarget {
     return isStale ? 2_000 : Math.max(2_000, Math.min(10_000, this.waitOf(win) / 2));
   }
 
+  // Average time between two reads of a coupon. One that was just brought up is probably at a till.
+  // Winners of a rush start slower, because they all arrive at once.
+  get couponInterval() {
+    const shortest = this.#hasJustClaimed ? 15_000 : 5_000;
+    return Math.max(shortest, Math.min(60_000, (running() - this.#shownAt) / 6));
+  }
+
   // A signed-out page learns within 30 s that nothing is left.
   get #signedOutInterval() {
     if (!this.campaign || this.#phase === 'closed') return Infinity;
@@ -658,6 +676,8 @@ export class Dibs extends EventTarget {
     if (state === 'scheduled')
       return this.#isOpen || campaign.reopens_at ? 15_000 : Math.min(300_000, Math.max(20_000, opensIn / 2));
     if (state === 'held') return Math.max(1_000, Math.min(15_000, Date.parse(this.answer.confirm_by) - this.now()));
+    // A clerk can undo a redemption.
+    if (state === 'won' || state === 'redeemed') return this.couponInterval;
     // The result comes soon after the public value, and not all may ask at once.
     if (state === 'entered') return Math.max(10_000, Date.parse(this.answer.draw.seed_at) - this.now() + 10_000);
     // A draw leaves all its losers waiting. Those far back ask less often, so a million ask 1,000 times a second.
@@ -666,7 +686,6 @@ export class Dibs extends EventTarget {
     const seconds = {
       loading: 3,
       paused: 5,
-      won: 60,
       open: 15,
       choice_needed: 15,
       choice_closed: 15,
