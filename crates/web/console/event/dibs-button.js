@@ -181,6 +181,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     this.#visitor = new Visitor(new URL(`e/${campaign}`, url).href, Boolean(this.#offer));
     const token = this.#visitor.arrive(this.token);
     this.#restoreWish();
+    this.#symbols = new Map(this.#visitor.copy?.symbols);
     this.client = new Dibs(campaign, { token, url });
     this.client.mustAsk = this.#visitor.hasNewLink;
     this.client.choose(this);
@@ -360,6 +361,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       wins: this.#ownWins,
       copy: offer && visitor.copy,
       unconfirmedSince: confirmation?.local <= Math.max(this.#offlineAt, Date.now() - CONFIRMED_MS) && confirmation.at,
+      isUnreachable: client.isUnreachable,
       isLink: visitor.login.isLink,
       opened: this.#aside,
       isChoosing: this.#isChoosing,
@@ -409,6 +411,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     this.#load('offer', revision > offer?.rules?.page_revision && revision, () => this.#readOffer(revision));
     this.#load('symbols', /^(won|saved)$/.test(state) && answer.code, async () => {
       const symbols = await client.symbols(answer.code);
+      if (symbols) this.#loaded.copied = undefined;
       return symbols && this.#symbols.set(answer.code, symbols);
     });
     const owner = this.#owner;
@@ -469,7 +472,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     if (answer && !/asking|user_unknown/.test(state)) this.#visitor.hasPlace = /waitlisted|entered/.test(state);
     const seen = [answer, client.win];
     if (!this.#offer || !answer || seen.every((part, index) => part === this.#loaded.copied?.[index])) return;
-    if (state !== 'user_unknown') this.#visitor.keepCopy(this.#ownWins, this.#confirmation?.at);
+    if (state !== 'user_unknown') this.#visitor.keepCopy(this.#ownWins, this.#confirmation?.at, this.#symbols);
     else if (/^link_/.test(answer.refused_token)) this.#visitor.keepCopy([], client.now());
     this.#loaded.copied = seen;
   }

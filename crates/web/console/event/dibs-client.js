@@ -100,6 +100,8 @@ export class Dibs extends EventTarget {
   // Number of lost answers to the current press, and the time of its next try as `performance.now()`.
   lost = 0;
   retryAt;
+  // Whether the latest request for the status got no response from Dibs.
+  #isStatusLost = false;
   // Whether to ask for the user although this browser has done so before.
   mustAsk = false;
   // The latest answer to a press that has not got as far as a verdict.
@@ -182,6 +184,11 @@ export class Dibs extends EventTarget {
       if (answer?.draw_entry || (known?.hasPressed && known.round === this.#round)) return 'not_drawn';
     }
     return this.#isOpen && campaign.needs_choice && !this.#wish?.includes('"choice"') ? 'choice_needed' : this.#phase;
+  }
+
+  // Whether the page is still loading because its requests fail.
+  get isUnreachable() {
+    return this.state === 'loading' && Boolean(this.#isStatusLost || this.#isUnsure);
   }
 
   stateOf(win) {
@@ -301,6 +308,7 @@ export class Dibs extends EventTarget {
 
   async #refresh(isPoll = false) {
     const shared = await this.#ask('status');
+    this.#isStatusLost = !isFinal(shared);
     if (shared.body?.now) {
       this.#clock.advanceTo(Date.parse(shared.body.now));
       this.campaign = shared.body;

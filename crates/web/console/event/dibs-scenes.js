@@ -593,7 +593,8 @@ const scenes = {
       view.now < Date.parse(win.valid_from) && fill(t.begins, { time: timeWords(view, win.valid_from) }),
       win.valid_until && fill(t.ends, { time: endWords(view, win.valid_until) }),
     ];
-    const action = has.isSaved ? signIn(view, view.next.canPress ? t.signInForMore : t.refresh, 'text') : again(view);
+    const toLogin = has.isSaved && signIn(view, view.next.canPress ? t.signInForMore : t.refresh, 'text');
+    const action = has.isCopy ? toLogin : again(view);
     return valid(view, [t.saved[0], join(line, ' ')], action);
   },
   queued(view) {

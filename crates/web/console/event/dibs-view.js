@@ -16,6 +16,7 @@ import { stateAt } from './dibs-client.js';
 /** @typedef {{ state: string, answer?: Record<string, any>, nextRoundAt?: string, choiceOpensAt?: string }} Client */
 // The coupons, the latest first; those that this browser has saved; and their last confirmation, if it is too old.
 /** @typedef {{ wins: Win[], copy?: { wins: Win[], at: number }, unconfirmedSince?: number | false }} Coupons */
+/** @typedef {{ isUnreachable?: boolean }} Network */
 // The rank of the coupon that the person has opened, whether the person has left an answer to press again, and when a
 // press in this page was answered.
 /** @typedef {{ opened?: number, isChoosing: boolean, answeredAt?: number }} Steps */
@@ -23,7 +24,8 @@ import { stateAt } from './dibs-client.js';
 /** @typedef {{ issuedAt?: number, endsAt?: number, share: number, isBusy?: boolean }} Token */
 // Whether the person came by a link, or had a place before the token expired; and since when the countdown runs.
 /** @typedef {{ isLink?: boolean, hadPlace?: boolean, countsSince?: number, login?: Token }} Login */
-/** @typedef {Client & Coupons & Steps & Login & { wish: { choice: Record<string, string>, quantity: number } }} Person */
+/** @typedef {{ choice: Record<string, string>, quantity: number }} Wish */
+/** @typedef {Client & Coupons & Network & Steps & Login & { wish: Wish }} Person */
 /** @typedef {ReturnType<typeof hasOf>} Has */
 /** @typedef {ReturnType<typeof nextOf>} Next */
 
@@ -73,15 +75,18 @@ function hasRoom(rules, wins, round, at) {
   return ![...rules.limits, { per: ['user'], max: rules.per_user_limit }].some(isFull);
 }
 
-/** What the person has. Without a login, that is the saved copy. @param {Person} person @param {number} now */
-function hasOf({ state, answer, wins, copy, unconfirmedSince, hadPlace }, now) {
+// What the person has. Without a login or a server, that is the saved copy.
+/** @param {Person} person @param {number} now */
+function hasOf({ state, answer, wins, copy, unconfirmedSince, hadPlace, isUnreachable }, now) {
   const isSaved = state === 'user_unknown';
-  const all = isSaved ? (copy?.wins ?? []) : wins;
-  const usable = all.filter((win) => (isSaved ? /^won$/ : /^(won|held|queued)$/).test(stateAt(win, now)));
-  const savedAt = isSaved ? copy?.at : unconfirmedSince;
+  const isCopy = isSaved || isUnreachable;
+  const all = isCopy ? (copy?.wins ?? []) : wins;
+  const usable = all.filter((win) => (isCopy ? /^won$/ : /^(won|held|queued)$/).test(stateAt(win, now)));
+  const savedAt = isCopy ? copy?.at : unconfirmedSince;
   // Whether a sign-in has something to show, even when nothing is left.
   const hasStake = hadPlace || [...all, ...wins].some((win) => /^(won|held|queued)$/.test(stateAt(win, now)));
-  return { wins: all, usable, hasStake, place: state === 'waitlisted' ? answer : undefined, isSaved, savedAt };
+  const place = state === 'waitlisted' ? answer : undefined;
+  return { wins: all, usable, hasStake, place, isSaved, isCopy, savedAt };
 }
 
 /** What the person can do now, and at the next opening. @param {Event} event @param {Person} person @param {Has} has @param {number} now */
@@ -146,10 +151,11 @@ function sceneOf(event, person, has, next, now) {
   const { state, answer } = person;
   /** @param {Win} win */
   const coupon = (win) => ({ state: stateAt(win, now), answer: win });
-  const opened = (has.isSaved ? has.usable : has.wins).find(({ rank }) => rank === person.opened);
+  const opened = (has.isCopy ? has.usable : has.wins).find(({ rank }) => rank === person.opened);
   if (opened) return { ...coupon(opened), isAside: true };
   if (state === 'user_unknown')
     return has.usable[0] && !(next.opensIn <= OPENING) ? coupon(has.usable[0]) : { state, answer };
+  if (person.isUnreachable && has.usable[0]) return coupon(has.usable[0]);
   if (FIXED.test(state)) return { state, answer };
   if (isOpening(event, person, next, now)) return { state: 'scheduled', answer };
   const wantsMore = event.rules && (person.isChoosing || (PENDING.test(state) && isOver(answer, next.round)));

@@ -7,7 +7,9 @@ import { readToken } from './dibs-client.js';
 
 /** @typedef {import('./dibs-view.js').Win} Win */
 /** @typedef {{ choice?: Record<string, string>, quantity?: number }} Wish */
-/** @typedef {{ user?: string, link?: string, wish?: Wish, hasPlace?: boolean, copy?: { wins: Win[], at: number } }} Kept */
+// `symbols` has the QR code and the barcode of each code, because only the server can make them.
+/** @typedef {{ wins: Win[], at: number, symbols?: [string, unknown][] }} Copy */
+/** @typedef {{ user?: string, link?: string, wish?: Wish, hasPlace?: boolean, copy?: Copy }} Kept */
 // What a tab keeps for an event. `token` is a link, which `isNew` until the server has accepted it.
 /** @typedef {{ user?: string, token?: string, isNew?: boolean, wish?: Wish }} Tab */
 
@@ -235,10 +237,13 @@ export class Visitor {
     return this.#kept.copy;
   }
 
-  /** @param {Win[]} wins @param {number} now When the server has confirmed them. */
-  keepCopy(wins, now) {
+  // `now` is when the server has confirmed the wins. `known` has symbols by code.
+  /** @param {Win[]} wins @param {number} now @param {Map<string, unknown>} [known] */
+  keepCopy(wins, now, known = new Map()) {
     const at = Number.isFinite(now) ? now : Date.now();
-    this.#keep({ copy: wins.length ? { wins: wins.map((win) => ({ ...win, receipt: '' })), at } : undefined });
+    const symbols = [...known].filter(([code]) => wins.some((win) => win.code === code));
+    const copy = { wins: wins.map((win) => ({ ...win, receipt: '' })), at, symbols };
+    this.#keep({ copy: wins.length ? copy : undefined });
   }
 
   // Returns the shop's login page, with this page as `return_to`.
