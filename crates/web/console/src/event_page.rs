@@ -292,7 +292,10 @@ impl<'a> Page<'a> {
 
         // The texts of a state are a heading and a sentence.
         let line = |index: usize| fill(self.words(state)[index].as_str().unwrap_or_default(), answer);
-        let mut html = format!(r#"<div class="answer"><h2>{}</h2><p>{}</p></div>"#, line(0), line(1));
+        // Ranks count through all rounds, so in a later round the rank is no place in line.
+        let is_later_win = state == "won" && answer["round"].as_u64().is_some_and(|round| round > 1);
+        let sentence = if is_later_win { String::new() } else { line(1) };
+        let mut html = format!(r#"<div class="answer"><h2>{}</h2><p>{sentence}</p></div>"#, line(0));
 
         // The form cannot identify the user if that needs a JWT, or a user id in the body. Then say so.
         let without_script = match self.event.users {
@@ -412,6 +415,14 @@ mod tests {
             assert!(!page.contains(tag), "{tag} in {page}");
         }
         assert!(page.contains("7번째로 받으셨어요."));
+    }
+
+    #[test]
+    fn a_win_of_a_later_round_has_no_place_in_line() {
+        let shop = Shop::default();
+        let answer = json!({"rank": 7, "round": 2, "code": "7K2M"});
+        let page = text(shop.answer(&event(&shop, Users::Header), None, "won", &answer));
+        assert!(page.contains("7K2M") && !page.contains("7번째"), "{page}");
     }
 
     #[test]
