@@ -959,6 +959,7 @@ await import('./people.js');
 await import('./queue.js');
 await import('./value-times.js');
 await import('./changes.js');
+await import('./everyday.js');
 await import('./walk.js');
 
 // The client needs no browser.

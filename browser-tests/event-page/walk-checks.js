@@ -15,6 +15,7 @@ export async function readScene() {
       .map((part) => part.textContent)
       .join('\n'),
     actions: all('[data-do]').map((part) => part.dataset.do),
+    terms: all('.facts dd').flatMap((part) => part.textContent.split(', ')),
     links: all('a').map((part) => part.href),
     choices: all('.choice').map(({ firstChild: { name, value, checked, disabled }, children }) => ({
       note: children[2]?.textContent,
@@ -48,6 +49,37 @@ export function findHidden() {
       return names.map((name) => `not visible at ${size}: ${name}`);
     },
   );
+}
+
+export const PERSONAL_KEYS = ['user', 'card', 'address', 'device', 'household'];
+// How the terms name the keys of a limit. Other keys appear under their own names.
+const KEY_WORDS = {
+  ko: {
+    user: '1인',
+    round: '회차당|하루',
+    day: '하루',
+    week: '주마다',
+    card: '카드당',
+    address: '주소당',
+    device: '기기당',
+    household: '가구당',
+    store: '매장마다',
+    item: '상품마다',
+  },
+  en: { user: 'per person', round: 'per round|a day', day: 'a day', week: 'a week' },
+};
+
+// Returns the limits of a definition that the terms do not state, with their maximum and all their keys.
+export function unstated({ terms }, { limits = [], choices = {}, per_user_limit: perUser }, lang) {
+  const isPersonal = (key) => PERSONAL_KEYS.includes(key);
+  const isShared = (key) => key === 'round' || key in choices;
+  const isPromised = ({ per, max }) => typeof max === 'number' && (per.some(isPersonal) || per.every(isShared));
+  const states = (term, { per, max }) =>
+    Number(term.replace('1인', '').replace('once', '1').replace(/\D/g, '')) === max &&
+    per.every((key) => new RegExp(KEY_WORDS[lang][key] ?? key).test(term));
+  return [...limits, { per: ['user'], max: perUser }]
+    .filter((limit) => isPromised(limit) && !terms.some((term) => states(term, limit)))
+    .map(({ per, max }) => `the terms lack ${max} per ${per}: ${terms.join(' | ')}`);
 }
 
 const has = (state) => (truth) => truth.wins.some((win) => win.state === state && !win.has_ended);

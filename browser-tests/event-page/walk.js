@@ -5,12 +5,14 @@ import { join } from 'node:path';
 import { jwt, PHONE, serveWithLogin } from './customer-kit.js';
 import { browser, equal, test } from './kit.js';
 import { create, until } from './staff-kit.js';
-import { findHidden, missing, readScene, untrue } from './walk-checks.js';
+import { findHidden, missing, PERSONAL_KEYS, readScene, unstated, untrue } from './walk-checks.js';
+import { tapTwice, typeQuantity } from './walk-hands.js';
 import { chromiumPhone, webkitPhone } from './walk-phones.js';
 
 const { EXAMPLES, SHOTS, WEBKIT, CROSS, RECIPE = '' } = process.env;
 const CENTURY = 100 * 365 * 86_400;
-const PERSONAL_KEYS = ['user', 'card', 'address', 'device', 'household'];
+// Tapped in this order, these buttons leave the scene as it was. The steps of the walk tap the others.
+const HARMLESS = ['choose', 'copy', 'plus', 'less'].map((action) => `[data-do=${action}]`);
 
 // Every third recipe gets a pace, and every second one choice times, if it has a choice. `CROSS` walks all combinations.
 function vary(recipe, index) {
@@ -108,14 +110,9 @@ function countRequests() {
   element.replaceWith(element.cloneNode());
 }
 const comeBack = () => document.querySelector('dibs-button').client.status();
+const closeQuestion = () =>
+  document.querySelector('dibs-button').shadowRoot.querySelector('details').removeAttribute('open');
 const pressLate = async () => void (await document.querySelector('dibs-button').client.claim());
-function tap(selector) {
-  const root = document.querySelector('dibs-button').shadowRoot;
-  const count = root.querySelectorAll(selector).length;
-  // Each tap draws the scene again.
-  for (let index = 0; index < count; index++) root.querySelectorAll(selector)[index].click();
-  return count;
-}
 
 // One recipe, and the people who look at it.
 class Walk {
@@ -193,14 +190,16 @@ class Walk {
     const check = async (person) => {
       await person.phone.run(comeBack);
       const [scene, truth] = await Promise.all([person.phone.run(readScene), this.truthOf(person, status)]);
+      const isNewLayout = this.sheet.isNewLayout(scene);
       const faults = [
         ...untrue(scene, truth),
         ...(await missing(scene, truth, (action) => this.accepts(person, action))),
-        ...(this.sheet.isNewLayout(scene) ? await person.phone.run(findHidden) : []),
+        ...(isNewLayout ? await person.phone.run(findHidden) : []),
       ];
       person.scene = scene;
       for (const fault of faults) this.expect(false, `${fault} in "${scene.heading}"`, phase, person);
       await this.sheet.add(`${this.recipe.id}: ${phase}, ${person.role}`, scene, person.phone);
+      if (isNewLayout) await this.tapAround(person, phase);
     };
     await Promise.all(this.people.map(check));
     return status;
@@ -210,9 +209,40 @@ class Walk {
     if (!holds) this.faults.push(`${this.recipe.id}, ${phase}, ${role}: ${fault}`);
   }
 
+  // Runs a function of walk-hands.js, and returns the number of controls that it has found.
+  async use(hand, target, person, phase) {
+    const { count, faults } = await person.phone.run(hand, target);
+    for (const fault of faults) this.expect(false, fault, phase, person);
+    return count;
+  }
+
+  tap = (person, selector, phase) => this.use(tapTwice, selector, person, phase);
+
   async press(person, phase) {
-    this.expect(await person.phone.run(tap, '[data-do=claim]'), 'nothing to press', phase, person);
-    await person.phone.run(readScene);
+    this.expect(await this.tap(person, '[data-do=claim]', phase), 'nothing to press', phase, person);
+  }
+
+  async tapAround(person, phase) {
+    for (const selector of HARMLESS) await this.tap(person, selector, phase);
+    if (await this.tap(person, 'summary', phase)) await person.phone.run(closeQuestion);
+    if (await this.tap(person, '[data-do=show]', phase)) await this.tap(person, '[data-do=back]', phase);
+  }
+
+  async readTerms(lang) {
+    const { winner } = this;
+    await winner.phone.goto(`${this.server.url}/e/${this.recipe.id}?lang=${lang}#token=${winner.token}`);
+    await winner.phone.run(countRequests);
+    this.checkTerms(await winner.phone.run(readScene), lang);
+  }
+
+  checkTerms(scene, lang) {
+    for (const fault of unstated(scene, this.recipe, lang)) this.expect(false, fault, lang, this.winner);
+  }
+
+  async cancel() {
+    for (const person of this.customers) {
+      if (await this.tap(person, 'summary', 'closed')) await this.tap(person, '[data-do=cancel]', 'closed');
+    }
   }
 
   // Other people take all that is left of these choices.
@@ -263,8 +293,7 @@ class Walk {
     await this.look('first choice gone');
     if (this.recipe.waitlist) {
       await this.press(this.waiting, 'waitlist');
-      await this.loser.phone.run(tap, '[data-do=leave]');
-      await this.loser.phone.run(readScene);
+      await this.tap(this.loser, '[data-do=leave]', 'waitlist');
     }
     if (choices.length === 1 && !this.recipe.waitlist) return;
     await this.sellOut(choices.slice(1));
@@ -311,9 +340,8 @@ class Walk {
     const later = values.find((value) => Date.parse(value.opens_at) > start);
     // Without a limit for each value, the earlier ones have taken the whole stock.
     if (later && (await this.staff('status')).state !== 'sold_out') {
-      await loser.phone.run(tap, '[data-do=startOver]');
-      await loser.phone.run(readScene);
-      await loser.phone.run(tap, `[name="${later.name}"][value="${later.value}"]`);
+      await this.tap(loser, '[data-do=startOver]', 'a later value');
+      await this.tap(loser, `[name="${later.name}"][value="${later.value}"]`, 'a later value');
       await this.look('a later value');
       this.expect(loser.scene.until === Date.parse(later.opens_at), 'no countdown', 'a later value', loser);
       await this.moveTo(later.opens_at);
@@ -336,14 +364,18 @@ class Walk {
   async run() {
     const { opens_at: opensAt } = await this.staff('status');
     await this.moveTo(Date.parse(opensAt) - 26 * 3_600_000);
+    await this.readTerms('en');
     await this.visit();
     await this.look('a day before');
+    this.checkTerms(this.winner.scene, 'ko');
     if (this.recipe.choices) {
       await this.moveTo(Date.parse(opensAt) - 300_000);
       await this.look('choosing');
-      for (const { phone } of this.customers) await phone.run(tap, '.choice:first-child input');
+      for (const person of this.customers) await this.tap(person, '.choice:first-child input', 'choosing');
     }
     await this.opening('the opening', Date.parse(opensAt), () => true);
+    const { max_quantity: most } = this.recipe;
+    if (most > 1) for (const quantity of [most, 1]) await this.use(typeQuantity, quantity, this.winner, 'open');
     await (this.recipe.draw_seconds ? this.draw() : this.race());
     if (this.recipe.pace_per_minute === 0) await this.admit();
     const holder = this.customers.find(({ scene }) => scene.state === 'held');
@@ -360,6 +392,7 @@ class Walk {
     const { code } = await this.staff('claims/winner');
     if (code) await this.server.api(`coupons/${code}/redeem`, { by: 'till' });
     if ((await this.staff('close', {})).verdict !== 'draw_pending') await this.look('closed');
+    await this.cancel();
   }
 }
 
