@@ -108,7 +108,7 @@ await test('everyday: a winner of the second day is not numbered behind those of
   await server.api('clock/advance', { seconds: 86_400 });
   const page = await visit('days');
   await win(page);
-  equal(await page.locator('.answer').innerText(), 'You got a coupon');
+  await see(page, 'You were #1 in line.');
   await page.finish();
 });
 

@@ -422,10 +422,10 @@ function usage(view, isEarly) {
   if (win.redemptions_stopped) return t.stopped;
   const from = isEarly && fill(t.usableFrom, { time: timeWords(view, win.valid_from) });
   const until = win.valid_until && fill(t.until, { time: endWords(view, win.valid_until) });
-  // The rank is no order of arrival after a draw, in a later round, or when coupons have come back.
-  const isDrawn = view.campaign?.draw || win.draw_entry;
-  const isInOrder = !isDrawn && !(win.round > 1) && win.rank <= view.offer?.rules?.stock;
-  return [t.won[0], join([from, until], ' ') || (isInOrder && ((win.rank === 1 && t.first) || fill(t.won[1], win)))];
+  // The rank is no order of arrival after a draw, or when coupons have come back.
+  const isInOrder = !view.campaign?.draw && !win.draw_entry && win.rank <= view.offer?.rules?.stock;
+  const rank = win.round_rank ?? win.rank;
+  return [t.won[0], join([from, until], ' ') || (isInOrder && ((rank === 1 && t.first) || fill(t.won[1], { rank })))];
 }
 
 // The end of the line, with a dot for each person: the last winners, the others, and this customer.

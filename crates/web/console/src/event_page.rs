@@ -290,12 +290,15 @@ impl<'a> Page<'a> {
         // perhaps while the win was queued.
         let state = if state == "expired" && self.event.rules["hold_seconds"] == 0 { "ended" } else { state };
 
+        // Ranks count through all rounds, so the place in line is the rank within the round.
+        let mut values = answer.clone();
+        if let Some(place) = answer.get("round_rank") {
+            values["rank"] = place.clone();
+        }
+
         // The texts of a state are a heading and a sentence.
-        let line = |index: usize| fill(self.words(state)[index].as_str().unwrap_or_default(), answer);
-        // Ranks count through all rounds, so in a later round the rank is no place in line.
-        let is_later_win = state == "won" && answer["round"].as_u64().is_some_and(|round| round > 1);
-        let sentence = if is_later_win { String::new() } else { line(1) };
-        let mut html = format!(r#"<div class="answer"><h2>{}</h2><p>{sentence}</p></div>"#, line(0));
+        let line = |index: usize| fill(self.words(state)[index].as_str().unwrap_or_default(), &values);
+        let mut html = format!(r#"<div class="answer"><h2>{}</h2><p>{}</p></div>"#, line(0), line(1));
 
         // The form cannot identify the user if that needs a JWT, or a user id in the body. Then say so.
         let without_script = match self.event.users {
@@ -418,11 +421,11 @@ mod tests {
     }
 
     #[test]
-    fn a_win_of_a_later_round_has_no_place_in_line() {
+    fn a_win_of_a_later_round_has_its_place_in_that_round() {
         let shop = Shop::default();
-        let answer = json!({"rank": 7, "round": 2, "code": "7K2M"});
+        let answer = json!({"rank": 7, "round": 2, "round_rank": 3, "code": "7K2M"});
         let page = text(shop.answer(&event(&shop, Users::Header), None, "won", &answer));
-        assert!(page.contains("7K2M") && !page.contains("7번째"), "{page}");
+        assert!(page.contains("3번째") && !page.contains("7번째"), "{page}");
     }
 
     #[test]
