@@ -118,11 +118,27 @@ function serveEventFile(route) {
 // The tabs that tests have finished with, by language. A new tab costs a new process of the browser.
 const spareTabs = { ko: [], en: [] };
 
+// The console ignores a second tap at the same place on a control that has just appeared. A test is faster than a
+// person, so each of its clicks comes from elsewhere. `dblclick` and `page.mouse` stay as they are.
+let isAiming = false;
+function aimEachClick(locators) {
+  if (isAiming) return;
+  isAiming = true;
+  for (const name of ['click', 'check', 'uncheck', 'setChecked']) {
+    const act = locators[name];
+    locators[name] = async function (...args) {
+      if (this.page().url().includes('/console/')) await this.page().mouse.move(0, 0);
+      return act.apply(this, args);
+    };
+  }
+}
+
 async function newTab(context) {
   if (WEB) await context.route(/\/console\/[\w./-]*(\?.*)?$/, serveFromFolder);
   if (WEB) await context.route(/\/dibs(-[a-z]+)?(\.\w{16})?\.(js|css)$/, serveEventFile);
   const page = await context.newPage();
   page.setDefaultTimeout(60_000);
+  aimEachClick(Object.getPrototypeOf(page.locator('html')));
   return page;
 }
 

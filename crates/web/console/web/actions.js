@@ -1,6 +1,8 @@
 // What buttons do on all pages: ask, copy, download, announce.
 import { html, Icon } from './html.js';
 import { common, problemText } from './common-words.js';
+import { replaceContent } from './redraw.js';
+import { isAsking } from './taps.js';
 
 /** @type {(selector: string) => any} */
 export const find = (selector) => document.querySelector(selector);
@@ -11,12 +13,8 @@ export function say(text) {
   if (region.textContent !== text) region.textContent = text;
 }
 
-// Replaces a part of the page, and keeps the focus on the control with the same id.
-export function redraw(selector, markup) {
-  const id = document.activeElement?.id;
-  find(selector).innerHTML = html`${markup}`;
-  if (id) document.getElementById(id)?.focus({ preventScroll: true });
-}
+// Replaces a part of the page. The focus and the edited fields stay.
+export const redraw = (selector, markup) => replaceContent(find(selector), markup);
 
 // Browsers offer the clipboard only over HTTPS and on this machine. Elsewhere, a selected text can be copied.
 function copySelected(button, text) {
@@ -58,6 +56,7 @@ export function download(name, blob) {
  *   explain?: (problem: any) => string | undefined, onInput?: (form: HTMLFormElement) => void }} question
  */
 export async function ask({ title, body, yes, no = common().close, isFinal = false, send, explain, onInput }) {
+  if (isAsking(title)) return false;
   // One question can lead to another.
   const heading = `question-${document.querySelectorAll('dialog').length}`;
   // Outside the page, which can be drawn again meanwhile.

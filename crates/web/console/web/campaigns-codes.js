@@ -112,6 +112,7 @@ export async function readCodes(button, _, page) {
     },
   });
   if (!isImported) return button.focus();
+  find('form.codes')?.reset();
   await page.load();
   show(html`<p class="hint problem">${Icon('check')}${t.done(answer, preview.count)}</p>`);
 }

@@ -4,9 +4,9 @@ import { serverNow } from './api.js';
 import { common } from './common-words.js';
 import { gapOf, offerOf, sumOfShares } from './editor-definition.js';
 import { Form } from './editor-form.js';
-import { patch } from './editor-patch.js';
 import { flag, html, Icon, Switch } from './html.js';
 import { previewStates, showPreview } from './preview.js';
+import { patch } from './redraw.js';
 import { details, sentenceParts } from './rules.js';
 import { isDark, Tools } from './ui.js';
 

@@ -4,6 +4,7 @@ import { api, Problem } from './api.js';
 import { problemText } from './common-words.js';
 import { hourWords } from './dates.js';
 import { html, Icon, Select } from './html.js';
+import { ignoreTaps } from './taps.js';
 import { lookUp, redeem, undo } from './till-coupon.js';
 import { markConfirmed, store, stored } from './till-device.js';
 import { benefitOf } from './till-offer.js';
@@ -15,8 +16,6 @@ import { Bar, canRedeem, mount, notice } from './ui.js';
 
 // The customer who was just served may still hold the phone in front of the camera.
 const SAME_CODE_MS = 3000;
-// The main button of each screen is in the same place, so the second tap of a double tap would skip a verdict.
-const DOUBLE_TAP_MS = 600;
 
 // The value of the option for a store that no event lists. It names no store, because `max` keeps it for all others.
 const UNLISTED = '*';
@@ -170,15 +169,6 @@ function view(t, shown) {
     </main>`;
 }
 
-function ignoreTaps(app) {
-  const buttons = app.querySelectorAll('main button');
-  const setDisabled = (isDisabled) => {
-    for (const button of buttons) button.disabled = isDisabled;
-  };
-  setDisabled(true);
-  setTimeout(setDisabled, DOUBLE_TAP_MS, false);
-}
-
 function run(app, t, shown, page) {
   const video = app.querySelector('video');
   const shownAt = performance.now();
@@ -189,7 +179,8 @@ function run(app, t, shown, page) {
       onCode: (code) => (code !== shown.code || performance.now() - shownAt > SAME_CODE_MS) && check(page, code),
       onFailure: () => show(page, { ...shown, cameraFailed: true }),
     });
-  if (!screens[shown.screen]) ignoreTaps(app);
+  // The main button of each screen is in the same place, so an early tap would skip a verdict.
+  if (!screens[shown.screen]) ignoreTaps(app.querySelectorAll('main button'));
   listening = ['setup', 'waiting'].includes(shown.screen) ? undefined : page;
   say(app.querySelector('.lead')?.textContent ?? '');
   return () => {

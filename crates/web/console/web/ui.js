@@ -3,7 +3,9 @@ import { find } from './actions.js';
 import { api, params, Problem, repeat } from './api.js';
 import { common, problemText } from './common-words.js';
 import { flag, html, Icon } from './html.js';
+import { replaceContent, watchTyping } from './redraw.js';
 import { signOut, watchSession } from './session.js';
+import { guardTaps } from './taps.js';
 import { showTestClock, watchTestClock } from './test-clock.js';
 import { waiting } from './waiting.js';
 
@@ -141,7 +143,7 @@ function watchVersion() {
 /**
  * @typedef {object} Screen
  * @property {any} words texts by language, with a `title`
- * @property {(asked: URLSearchParams) => any} load returns the data for the address
+ * @property {(asked: URLSearchParams, shown?: any) => any} load returns the data for the address. `shown` is the data that it refreshes
  * @property {(t: any, data: any) => any} view returns the markup
  * @property {(app: any, t: any, data: any, page: Page) => any} [run] starts timers and listeners, and can return what stops them
  * @property {Record<string, (button: any, t: any, page: Page) => any>} [actions] by the `data-do` of their buttons
@@ -177,6 +179,7 @@ class Page {
   /** @param {() => unknown} keepsPage is asked when the data has arrived, because somebody may have begun to type */
   async load(moveFocus = false, keepsPage = () => false) {
     const number = ++this.#latest;
+    const hasTyped = watchTyping();
     try {
       if (!me && this.#screen.needsSession) {
         const session = await api('session');
@@ -189,10 +192,10 @@ class Page {
         return location.replace(`till${location.search}`);
       }
       await this.#clockIsKnown;
-      const data = await this.#screen.load(params());
+      const data = await this.#screen.load(params(), moveFocus ? undefined : this.data);
       if (number !== this.#latest || keepsPage()) return;
       this.data = data;
-      this.draw(moveFocus);
+      this.draw(moveFocus && !hasTyped());
     } catch (problem) {
       if (number === this.#latest) this.#fail(problem);
     }
@@ -225,7 +228,9 @@ class Page {
     if (typeof this.#stop === 'function') this.#stop();
     this.#stop = undefined;
     document.title = `${title} · Dibs`;
-    app.innerHTML = markup;
+    // The focus moves when the screen is another one.
+    if (moveFocus) app.innerHTML = markup;
+    else replaceContent(app, markup);
     showTestClock();
     if (moveFocus) {
       notice('');
@@ -287,6 +292,7 @@ export function mount(screen) {
     );
   }
   if (screen.needsSession ?? true) watchSession(() => Boolean(me));
+  guardTaps();
   watchVersion();
   page.load();
 }

@@ -78,6 +78,8 @@ async function select(page, selection, isChoosing = false) {
   reportOf(page).quantities = { ...quantities, isChoosing };
   keepInAddress(quantities);
   notice('');
+  // Other rows begin without a search.
+  if (find('#row-search')) find('#row-search').value = '';
   redraw('#quantities', QuantityTable({ ...data, ...reportOf(page) }));
 }
 

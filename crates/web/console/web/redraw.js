@@ -1,0 +1,94 @@
+// Draws over a part of the page, and never touches a field that the person is editing.
+// Replacing that field would lose its text, its file, or a half-composed Hangul syllable.
+import { html } from './html.js';
+
+const FIELDS = 'input:not([type=radio], [type=checkbox], [type=range], [readonly]), textarea, select';
+
+let inputs = 0;
+document.addEventListener('input', () => inputs++, true);
+
+// Returns a function that tells whether the person has entered anything since this call.
+export function watchTyping() {
+  const before = inputs;
+  return () => inputs !== before;
+}
+
+const hasFocus = (field) => field === document.activeElement;
+const isEdited = (field) => hasFocus(field) || (!field.matches('select') && field.value !== field.defaultValue);
+
+function patchAttributes(old, fresh) {
+  // People open and close sections themselves.
+  const names = new Set([...old.getAttributeNames(), ...fresh.getAttributeNames()].filter((name) => name !== 'open'));
+  for (const name of names) {
+    const value = fresh.getAttribute(name);
+    if (value === null) old.removeAttribute(name);
+    else if (value !== old.getAttribute(name)) old.setAttribute(name, value);
+  }
+}
+
+function patchElement(old, fresh, plan) {
+  const { value, checked } = fresh;
+  // A half-typed date has no value yet.
+  const isTyping = plan.kept.has(old) || hasFocus(old) || old.validity?.badInput;
+  if (isTyping && old.matches('input:not([type=radio], [type=checkbox])')) {
+    fresh.setAttribute('value', old.getAttribute('value') ?? '');
+  }
+  patchAttributes(old, fresh);
+  if (!old.matches('textarea')) patchChildren(old, fresh, plan);
+  if (old.matches('[type=radio], [type=checkbox]')) old.checked = checked;
+  else if (old.matches('input:not([type=file]), textarea, select') && !isTyping && old.value !== value)
+    old.value = value;
+}
+
+function patchChildren(parent, fresh, plan) {
+  const olds = [...parent.childNodes];
+  let next = 0;
+  for (const node of [...fresh.childNodes]) {
+    // A kept element never moves, because that would end its focus. Its siblings come and go around it.
+    const keptAt = plan.twins.has(node) ? olds.indexOf(plan.twins.get(node), next) : -1;
+    while (next < keptAt) olds[next++].remove();
+    const old = olds[next];
+    if (!old || (keptAt < 0 && plan.kept.has(old))) {
+      parent.insertBefore(node, old ?? null);
+      continue;
+    }
+
+    next++;
+    const isReused = keptAt >= 0 || (plan.reusesAll && old.nodeName === node.nodeName && old.id === node.id);
+    if (!isReused) old.replaceWith(node);
+    else if (node.nodeType === Node.ELEMENT_NODE) patchElement(old, node, plan);
+    else if (old.data !== node.data) old.data = node.data;
+  }
+  for (const old of olds.slice(next)) old.remove();
+}
+
+// The elements from a child of `top` down to the field.
+const pathTo = (field, top) => (field === top ? [] : [...pathTo(field.parentNode, top), field]);
+
+// Maps the new version of each field, and of each element around it, to the one on the page.
+function findTwins(element, content, fields) {
+  const twins = new Map();
+  for (const field of fields) {
+    const twin = content.querySelector(field.id ? `#${CSS.escape(field.id)}` : `[name="${CSS.escape(field.name)}"]`);
+    if (!twin || twin.type !== field.type) continue;
+
+    const [olds, news] = [pathTo(field, element), pathTo(twin, content)];
+    const isSamePlace = olds.length === news.length && olds.every((old, i) => old.nodeName === news[i].nodeName);
+    if (isSamePlace) news.forEach((node, i) => twins.set(node, olds[i]));
+  }
+  return twins;
+}
+
+function update(element, markup, { keeps, reusesAll }) {
+  const focused = document.activeElement;
+  const { content } = Object.assign(document.createElement('template'), { innerHTML: html`${markup}` });
+  const twins = findTwins(element, content, [...element.querySelectorAll(FIELDS)].filter(keeps));
+  patchChildren(element, content, { twins, kept: new Set(twins.values()), reusesAll });
+  if (focused?.id && !focused.isConnected) document.getElementById(focused.id)?.focus({ preventScroll: true });
+}
+
+// Replaces the content, except for the edited fields. To empty such a field, reset it first.
+export const replaceContent = (element, markup) => update(element, markup, { keeps: isEdited, reusesAll: false });
+
+// Changes only what differs, so scroll positions and listeners stay. The markup must have the values of all fields.
+export const patch = (element, markup) => update(element, markup, { keeps: hasFocus, reusesAll: true });
