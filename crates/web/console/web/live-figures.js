@@ -144,8 +144,13 @@ function Presses(t, campaign, presses) {
   };
   // With rounds, a person counts again in each of them.
   const unit = campaign.round ? t.cases : t.people;
+  // The attempts also count people who have left the waitlist since.
+  const waiting = campaign.draw
+    ? { label: labelOf('waitlisted'), value: unlessZero(presses.people.waitlisted), unit }
+    : { label: t.answered.waitlisted, value: unlessZero(campaign.waitlisted), unit: t.people };
   return [
-    ['waitlisted', 'sold_out', 'paused', 'not_open'].map((id) =>
+    Figure({ id: 'waitlisted', ...waiting }),
+    ['sold_out', 'paused', 'not_open'].map((id) =>
       Figure({ id, label: labelOf(id), value: unlessZero(presses.people[id]), unit }),
     ),
     Figure({ id: 'repeated', label: labelOf('repeated'), value: unlessZero(presses.repeated), unit: t.times }),

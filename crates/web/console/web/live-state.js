@@ -51,3 +51,14 @@ export function dotsOf(live, scene) {
   const taken = won + pending;
   return { taken, all: Math.max(1, quantity, taken + left) };
 }
+
+/** When the latest coupon was won or saved, in ms. @param {Schemas['Live']} live */
+export const latestCouponAt = ({ last_win_at: won, ledger }) =>
+  Math.max(Date.parse(won ?? '') || 0, Date.parse(ledger.latest_issued_at ?? '') || 0);
+
+/** A good result says nothing about later coupons. A bad one stays true. @param {Schemas['Live']} live */
+export function isProofOutdated(live) {
+  const { proof } = live;
+  if (!proof?.exact || proof.over || proof.twice) return false;
+  return latestCouponAt(live) > Date.parse(proof.at);
+}

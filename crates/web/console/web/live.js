@@ -8,7 +8,7 @@ import { flag, html, Icon, Select } from './html.js';
 import { figures, moments, Technical } from './live-figures.js';
 import { changePace, hasQueue, Queue, QueueFigures, SetPace } from './live-pace.js';
 import { put, putHero, scenes, turnTo } from './live-scenes.js';
-import { isOver, isRace, sceneOf, timeToSellOut } from './live-state.js';
+import { isOver, isProofOutdated, isRace, latestCouponAt, sceneOf, timeToSellOut } from './live-state.js';
 import { readStores, StoreList, StoreSection, storesTitle } from './stores-left.js';
 import { words } from './live-words.js';
 import { crowdOf, filmOf, isComplete } from './opening.js';
@@ -50,6 +50,7 @@ async function readLive(data) {
   const sent = Date.now();
   const live = await api(path(data, 'live?lean=true'));
   setClock(live.now, sent, Date.now());
+  if (isProofOutdated(live)) delete live.proof;
   if (!live.campaign.round) return live;
 
   const previous = data.live?.campaign;
@@ -178,11 +179,13 @@ function view(t, data) {
 }
 
 // The first operator who sees the end has it verified, for every screen.
-const mustVerify = ({ scene, live, isVerified }) =>
-  canOperate() && !isVerified && !live.proof && !live.ledger.waiting && !live.campaign.queued && isOver(scene);
+function mustVerify({ scene, live, verifiedUpTo }) {
+  const isSettled = isOver(scene) && !live.ledger.waiting && !live.campaign.queued;
+  return canOperate() && isSettled && !live.proof && verifiedUpTo !== latestCouponAt(live);
+}
 
 async function verify(data) {
-  data.isVerified = true;
+  data.verifiedUpTo = latestCouponAt(data.live);
   data.live.proof = await api(path(data, 'proof'), { method: 'POST' });
 }
 

@@ -77,3 +77,8 @@ export function nextRoundAt({ state, round, next_opening: next, stopped_parts: s
   const isStopped = stopped.some(({ per }) => Object.keys(per).length === 1 && Number(per.round) === round.number + 1);
   return isStopped ? undefined : round.next_opens_at;
 }
+
+/** Wins that ended without a coupon. A recall ends them too, and then the customer is not the reason.
+ * @param {number} units @param {Campaign} campaign */
+export const lapsedText = (units, { recall, hold_seconds: holdSeconds }) =>
+  recall ? quantityWords().unissued(units) : quantityWords().lapsed(units, holdSeconds > 0);

@@ -50,6 +50,7 @@ const ko = {
   released: (n) => `${count(n)}장 취소`,
   /** @type {(n: number, isPaid: boolean) => string} */
   lapsed: (n, isPaid) => `${count(n)}장 ${isPaid ? '미결제' : '입장 전 종료'}`,
+  unissued: (n) => `${count(n)}장 발급 전 종료`,
   noOpening: '오픈 안 함',
   noneLeft: '남은 쿠폰 없음',
   /** @type {Counted} */
@@ -112,6 +113,7 @@ const en = {
   pending: (n) => `${count(n)} pending`,
   released: (n) => `${count(n)} cancelled`,
   lapsed: (n, isPaid) => `${count(n)} ${isPaid ? 'not paid' : 'not admitted'}`,
+  unissued: (n) => `${count(n)} ended before issue`,
   noOpening: 'No opening',
   noneLeft: 'No coupons left',
   pressed: (n) => `${count(n)} took part`,

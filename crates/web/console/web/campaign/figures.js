@@ -8,7 +8,7 @@ import { common } from '../common-words.js';
 import { grantWords } from '../coupon-grant-words.js';
 import { dayWords, hourWords, timeWords, zoneWords } from '../dates.js';
 import { count, html } from '../html.js';
-import { countsOf, knownUses, leftText, rateOf, sellOutMs } from '../quantities-texts.js';
+import { countsOf, knownUses, lapsedText, leftText, rateOf, sellOutMs } from '../quantities-texts.js';
 import { quantityWords } from '../quantities-words.js';
 import { firstOpening } from '../rules-rounds.js';
 import { countdownText, span } from '../times.js';
@@ -98,7 +98,7 @@ function Won(data, { won, quantity = 0 }) {
     campaign.queued && t.queued(campaign.queued),
     campaign.waitlisted && (awaitsDraw(campaign) ? t.entered : t.waiting)(campaign.waitlisted),
     released > lapsed && t.cancelled(released - lapsed),
-    lapsed && quantityWords().lapsed(lapsed, campaign.hold_seconds > 0),
+    lapsed && lapsedText(lapsed, campaign),
     grants > 0 && t.granted(grants),
   ];
   return Figure('won', t.won, count(won), { unit: t.of(quantity), notes, buttons: Buttons(data) });

@@ -5,7 +5,7 @@ import { serverNow } from '../api.js';
 import { nameOf, stateOf, stateWords } from '../campaign-texts.js';
 import { dayWords } from '../dates.js';
 import { count, html, Select, Switch } from '../html.js';
-import { knownUses, leftText, nextText, openingNames, rateOf, sellOutText } from '../quantities-texts.js';
+import { knownUses, lapsedText, leftText, nextText, openingNames, rateOf, sellOutText } from '../quantities-texts.js';
 import { quantityWords } from '../quantities-words.js';
 import { hasKeys } from '../rules-limits.js';
 import { localDate } from '../rules-rounds.js';
@@ -96,7 +96,7 @@ function remarks({ campaign, results }, row) {
     stateText(row),
     row.pending && t.pending(row.pending),
     row.released > lapsed && t.released(row.released - lapsed),
-    lapsed && t.lapsed(lapsed, campaign.hold_seconds > 0),
+    lapsed && lapsedText(lapsed, campaign),
     pressed && t.pressed(pressed),
   ];
   return parts.filter(Boolean).join(' · ');

@@ -95,6 +95,8 @@ function stateNames({ campaign, results }) {
     ...t.states,
     // Without payments, only a queued win can end without a coupon.
     ...(!campaign.hold_seconds && { lapsed: t.notAdmitted }),
+    // A recall ends reservations that their customers could still have paid.
+    ...(campaign.recall && { lapsed: t.unissued }),
     // A partner's code may have been used elsewhere.
     ...(knownUses(results.quantities.total) === undefined && { unused: t.issued }),
   };

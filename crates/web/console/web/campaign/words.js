@@ -123,6 +123,7 @@ const ko = {
   },
   issued: '발급됨',
   awaitsCode: '번호 대기',
+  unissued: '발급 전 종료',
   notAdmitted: '입장 전 종료',
   noMatch: '조건에 맞는 당첨자가 없습니다',
   noMatchWhy: '회원 ID의 일부나 쿠폰 번호 전체로 찾아 주세요. 이름과 전화번호로는 찾을 수 없습니다.',
@@ -233,6 +234,7 @@ const en = {
   issued: 'Issued',
   awaitsCode: 'Waiting for a code',
   notAdmitted: 'Not admitted',
+  unissued: 'Ended before issue',
   noMatch: 'No matching winners',
   noMatchWhy: 'Enter part of a user ID or a full coupon code. You cannot search by name or phone number.',
   pagers: {
