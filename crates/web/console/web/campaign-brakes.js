@@ -244,7 +244,7 @@ export function Emergency({ campaign, page }, state) {
 }
 
 /** Counts a recall down in place. Returns what stops that. @param {Campaign} [campaign] */
-export function followRecall(campaign) {
+export function followRecall(campaign, onDone) {
   const recalled = campaign?.recall;
   if (!campaign || !recalled?.pending) return undefined;
   const place = find('#recall-pending');
@@ -256,6 +256,7 @@ export function followRecall(campaign) {
     if (!recalled.pending) {
       stop();
       say(place.textContent);
+      onDone();
     }
     return 1000;
   });

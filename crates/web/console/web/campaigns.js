@@ -20,11 +20,11 @@ import { askToGrant } from './coupon-grant.js';
 import { html } from './html.js';
 import { mount } from './ui.js';
 
-async function load(asked) {
+async function load(asked, shown) {
   const id = asked.get('campaign');
   if (!id) return { screen: List, ...(await readList(asked)) };
   // The same object, because its late parts are added to it.
-  return Object.assign(await readEvent(id), { screen: EventPage });
+  return Object.assign(await readEvent(id, shown?.campaign?.id === id ? shown : undefined), { screen: EventPage });
 }
 
 // All tabs show the same data, so nothing is loaded again.
@@ -99,7 +99,7 @@ mount({
   words,
   load,
   view: (t, data) => html`<main id="main" class="page">${data.screen(t, data)}</main>`,
-  run: (_, t, data) => data.campaign && followEvent(t, data),
+  run: (_, t, data, page) => data.campaign && followEvent(t, page),
   on: {
     submit(event, t, page) {
       event.preventDefault();

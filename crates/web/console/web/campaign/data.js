@@ -25,7 +25,7 @@ import { FIRST_WINNERS, readWinners } from './winners.js';
  * @property {Report} [report] absent until it arrives
  * @property {{ checks: Promise<void>, report: Promise<void> }} arrivals
  */
-/** @typedef {{ data: Data, load: () => Promise<void>, draw: () => void }} Page */
+/** @typedef {{ data: Data, load: (moveFocus?: boolean, keepsPage?: () => unknown) => Promise<void>, draw: () => void }} Page */
 
 // Parts that arrive within this time are drawn with the page, so that it does not jump.
 const PATIENCE_MS = 1000;
@@ -34,7 +34,7 @@ const PATIENCE_MS = 1000;
 export const hasWinners = ({ total }) => total.won + total.held + (total.queued ?? 0) + total.lapsed > 0;
 
 /** @param {string} id */
-export async function readResults(id) {
+async function readResults(id) {
   const results = await api(`${campaignPath(id)}/results`);
 
   // Attempts are recorded a moment after their responses. Wins without any mean that the figure is not known yet.
@@ -44,18 +44,36 @@ export async function readResults(id) {
   return results;
 }
 
-/** @param {Campaign} campaign @returns {Promise<Report>} */
-async function readReport(campaign) {
+/** `shown` has the filters and pages to keep. @param {Campaign} campaign @param {Report} [shown] @returns {Promise<Report>} */
+async function readReport(campaign, shown) {
   const [results, quantities, list] = await Promise.all([
     readResults(campaign.id),
-    readQuantities(campaign),
-    readWinners(campaign.id, FIRST_WINNERS),
+    readQuantities(campaign, shown?.quantities),
+    readWinners(campaign.id, shown?.list ?? FIRST_WINNERS),
   ]);
-  return { results, quantities, list, trend: { scale: 'hour' } };
+  return { results, quantities, list, trend: shown?.trend ?? { scale: 'hour' } };
 }
 
-/** @param {string} id @returns {Promise<Data>} */
-export async function readEvent(id) {
+/** Brings the numbers and the history up to date, in the same object. @param {Data} data */
+export async function refreshEvent(data) {
+  const path = campaignPath(data.campaign.id);
+  const asked = data.report && { ...data.report };
+  const campaign = await api(path);
+  const [history, report] = await Promise.all([api(`${path}/changes`), readReport(campaign, asked)]);
+
+  // What the person has chosen meanwhile wins.
+  const shown = data.report;
+  if (shown && asked) {
+    const { search, first } = shown.quantities;
+    report.quantities = shown.quantities === asked.quantities ? { ...report.quantities, search, first } : shown.quantities;
+    if (shown.list !== asked.list) report.list = shown.list;
+    report.trend = shown.trend;
+  }
+  Object.assign(data, { campaign, history, report });
+}
+
+/** @param {string} id @param {Data} [shown] @returns {Promise<Data>} */
+export async function readEvent(id, shown) {
   const path = campaignPath(id);
   const [campaign, page, history] = await Promise.all([api(path), api(`${path}/page`), api(`${path}/changes`)]);
 
@@ -63,7 +81,7 @@ export async function readEvent(id) {
   const data = {};
   const arrivals = {
     checks: api(`${path}/checks`).then((checks) => void Object.assign(data, { checks })),
-    report: readReport(campaign).then((report) => void Object.assign(data, { report })),
+    report: readReport(campaign, shown?.report).then((report) => void Object.assign(data, { report })),
   };
   const patience = new Promise((resolve) => {
     setTimeout(resolve, PATIENCE_MS);
@@ -72,5 +90,5 @@ export async function readEvent(id) {
     readShare(page),
     Promise.race([Promise.allSettled(Object.values(arrivals)), patience]),
   ]);
-  return Object.assign(data, { campaign, page, history, share, arrivals });
+  return Object.assign(data, { campaign, page, history, share, arrivals, sample: shown?.sample });
 }

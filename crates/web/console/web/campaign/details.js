@@ -11,7 +11,7 @@ import { html, Icon } from '../html.js';
 import { paceText, paceWords } from '../pace-words.js';
 import { adjusted } from '../rules-limits.js';
 import { periodText, shownSchedule } from '../rules-rounds.js';
-import { choiceTimeWords, termsOf } from '../rules.js';
+import { choiceTimeWords, spanWords, termsOf } from '../rules.js';
 import { canOperate } from '../ui.js';
 import { eventWords } from './words.js';
 
@@ -25,6 +25,7 @@ function settingsOf({ campaign, page, share }) {
     [t.ownTimes, campaign.choice_times ? choiceTimeWords(campaign, page) : []],
     [t.limit, terms.limits],
     [t.conditions, terms.conditions],
+    [t.offerTime, [campaign.offer_seconds && spanWords(campaign.offer_seconds)]],
     [paceWords().title, [campaign.pace_per_minute !== undefined && paceText(campaign.pace_per_minute)]],
     [t.valid, [t.validity(campaign)]],
     [t.link, [!campaign.draft && share.link]],

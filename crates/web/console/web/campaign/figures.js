@@ -168,7 +168,7 @@ function AfterOpening(data) {
   ];
 }
 
-/** Counting reads every win and the shop's table, so the page does not repeat it by itself. @param {Data} data */
+/** The page cannot see when the shop's table changes, so it has a button too. @param {Data} data */
 function Age({ campaign, report }) {
   if (!report || !hasOpened(campaign)) return '';
   const { at, uses_read_at: readAt = at } = report.results;

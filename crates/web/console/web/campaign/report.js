@@ -8,10 +8,10 @@ import { problemText } from '../common-words.js';
 import { askToCancel } from '../coupon-cancel.js';
 import { html } from '../html.js';
 import { notice } from '../ui.js';
-import { hasWinners, readResults } from './data.js';
+import { hasWinners, refreshEvent } from './data.js';
 import { Figures } from './figures.js';
 import { keepPagerFocus } from './pager.js';
-import { changeSelection, readQuantities, tableActions } from './table-controls.js';
+import { changeSelection, tableActions } from './table-controls.js';
 import { hasTable, QuantityTable } from './table.js';
 import { hasTrend, scrollToPeak, Trend } from './trend.js';
 import { Excel, readWinners, WinnerRows, Winners } from './winners.js';
@@ -119,7 +119,7 @@ export const reportActions = {
     // After a rejection, the row may be out of date too.
     await showWinners(page, report.list);
     if (isCancelled) {
-      [report.results, report.quantities] = await Promise.all([readResults(campaign.id), readQuantities(campaign)]);
+      await refreshEvent(data);
       if (page.data !== data) return;
       redraw('#figures', Figures(data));
       redraw('#report', Report(data));

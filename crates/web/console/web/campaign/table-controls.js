@@ -54,8 +54,14 @@ async function readSelection({ id, rounds }, selection) {
   return { selection, table, rounds: rounds ? (byRound ?? table).rows : [], search: '' };
 }
 
-/** Reads the table that the address selects. @param {Campaign} campaign @returns {Promise<Quantities>} */
-export async function readQuantities(campaign) {
+/** Reads the table that is shown again, or else the one that the address selects.
+ * @param {Campaign} campaign @param {Quantities} [shown] @returns {Promise<Quantities>} */
+export async function readQuantities(campaign, shown) {
+  if (shown) {
+    const { table, rounds } = await readSelection(campaign, shown.selection);
+    return { ...shown, table, rounds };
+  }
+
   const first = Number.parseInt(params().get('first') ?? '', 10);
   const search = params().get('search') ?? '';
   const quantities = await readSelection(campaign, selectionInAddress(campaign));
@@ -132,6 +138,7 @@ async function change(page, buttonId, selection, pick, first) {
   if (!(await askForQuantity({ campaign, page: page.data.page, row, by, first }))) return undefined;
 
   keepInAddress(quantities);
+  quantities.isChoosing = false;
   await page.load();
   await page.data?.arrivals.report;
   return find(`#${buttonId}`)?.focus();

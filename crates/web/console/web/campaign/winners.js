@@ -102,8 +102,8 @@ function stateNames({ campaign, results }) {
   };
 }
 
-/** @param {Winner} winner @param {Column[]} columns @param {Record<string, string>} states */
-function Row(winner, columns, states) {
+/** @param {string} campaign @param {Winner} winner @param {Column[]} columns @param {Record<string, string>} states */
+function Row(campaign, winner, columns, states) {
   const t = eventWords();
   const { rank, user, code, state } = winner;
   const stateName = state === 'unused' && !code ? t.awaitsCode : states[state];
@@ -112,7 +112,7 @@ function Row(winner, columns, states) {
       aria-label="${t.cancel}: ${user}">${t.cancel}</button>`;
   return html`
     <tr>
-      <th scope="row"><a href="person#${new URLSearchParams({ find: user })}">${user}</a></th>
+      <th scope="row"><a href="person#${new URLSearchParams({ find: user, campaign, rank: String(rank) })}">${user}</a></th>
       <td class="code">${code}</td>
       ${columns.map(({ text }) => html`<td class="term">${text(winner)}</td>`)}
       <td class="outcome" id="state-${rank}" tabindex="-1"><span class="status ${state}">${stateName}</span></td>
@@ -138,7 +138,7 @@ export function WinnerRows(shown) {
           ${titles.map((title) => html`<th scope="col">${title}</th>`)}
           <th scope="col"><span class="hidden">${t.action}</span></th>
         </tr></thead>
-        <tbody>${winners.map((winner) => Row(winner, columns, states))}</tbody>
+        <tbody>${winners.map((winner) => Row(shown.campaign.id, winner, columns, states))}</tbody>
       </table>
     </div>
     ${Pager('winners', { action: 'turnWinners', ...range })}`;
