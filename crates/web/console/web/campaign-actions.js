@@ -10,7 +10,8 @@ import { html, Icon, Select } from './html.js';
 import { roundNames } from './round-names.js';
 import { listedIn } from './rules-limits.js';
 import { firstOpening, localTime } from './rules-rounds.js';
-import { description, hasGeneratedDescription, countsInDays, keyName } from './rules.js';
+import { description, descriptionOrigin, countsInDays, keyName } from './rules.js';
+import { LATEST } from './times.js';
 
 const MAX_UNITS = 1_000_000_000;
 // An event without an end has days for centuries.
@@ -72,8 +73,9 @@ export function RoundField(name, campaign, isOptional = false) {
 export async function updateDescription(before) {
   const path = campaignPath(before.id);
   const [campaign, page] = await Promise.all([api(path), api(`${path}/page`)]);
-  if (!hasGeneratedDescription(before, page)) return;
-  const body = { ...page, description: description(campaign, page) };
+  const origin = descriptionOrigin(before, page);
+  if (!origin) return;
+  const body = { ...page, description: description(campaign, page, origin.utcOffset) };
   await api(`${path}/page`, { method: 'PUT', body, unchangedSince: page }).catch((problem) => {
     if (problem.name !== 'changed_meanwhile') throw problem;
   });
@@ -91,7 +93,8 @@ function reopening(t, planned) {
     fields: html`
       <div class="field">
         <label for="until">${t.until}</label>
-        <input id="until" name="until" type="datetime-local" value="${planned && localTime(planned)}">
+        <input id="until" name="until" type="datetime-local" max="${LATEST['datetime-local']}"
+          value="${planned && localTime(planned)}">
       </div>`,
     body: read,
     facts: read,

@@ -29,7 +29,7 @@ import {
   periodOfDays,
 } from './rules-rounds.js';
 import { textOf } from './campaign-texts.js';
-import { hasGeneratedDescription, isSame, keyName, unitOf } from './rules.js';
+import { descriptionOrigin, isSame, keyName, unitOf } from './rules.js';
 import { me } from './ui.js';
 
 const SHOP_FIELDS = ['shop', 'link', 'sign_in_page', 'color', 'logo'];
@@ -211,7 +211,8 @@ function pageAnswers(campaign, page, lang) {
   for (const field of PAGE_VALUES) answers[field] = page[field] ?? '';
   for (const field of PAGE_LISTS) answers[field] = (page[field] ?? []).map((line) => textOf(line, lang)).join('\n');
   // A description that was made from the rules follows them.
-  return hasGeneratedDescription(campaign, page) ? { ...answers, description: '' } : answers;
+  const origin = descriptionOrigin(campaign, page);
+  return origin ? { ...answers, description: '', descriptionOffset: origin.utcOffset } : answers;
 }
 
 // An event that gets its first waitlist or payment also gets a time for offers, if its rules allow one.

@@ -3,6 +3,7 @@
 import { dayWords, hourWords, timeWords } from './dates.js';
 import { isFixed, isFixedByCreation } from './editor-locks.js';
 import { flag, html, Icon, Select, Switch } from './html.js';
+import { hasLongYear, LATEST } from './times.js';
 
 export const read = (answers, path) => path.split('.').reduce((value, key) => value[key], answers);
 export function write(answers, path, value) {
@@ -85,8 +86,8 @@ export function When(form, path, type, options = {}) {
   const value = read(form.answers, path);
   const control = html`
     <span class="when">
-      <input ${named(form, path)} type="${type}" value="${value}">
-      <span aria-hidden="true">${value ? WHEN_WORDS[type](value) : form.t.notSet}</span>
+      <input ${named(form, path)} type="${type}" value="${value}" ${LATEST[type] && html`max="${LATEST[type]}"`}>
+      <span aria-hidden="true">${hasLongYear(value) ? value : value ? WHEN_WORDS[type](value) : form.t.notSet}</span>
     </span>`;
   return Field(form, path, control, options);
 }

@@ -8,6 +8,7 @@ import { maxByRound, ownRoundsWithin } from './editor-round-quantities.js';
 import { hasQuantity, parseList } from './editor-table.js';
 import { parseExact } from './exact-json.js';
 import { description, isSame, sum } from './rules.js';
+import { hasLongYear } from './times.js';
 
 const AT_ONCE = new Date(0).toISOString();
 const INTEGER = /^(0|-?[1-9]\d*)$/;
@@ -337,11 +338,11 @@ export function gapOf(answers) {
   const isUnclear = (row) => !limitOf(row, limitKeys(answers)).per.length || !parseList(row.own).every(hasQuantity);
   const gaps = {
     title: !answers.title.trim() && !answers.benefit.trim(),
-    start: hasDate && !answers.start,
+    start: hasDate && (!answers.start || hasLongYear(answers.start)),
     end: repeat === 'daily' && !dayCount(answers),
     weekdays: repeat === 'daily' && !namedCount({ ...scheduleOf(answers).rounds, daily: times }),
     'times.0': hasDate && (repeat === 'daily' ? times : times.slice(0, 1)).includes(''),
-    'listed.0': repeat === 'listed' && answers.listed.includes(''),
+    'listed.0': repeat === 'listed' && answers.listed.some((local) => !local || hasLongYear(local)),
     choices:
       hasTwice(answers.choices.map(choiceKey)) || timeTargets(answers).some((one) => !one.value && hasTimes(one)),
     limits: answers.limits.some(isUnclear),
@@ -404,7 +405,9 @@ export function offerOf(answers) {
     offer[field] = lines.map((line, i) => (textOf(origins[i], lang) === line ? origins[i] : edited(origins[i], line)));
   }
   if (answers.urlPrefix) offer.url ??= answers.urlPrefix + idOf(answers);
-  if (!gapOf(answers))
-    offer.description ??= description({ stock: sumOfShares(answers), ...stated(definitionOf(answers)) }, offer);
+  if (!gapOf(answers)) {
+    const rules = { stock: sumOfShares(answers), ...stated(definitionOf(answers)) };
+    offer.description ??= description(rules, offer, answers.descriptionOffset);
+  }
   return offer;
 }

@@ -19,6 +19,7 @@ import { count, html } from './html.js';
 import { Plan } from './plan.js';
 import { firstOpening } from './rules-rounds.js';
 import { choiceTimeWords, details, sentence } from './rules.js';
+import { hasLongYear } from './times.js';
 import { me } from './ui.js';
 
 function obstacleText({ obstacles, taken }, more) {
@@ -58,6 +59,8 @@ export function explain(t, work, problem) {
 function checkAnswers(work) {
   const halfTyped = [...find('#form').elements].find((control) => control.validity.badInput);
   if (halfTyped) throw refusal(halfTyped.id, 'half_typed');
+  const tooLate = [...find('#form').querySelectorAll('.when input')].find(({ value }) => hasLongYear(value));
+  if (tooLate) throw refusal(tooLate.id, 'long_year');
   // The server names no field for a number of the wrong type.
   const unfit = [...find('#form').querySelectorAll('[type=number]')].find(
     ({ value, step }) => Number(value) < 0 || (step !== 'any' && !Number.isSafeInteger(Number(value))),
@@ -76,12 +79,19 @@ function checkAnswers(work) {
   if (reusesCodes(work)) throw refusal('file', 'codes_in_use');
 }
 
+// Stops one attempt, so that nobody goes on without a picture unawares.
+function reportFailedPicture({ failedPictures }) {
+  const [name] = failedPictures;
+  if (failedPictures.delete(name)) throw refusal(name, 'picture_missing');
+}
+
 // Returns whether the step has succeeded. The form rests meanwhile, so that what is saved is what is shown.
 async function attempt(t, work, step) {
   Object.assign(work, { isBusy: true, problem: undefined });
   reflect(t, work);
   try {
     await work.uploads;
+    reportFailedPicture(work);
     await step();
     return true;
   } catch (problem) {

@@ -64,6 +64,8 @@ export class Work {
   problem;
   /** Ends when the pictures and the file that were chosen have been answered. @type {Promise<unknown>} */
   uploads = Promise.resolve();
+  /** The pictures whose latest upload has failed. @type {Set<string>} */
+  failedPictures = new Set();
   /** What the server makes of the answers, as of the latest question. @type {Schemas['CampaignPlan'] | undefined} */
   outline;
   /** What a save would change, as of the latest question. @type {NonNullable<Schemas['Trial']['changes']>} */
@@ -437,7 +439,7 @@ export class Work {
     const offer = offerOf(this.answers);
     // The server has rewritten the rules, and only a description of its form is known as generated later.
     if ((this.#isCommitted || this.campaign?.adjusted) && !this.answers.description.trim()) {
-      offer.description = description(this.campaign, offer);
+      offer.description = description(this.campaign, offer, this.answers.descriptionOffset);
     }
     const changes = difference(this.#savedOffer, offer);
     if (!Object.keys(changes).length) return;

@@ -28,7 +28,7 @@ import { Editor, jump, reflect } from './editor-view.js';
 import { words } from './editor-words.js';
 import { html } from './html.js';
 import { lasting, limitsAfter } from './rules-limits.js';
-import { addDays, daysBetween } from './rules-rounds.js';
+import { addDays, daysBetween, opensAtOnce } from './rules-rounds.js';
 import { canOperate, mount } from './ui.js';
 
 const NEW_ROWS = {
@@ -54,17 +54,26 @@ async function startWork(answers, campaign) {
   return work;
 }
 
+// Publishing replaces "at once" by its own time, so only the history tells.
+function wasOpenedAtOnce({ opens_at: opening, rounds, draw }, history) {
+  if (rounds || draw) return false;
+  const isPublication = (changes) => changes.some(({ field }) => field === 'draft');
+  const setsOpening = ({ field, from, to }) => field === 'opens_at' && to === opening && opensAtOnce({ opens_at: from });
+  return history?.changes.some(({ changes = [] }) => isPublication(changes) && changes.some(setsOpening));
+}
+
 // A copy gets the latest numbers, without what was added to one round or taken from it.
 async function readForCopy(campaign) {
   const rules = { ...lasting(campaign), adjusted: undefined };
-  const history = campaign.limits && (await optional(`${campaignPath(campaign.id)}/changes`));
+  const history = await optional(`${campaignPath(campaign.id)}/changes`);
+  if (wasOpenedAtOnce(campaign, history)) rules.opens_at = undefined;
 
   // After a correction, the rounds that had begun have the numbers that were wrong.
   const isCorrected = history?.changes.some(
     ({ change, at, changes }) =>
       change === 'change' && at >= campaign.opens_at && changes?.some(({ field }) => field === 'limits'),
   );
-  return isCorrected ? { ...rules, limits: limitsAfter(rules) } : rules;
+  return isCorrected && campaign.limits ? { ...rules, limits: limitsAfter(rules) } : rules;
 }
 
 async function loadStored(id, isCopy) {
@@ -182,7 +191,9 @@ function takeFile(control, page) {
   if (!file) return;
   upload(page, async (work) => {
     if (name !== 'file') {
+      work.failedPictures.add(name);
       work.answers[name] = await uploadPicture(name, file);
+      work.failedPictures.delete(name);
       return;
     }
     // A copy of the bytes makes sure that the import gets what the preview has shown.

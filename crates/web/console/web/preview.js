@@ -2,8 +2,7 @@
 import { api, serverNow } from './api.js';
 import { textOf } from './campaign-texts.js';
 import { html } from './html.js';
-import { dailyOpenings, shownSchedule } from './rules-rounds.js';
-import { hasOneRoundADay } from './rules.js';
+import { dailyOpenings, nextOpening, shownSchedule } from './rules-rounds.js';
 
 // The server sends these from the folder above the console.
 const fileOf = (name) => new URL(`../${name}`, import.meta.url).href;
@@ -69,7 +68,7 @@ function viewOf({ id, campaign, offer, state }) {
   const after = (ms) => new Date(opensAt + ms).toISOString();
   const options = optionsOf(campaign);
   const choice = Object.fromEntries(options?.order.map((name) => [name, options.choices[name][0]]) ?? []);
-  const isDaily = hasOneRoundADay(campaign);
+  const nextRound = nextOpening(campaign, opensAt);
   const drawEnd = campaign.draw_seconds && after(campaign.draw_seconds * 1_000);
   const validities = [
     campaign,
@@ -101,7 +100,7 @@ function viewOf({ id, campaign, offer, state }) {
     ...loser,
     symbols,
     others: [],
-    nextRoundAt: isDaily && !campaign.rounds.weekdays && after(DAY),
+    nextRoundAt: nextRound && new Date(nextRound).toISOString(),
     offer: offerOf(campaign, offer, language),
     campaign: {
       opens_at: after(0),

@@ -194,3 +194,28 @@ export function periodOfDays({ rounds, opens_at: opening }, days) {
   );
   return periods?.flatMap((period, i) => (period === periods[i - 1] ? [] : [i + 1]));
 }
+
+/** The first opening of daily rounds after a time, in ms. @param {Rounds} rounds @param {number} time */
+function nextDailyOpening({ daily = [], zone, from = '', days = 0, weekdays }, time) {
+  // The zone of the rounds can be a day or two behind that of the browser.
+  const first = Math.max(0, daysBetween(from, localDate(time)) - 2);
+  for (let day = first; day < days; day++) {
+    const date = addDays(from, day);
+    if (firstOpenDay(date, weekdays) !== date) continue;
+    const opening = daily.map((hour) => timeIn(`${date}T${hour}`, zone)).find((start) => start > time);
+    if (opening) return opening;
+  }
+  return undefined;
+}
+
+/** When the next round of a definition opens after a time, in ms, if there is one. @param {Timed} campaign @param {number} time */
+export function nextOpening({ rounds = {}, opens_at: opening = '', closes_at: closing = '' }, time) {
+  const { at, daily, every_seconds: every, count = Infinity } = rounds;
+  let next = daily ? nextDailyOpening(rounds, time) : at?.map(Date.parse).find((start) => start > time);
+  if (every) {
+    const first = Date.parse(opening) || time;
+    const begun = Math.max(0, Math.floor((time - first) / (every * 1000)) + 1);
+    if (begun < count) next = first + begun * every * 1000;
+  }
+  return next && !(next >= Date.parse(closing)) ? next : undefined;
+}

@@ -323,7 +323,28 @@ function winnerWords(campaign, t) {
   return t.limit(periodWords(period, campaign, t), '', (drawSeconds(campaign) ? t.drawn : t.firstCome)(amount));
 }
 
-function cardPhrases(campaign, page) {
+// The time that reads in this browser as `time` reads at an offset from UTC, in minutes.
+function readAt(time, utcOffset) {
+  if (utcOffset === undefined || !time || opensAtOnce({ opens_at: new Date(time).toJSON() })) return time;
+  const clock = new Date(new Date(time).getTime() + utcOffset * 60_000).toISOString().slice(0, -1);
+  return new Date(clock).toISOString();
+}
+
+// Daily rounds name their hours in a zone of their own, so they stay.
+function scheduleAt(campaign, utcOffset) {
+  const { rounds, opens_at: opening, closes_at: closing } = campaign;
+  if (utcOffset === undefined || rounds?.daily) return campaign;
+  const moved = (time) => readAt(time, utcOffset);
+  return {
+    ...campaign,
+    opens_at: moved(opening),
+    closes_at: moved(closing),
+    rounds: rounds?.at ? { ...rounds, at: rounds.at.map(moved) } : rounds,
+  };
+}
+
+function cardPhrases(stored, page, utcOffset) {
+  const campaign = scheduleAt(stored, utcOffset);
   const t = phrases();
   const [{ text: opening }] = openingParts(campaign, t);
   const isAhead = /draft|scheduled/.test(campaign.state ?? 'draft') && !campaign.reopens_at && !opensAtOnce(campaign);
@@ -332,7 +353,7 @@ function cardPhrases(campaign, page) {
     campaign.rounds ? (namedTimes(campaign.rounds) || !opensAtOnce(campaign)) && opening : isAhead && t.opens(opening),
     winnerWords(campaign, t),
     personClauses(campaign, page, t).map(plain).join(', '),
-    daily?.last && t.until(dayWords(daily.last)),
+    daily?.last && t.until(dayWords(campaign.rounds.daily ? readAt(daily.last, utcOffset) : daily.last)),
     // The API shows the conditions only to staff.
     Object.keys(campaign.require ?? {}).length && t.eligible,
     campaign.max_redemptions && t.redemptions(campaign.max_redemptions),
@@ -355,9 +376,10 @@ function describe(campaign, lang, separator, phrasesOf) {
 
 // The line on a messenger's card, such as `선착순 46명 · 1인 1장`, in both languages.
 // Pages store it, and are recognised by its Korean wording. So that wording must stay.
-export function description(campaign, page) {
+// Its times are those of the browser, or those at `utcOffset`.
+export function description(campaign, page, utcOffset) {
   const rules = withLastingLimits(campaign);
-  const [ko, en] = ['ko', 'en'].map((lang) => describe(rules, lang, ' · ', (ahead) => cardPhrases(ahead, page)));
+  const [ko, en] = ['ko', 'en'].map((lang) => describe(rules, lang, ' · ', (ahead) => cardPhrases(ahead, page, utcOffset)));
   return { ko, en: en[0].toUpperCase() + en.slice(1) };
 }
 
@@ -369,9 +391,13 @@ function formerDescription(campaign, page) {
   return describe(withLastingLimits(campaign), 'ko', ', ', (ahead) => clauses(ahead, page, t).map(plain));
 }
 
-// Whether the description of the page was made from these rules. A date names its year only in another year.
-export function hasGeneratedDescription(campaign, page) {
-  const withoutYears = (text) => textOf(text, 'ko').replace(/\d{4}년 /g, '');
+// Offsets from UTC in minutes. Several can fit a description that names only a day, so the likeliest comes first.
+const UTC_OFFSETS = [540, ...Array.from({ length: 53 }, (_, i) => (i - 24) * 30), 345];
+
+// Returns nothing unless the description of the page was made from these rules. A date names its year only in another year.
+// If it was made in another time zone, `utcOffset` tells which, so that a new one keeps the customers' hours.
+export function descriptionOrigin(campaign, page) {
+  const withoutYears = (text) => (textOf(text, 'ko') ?? '').replace(/\d{4}년 /g, '');
   // Publishing turns "at once" into a time, and earlier releases ignored the times of choices.
   const versions = [campaign, { ...campaign, state: 'draft' }].flatMap((one) => [
     one,
@@ -383,5 +409,14 @@ export function hasGeneratedDescription(campaign, page) {
     { ...one, stopped_parts: undefined },
   ]);
   const texts = versions.flatMap((version) => [description(version, page), formerDescription(version, page)]);
-  return texts.map(withoutYears).includes(withoutYears(page.description));
+  const stored = withoutYears(page.description);
+  if (texts.map(withoutYears).includes(stored)) return { utcOffset: undefined };
+
+  // The number of winners is the same in all zones. This spares a handwritten text the search.
+  const winners = (version) => describe(withLastingLimits(version), 'ko', '', (ahead) => [winnerWords(ahead, phrases())]);
+  const likely = versions.filter((version) => stored.includes(winners(version)));
+  const utcOffset = UTC_OFFSETS.find((offset) =>
+    likely.some((version) => withoutYears(description(version, page, offset)) === stored),
+  );
+  return utcOffset === undefined ? undefined : { utcOffset };
 }

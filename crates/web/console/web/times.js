@@ -22,6 +22,10 @@ export function inputTime(text) {
   return `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())}T${clockTime(text, 0)}`;
 }
 
+// The `max` of an input, by its type. Without it, browsers take years of six digits, which `Date` cannot read.
+export const LATEST = { date: '9999-12-31', 'datetime-local': '9999-12-31T23:59' };
+export const hasLongYear = (value) => /^\d{5}/.test(value);
+
 // `00:42`, `03:07:00` or `12` and its unit: nobody counts seconds for days.
 export function countdown(ms) {
   const s = Math.max(0, Math.ceil(ms / 1000)),
