@@ -54,9 +54,18 @@ export async function readMore(asked, list) {
   });
 }
 
-/** @param {URLSearchParams} asked */
+/** @param {URLSearchParams} asked @returns {Promise<Overview>} */
 export async function readList(asked) {
   const list = await readPage(asked, 0);
+  // A state without events has no tab, so nothing would show that it filters the list.
+  const state = asked.get('state');
+  if (state && !list.states[state]) {
+    const isCurrent = String(params()) === String(asked);
+    asked.delete('state');
+    if (isCurrent) history.replaceState(null, '', `#${asked}`);
+    return readList(asked);
+  }
+
   const order = asked.get('sort') ?? '';
   const [, valueOf] = Object.entries(COLUMNS).find(([name]) => name === order.replace('-', '')) ?? [];
   if (!valueOf || list.matching > SORTABLE) return list;

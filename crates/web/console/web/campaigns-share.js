@@ -126,9 +126,10 @@ export function Share(t, data) {
   const address = share.link ?? `../e/${encodeURIComponent(campaign.id)}`;
   const Preview = html`<p><a href="${address}" target="_blank" rel="noreferrer">${t.previewPage}</a></p>`;
   if (me.users === 'body' || me.links_only) {
+    // Without a login, the page shows the offer only to a personal link, such as that of the test customer.
     return html`
       <div>${Published(t, data)}${TryIt(t, data)}${canOperate() && Links(data)}</div>
-      <div class="soft"><p>${t.onlyLinks}</p>${me.users === 'body' && html`<p>${t.noLogin}</p>`}${Preview}</div>`;
+      <div class="soft"><p>${t.onlyLinks}</p>${me.users === 'body' ? html`<p>${t.noLogin}</p>` : Preview}</div>`;
   }
   return html`
     <div>

@@ -3,9 +3,10 @@
 import { api, Problem } from './api.js';
 import { isUnconfirmed, markSent, newOrder } from './till-device.js';
 import { couponVerdict, offerOf } from './till-offer.js';
+import { isOwnStore, rememberStore } from './till-stores.js';
 
 /** @typedef {{ name: string, store: string }} Till */
-/** @typedef {{ code: string, campaign: string, coupon: Schemas['Win'], order: string }} Shown */
+/** @typedef {{ code: string, campaign: string, coupon: Schemas['Win'], order: string, here?: string }} Shown */
 
 // A queue of customers cannot wait until the browser gives up.
 const ANSWER_MS = 10_000;
@@ -30,7 +31,7 @@ const queryOf = (campaign, store = '') =>
 export const placeOf = ({ store, name }) => `${[...store].slice(0, 20).join('')} ${name}`.trim();
 
 /**
- * The coupon, and its store if the server refuses it in this one.
+ * The coupon, and its store if the server refuses it in this one. `here` is the value of this store if it was renamed.
  * @param {string} code @param {string} campaign @param {string} here
  */
 async function readCoupon(code, campaign, here) {
@@ -38,7 +39,9 @@ async function readCoupon(code, campaign, here) {
     return { coupon: await api(`${couponPath(code)}?${queryOf(campaign, here)}`) };
   } catch (problem) {
     if (!(problem instanceof Problem) || problem.name !== 'wrong_store') throw problem;
-    return { coupon: await api(`${couponPath(code)}?${queryOf(campaign)}`), store: problem.more.store };
+    const coupon = await api(`${couponPath(code)}?${queryOf(campaign)}`);
+    const { store } = problem.more;
+    return isOwnStore(coupon.campaign, store) ? { coupon, here: store } : { coupon, store };
   }
 }
 
@@ -65,10 +68,11 @@ function judge(coupon, store) {
 /** @param {Till} till @param {string} code @param {string} campaign */
 async function find(till, code, campaign) {
   try {
-    const { coupon, store } = await readCoupon(code, campaign, till.store);
+    const { coupon, store, here } = await readCoupon(code, campaign, till.store);
     const offer = await offerOf(coupon.campaign);
+    rememberStore(offer);
     const verdict = judge(coupon, store);
-    return { code, campaign: coupon.campaign, coupon, offer, order: newOrder(), ...verdict };
+    return { code, campaign: coupon.campaign, coupon, offer, here, order: newOrder(), ...verdict };
   } catch (problem) {
     if (!(problem instanceof Problem)) throw problem;
     if (problem.name === 'ambiguous_code') {
@@ -103,7 +107,7 @@ async function lookUpRefused(till, { code, campaign }, name) {
  */
 async function command(till, shown, name, { order, done, unanswered }) {
   try {
-    const query = queryOf(shown.campaign, name === '/redeem' ? till.store : '');
+    const query = queryOf(shown.campaign, name === '/redeem' ? (shown.here ?? till.store) : '');
     const body = { by: placeOf(till), order };
     const coupon = await inTime(api(`${couponPath(shown.code)}${name}?${query}`, { method: 'POST', body }));
     // A repeated undo gets this verdict too, but then the coupon is unused.

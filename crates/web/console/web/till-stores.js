@@ -3,11 +3,38 @@
 import { api, campaignPath, optional } from './api.js';
 import { nameOf } from './campaign-texts.js';
 import { storeChoice } from './stores.js';
+import { store, stored } from './till-device.js';
 
-/** @param {{ campaign: Campaign, page?: Schemas['EventPage'] }} offer @returns {string[]} */
+/** @typedef {{ campaign: Campaign, page?: Schemas['EventPage'] }} Offer */
+
+/** The events behind the latest list of stores. @type {Offer[]} */
+let listed = [];
+
+/** @param {Offer} offer @returns {string[]} */
 export function storesOf({ campaign: { choices = {} }, page }) {
   const key = storeChoice(Object.keys(choices), page);
   return key ? choices[key].map((value) => nameOf(page, value)) : [];
+}
+
+/** The till's store in each event, as the value of its choice. A value stays when the store is renamed.
+ * @returns {Record<string, string>} */
+const ownValues = () => JSON.parse(stored('values') || '{}');
+
+/** @param {string} id @param {unknown} value */
+export const isOwnStore = (id, value) => Object.hasOwn(ownValues(), id) && ownValues()[id] === value;
+
+/** Notes which value has the name of the till's store. @param {Offer} offer */
+export function rememberStore({ campaign: { id, choices = {} }, page }) {
+  const key = storeChoice(Object.keys(choices), page);
+  const value = key ? choices[key].find((one) => nameOf(page, one) === stored('store')) : undefined;
+  if (value !== undefined) store('values', JSON.stringify({ ...ownValues(), [id]: String(value) }));
+}
+
+/** @param {string} name */
+export function chooseStore(name) {
+  if (name !== stored('store')) store('values', '');
+  store('store', name);
+  for (const offer of listed) rememberStore(offer);
 }
 
 /** Those of all events that this key sees, without the old ones. */
@@ -20,10 +47,8 @@ export async function readStores() {
     campaigns.push(...part.campaigns.filter(({ choices, draft }) => choices && !draft));
     after = part.next ?? '';
   } while (after);
-  const lists = await Promise.all(
-    campaigns.map(async (campaign) =>
-      storesOf({ campaign, page: await optional(`${campaignPath(campaign.id)}/page`) }),
-    ),
+  listed = await Promise.all(
+    campaigns.map(async (campaign) => ({ campaign, page: await optional(`${campaignPath(campaign.id)}/page`) })),
   );
-  return lists.flat();
+  return listed.flatMap(storesOf);
 }

@@ -9,7 +9,7 @@ import { lookUp, redeem, undo } from './till-coupon.js';
 import { markConfirmed, store, stored } from './till-device.js';
 import { benefitOf } from './till-offer.js';
 import { hasCamera, readPhoto, watchCamera, watchKeys } from './till-scan.js';
-import { readStores, storesOf } from './till-stores.js';
+import { chooseStore, readStores, storesOf } from './till-stores.js';
 import { Button, Verdict } from './till-verdicts.js';
 import { words } from './till-words.js';
 import { Bar, canRedeem, mount, notice } from './ui.js';
@@ -204,7 +204,7 @@ function submit(event, t, page) {
   if (event.target.id === 'lookup') return check(page, text('code'));
   const listed = find('#listed')?.value ?? UNLISTED;
   store('name', text('name'));
-  store('store', listed === UNLISTED ? text('store') : listed);
+  chooseStore(listed === UNLISTED ? text('store') : listed);
   const { coupon, code, campaign } = page.data;
   return coupon ? check(page, code, campaign) : show(page, { screen: 'scan' });
 }
