@@ -4,7 +4,10 @@ import { browser, finish } from './kit.js';
 const SUITES = [
   'editor',
   'editor-days',
+  'editor-slips',
   'campaigns',
+  'freshness',
+  'redraws',
   'days',
   'list',
   'history',
@@ -24,6 +27,7 @@ const SUITES = [
   'grants',
   'till',
   'access',
+  'lock-outs',
   'live',
   'pace',
   'choice-times',

@@ -243,7 +243,7 @@ export function Emergency({ campaign, page }, state) {
     </div>`;
 }
 
-/** Counts a recall down in place. Returns what stops that. @param {Campaign} [campaign] */
+/** Counts a recall down in place. Returns what stops that. @param {Campaign} campaign @param {() => unknown} onDone */
 export function followRecall(campaign, onDone) {
   const recalled = campaign?.recall;
   if (!campaign || !recalled?.pending) return undefined;

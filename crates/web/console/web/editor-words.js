@@ -220,7 +220,8 @@ const ko = {
     not_a_time: NOT_A_TIME.ko,
     not_whole: '0 이상의 정수를 입력해 주세요.',
     long_year: '연도는 네 자리로 입력해 주세요.',
-    picture_missing: '이미지를 올리지 못했습니다. 다시 올려 주세요. 이 이미지 없이 진행하려면 버튼을 한 번 더 누르세요.',
+    picture_missing:
+      '이미지를 올리지 못했습니다. 다시 올려 주세요. 이 이미지 없이 진행하려면 버튼을 한 번 더 누르세요.',
     half_typed: '끝까지 입력하거나 모두 지워 주세요.',
     codes_missing: '번호가 수량보다 적습니다. 파일을 올리거나 수량을 줄여 주세요.',
     two_languages:

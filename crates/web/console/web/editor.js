@@ -58,7 +58,8 @@ async function startWork(answers, campaign) {
 function wasOpenedAtOnce({ opens_at: opening, rounds, draw }, history) {
   if (rounds || draw) return false;
   const isPublication = (changes) => changes.some(({ field }) => field === 'draft');
-  const setsOpening = ({ field, from, to }) => field === 'opens_at' && to === opening && opensAtOnce({ opens_at: from });
+  const setsOpening = ({ field, from, to }) =>
+    field === 'opens_at' && to === opening && opensAtOnce({ opens_at: from });
   return history?.changes.some(({ changes = [] }) => isPublication(changes) && changes.some(setsOpening));
 }
 

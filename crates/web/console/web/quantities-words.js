@@ -50,6 +50,7 @@ const ko = {
   released: (n) => `${count(n)}장 취소`,
   /** @type {(n: number, isPaid: boolean) => string} */
   lapsed: (n, isPaid) => `${count(n)}장 ${isPaid ? '미결제' : '입장 전 종료'}`,
+  /** @param {number} n */
   unissued: (n) => `${count(n)}장 발급 전 종료`,
   noOpening: '오픈 안 함',
   noneLeft: '남은 쿠폰 없음',

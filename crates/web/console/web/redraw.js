@@ -2,6 +2,13 @@
 // Replacing that field would lose its text, its file, or a half-composed Hangul syllable.
 import { html } from './html.js';
 
+/**
+ * @typedef {object} Plan
+ * @property {Map<Node, Node>} twins the element on the page for each new one that is, or contains, a kept field
+ * @property {Set<Node>} kept the values of `twins`
+ * @property {boolean} reusesAll whether the other elements are updated too, and not replaced
+ */
+
 const FIELDS = 'input:not([type=radio], [type=checkbox], [type=range], [readonly]), textarea, select';
 
 let inputs = 0;
@@ -13,9 +20,15 @@ export function watchTyping() {
   return () => inputs !== before;
 }
 
+/** @param {Element} field */
 const hasFocus = (field) => field === document.activeElement;
+/** @param {any} field */
 const isEdited = (field) => hasFocus(field) || (!field.matches('select') && field.value !== field.defaultValue);
 
+/** @param {any} old @param {any} fresh */
+const isSameElement = (old, fresh) => old.nodeName === fresh.nodeName && old.id === fresh.id;
+
+/** @param {Element} old @param {Element} fresh */
 function patchAttributes(old, fresh) {
   // People open and close sections themselves.
   const names = new Set([...old.getAttributeNames(), ...fresh.getAttributeNames()].filter((name) => name !== 'open'));
@@ -26,6 +39,7 @@ function patchAttributes(old, fresh) {
   }
 }
 
+/** @param {any} old @param {any} fresh @param {Plan} plan */
 function patchElement(old, fresh, plan) {
   const { value, checked } = fresh;
   // A half-typed date has no value yet.
@@ -40,12 +54,14 @@ function patchElement(old, fresh, plan) {
     old.value = value;
 }
 
+/** @param {Element} parent @param {Node} fresh @param {Plan} plan */
 function patchChildren(parent, fresh, plan) {
   const olds = [...parent.childNodes];
   let next = 0;
   for (const node of [...fresh.childNodes]) {
     // A kept element never moves, because that would end its focus. Its siblings come and go around it.
-    const keptAt = plan.twins.has(node) ? olds.indexOf(plan.twins.get(node), next) : -1;
+    const twin = /** @type {ChildNode | undefined} */ (plan.twins.get(node));
+    const keptAt = twin ? olds.indexOf(twin, next) : -1;
     while (next < keptAt) olds[next++].remove();
     const old = olds[next];
     if (!old || (keptAt < 0 && plan.kept.has(old))) {
@@ -54,21 +70,22 @@ function patchChildren(parent, fresh, plan) {
     }
 
     next++;
-    const isReused = keptAt >= 0 || (plan.reusesAll && old.nodeName === node.nodeName && old.id === node.id);
+    const isReused = keptAt >= 0 || (plan.reusesAll && isSameElement(old, node));
     if (!isReused) old.replaceWith(node);
     else if (node.nodeType === Node.ELEMENT_NODE) patchElement(old, node, plan);
-    else if (old.data !== node.data) old.data = node.data;
+    else if (old.nodeValue !== node.nodeValue) old.nodeValue = node.nodeValue;
   }
   for (const old of olds.slice(next)) old.remove();
 }
 
-// The elements from a child of `top` down to the field.
+/** The elements from a child of `top` down to the field. @type {(field: any, top: Node) => Node[]} */
 const pathTo = (field, top) => (field === top ? [] : [...pathTo(field.parentNode, top), field]);
 
-// Maps the new version of each field, and of each element around it, to the one on the page.
+/** @param {Element} element @param {DocumentFragment} content @param {any[]} fields @returns {Plan['twins']} */
 function findTwins(element, content, fields) {
   const twins = new Map();
   for (const field of fields) {
+    /** @type {HTMLInputElement | null} */
     const twin = content.querySelector(field.id ? `#${CSS.escape(field.id)}` : `[name="${CSS.escape(field.name)}"]`);
     if (!twin || twin.type !== field.type) continue;
 
@@ -79,6 +96,7 @@ function findTwins(element, content, fields) {
   return twins;
 }
 
+/** @param {Element} element @param {unknown} markup @param {{ keeps: (field: Element) => boolean, reusesAll: boolean }} how */
 function update(element, markup, { keeps, reusesAll }) {
   const focused = document.activeElement;
   const { content } = Object.assign(document.createElement('template'), { innerHTML: html`${markup}` });
@@ -87,8 +105,10 @@ function update(element, markup, { keeps, reusesAll }) {
   if (focused?.id && !focused.isConnected) document.getElementById(focused.id)?.focus({ preventScroll: true });
 }
 
-// Replaces the content, except for the edited fields. To empty such a field, reset it first.
+/** Replaces the content, except for the edited fields. To empty such a field, reset it first.
+ * @param {Element} element @param {unknown} markup */
 export const replaceContent = (element, markup) => update(element, markup, { keeps: isEdited, reusesAll: false });
 
-// Changes only what differs, so scroll positions and listeners stay. The markup must have the values of all fields.
+/** Changes only what differs, so scroll positions and listeners stay. The markup must have the values of all fields.
+ * @param {Element} element @param {unknown} markup */
 export const patch = (element, markup) => update(element, markup, { keeps: hasFocus, reusesAll: true });

@@ -379,7 +379,9 @@ function describe(campaign, lang, separator, phrasesOf) {
 // Its times are those of the browser, or those at `utcOffset`.
 export function description(campaign, page, utcOffset) {
   const rules = withLastingLimits(campaign);
-  const [ko, en] = ['ko', 'en'].map((lang) => describe(rules, lang, ' · ', (ahead) => cardPhrases(ahead, page, utcOffset)));
+  const [ko, en] = ['ko', 'en'].map((lang) =>
+    describe(rules, lang, ' · ', (ahead) => cardPhrases(ahead, page, utcOffset)),
+  );
   return { ko, en: en[0].toUpperCase() + en.slice(1) };
 }
 
@@ -413,7 +415,8 @@ export function descriptionOrigin(campaign, page) {
   if (texts.map(withoutYears).includes(stored)) return { utcOffset: undefined };
 
   // The number of winners is the same in all zones. This spares a handwritten text the search.
-  const winners = (version) => describe(withLastingLimits(version), 'ko', '', (ahead) => [winnerWords(ahead, phrases())]);
+  const winners = (version) =>
+    describe(withLastingLimits(version), 'ko', '', (ahead) => [winnerWords(ahead, phrases())]);
   const likely = versions.filter((version) => stored.includes(winners(version)));
   const utcOffset = UTC_OFFSETS.find((offset) =>
     likely.some((version) => withoutYears(description(version, page, offset)) === stored),

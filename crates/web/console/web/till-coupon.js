@@ -31,7 +31,7 @@ const queryOf = (campaign, store = '') =>
 export const placeOf = ({ store, name }) => `${[...store].slice(0, 20).join('')} ${name}`.trim();
 
 /**
- * The coupon, and its store if the server refuses it in this one. `here` is the value of this store if it was renamed.
+ * The coupon, and its store if the server refuses it in this one.
  * @param {string} code @param {string} campaign @param {string} here
  */
 async function readCoupon(code, campaign, here) {
@@ -39,9 +39,7 @@ async function readCoupon(code, campaign, here) {
     return { coupon: await api(`${couponPath(code)}?${queryOf(campaign, here)}`) };
   } catch (problem) {
     if (!(problem instanceof Problem) || problem.name !== 'wrong_store') throw problem;
-    const coupon = await api(`${couponPath(code)}?${queryOf(campaign)}`);
-    const { store } = problem.more;
-    return isOwnStore(coupon.campaign, store) ? { coupon, here: store } : { coupon, store };
+    return { coupon: await api(`${couponPath(code)}?${queryOf(campaign)}`), store: problem.more.store };
   }
 }
 
@@ -68,10 +66,12 @@ function judge(coupon, store) {
 /** @param {Till} till @param {string} code @param {string} campaign */
 async function find(till, code, campaign) {
   try {
-    const { coupon, store, here } = await readCoupon(code, campaign, till.store);
+    const { coupon, store } = await readCoupon(code, campaign, till.store);
     const offer = await offerOf(coupon.campaign);
     rememberStore(offer);
-    const verdict = judge(coupon, store);
+    // The server no longer knows a renamed store by the till's name for it, but still by its value.
+    const here = isOwnStore(coupon.campaign, store) ? store : undefined;
+    const verdict = judge(coupon, here ? undefined : store);
     return { code, campaign: coupon.campaign, coupon, offer, here, order: newOrder(), ...verdict };
   } catch (problem) {
     if (!(problem instanceof Problem)) throw problem;

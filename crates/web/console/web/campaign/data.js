@@ -65,7 +65,8 @@ export async function refreshEvent(data) {
   const shown = data.report;
   if (shown && asked) {
     const { search, first } = shown.quantities;
-    report.quantities = shown.quantities === asked.quantities ? { ...report.quantities, search, first } : shown.quantities;
+    report.quantities =
+      shown.quantities === asked.quantities ? { ...report.quantities, search, first } : shown.quantities;
     if (shown.list !== asked.list) report.list = shown.list;
     report.trend = shown.trend;
   }
