@@ -107,6 +107,22 @@ pub(crate) fn check_erasure(coverage: &Coverage) {
 }
 
 #[test]
+fn the_workbook_without_cancelled_coupons_leaves_out_unpaid_reservations() {
+    let server = Server::start(&["--admin-key", ADMIN_KEY]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 2, "hold_seconds": 600})).expect_status(201);
+    for user in ["paid", "unpaid"] {
+        api.claim("c", user).expect_status(201);
+    }
+    api.post("/v1/campaigns/c/claims/paid/confirm", &json!({})).expect_status(200);
+
+    let workbook = api.get_as_admin("/v1/campaigns/c/winners.xlsx?lang=en&without_cancelled=true").bytes;
+    let options = dibs_sheets::CodeFileOptions { column: Some("User".into()), ..Default::default() };
+    let file = dibs_sheets::CodeFile::read(&workbook, &options).unwrap();
+    assert_eq!(file.codes().collect::<Vec<_>>(), ["paid"]);
+}
+
+#[test]
 fn a_person_is_found_in_the_campaign_of_a_late_press_after_a_newer_one_has_opened() {
     let server = Server::start(&["--admin-key", ADMIN_KEY]);
     let api = Api::new(&server.address);

@@ -39,7 +39,7 @@ use crate::{
 
 #[derive(Deserialize, JsonSchema)]
 pub(crate) struct ExportOptions {
-    /// Leaves out cancelled coupons.
+    /// Leaves out cancelled coupons, and wins that have no coupon.
     #[serde(default)]
     without_cancelled: bool,
     /// Adds a last sheet with the quantities of the whole campaign.
@@ -61,6 +61,7 @@ pub(crate) async fn export(
 ) -> Result<Response, Problem> {
     let format = Format::new(&format)?;
     let (columns, last) = app.read_campaign(&id, |campaign, _| (columns_of(campaign), campaign.ranks()))?;
+    let is_recalled = app.read_campaign(&id, |campaign, _| campaign.recall_reason().is_some())?;
     let uses =
         if options.with_quantities || options.as_report { app.uses_of(&id).await } else { Uses::Unknown };
     let quantities = if options.with_quantities {
@@ -79,6 +80,7 @@ pub(crate) async fn export(
         id,
         filter,
         without_cancelled: options.without_cancelled,
+        is_recalled,
         last,
         columns,
         format,
@@ -142,12 +144,21 @@ impl Format {
     }
 }
 
+/// Whether the summary counts a win in this state as won.
+fn counts_as_won(state: WinnerState) -> bool {
+    match state {
+        WinnerState::Unused | WinnerState::Used | WinnerState::Expired | WinnerState::Unknown => true,
+        WinnerState::Cancelled | WinnerState::Queued | WinnerState::Held | WinnerState::Lapsed => false,
+    }
+}
+
 struct Export {
     app: Arc<RouteState>,
     id: String,
     offer: Offer,
     filter: WinnerFilter,
     without_cancelled: bool,
+    is_recalled: bool,
     /// Later wins are left out, so that the file of a running event ends.
     last: Rank,
     columns: Vec<Column>,
@@ -183,7 +194,7 @@ impl Export {
                 winner(&self.app, campaign, win, readings.next().unwrap_or_default(), now)
             });
             winners.retain(|winner| self.filter.state.is_none_or(|state| winner.state == state));
-            winners.retain(|winner| !(self.without_cancelled && winner.state == WinnerState::Cancelled));
+            winners.retain(|winner| !self.without_cancelled || counts_as_won(winner.state));
             for winner in &winners {
                 book.push(self.columns.iter().map(|column| self.cell(column, winner)))?;
             }
@@ -262,6 +273,9 @@ impl Export {
             Column::Quantity => Cell::Number(terms.quantity.unwrap_or(1).into()),
             Column::State if winner.state == WinnerState::Unused && self.lacks_uses() => {
                 Cell::Text(format.word("발급됨", "Issued"))
+            }
+            Column::State if winner.state == WinnerState::Lapsed && self.is_recalled => {
+                Cell::Text(format.word("발급 전 종료", "Ended before issue"))
             }
             Column::State => Cell::Text(format.outcome(winner.state)),
             Column::WonAt => format.time(Some(winner.won_at)),

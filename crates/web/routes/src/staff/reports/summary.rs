@@ -25,6 +25,8 @@ pub(super) struct Summary {
     at: Time,
     /// `None` unless every attempt is recorded.
     people: Option<u64>,
+    /// A recall also ends reservations that could still have been paid.
+    is_recalled: bool,
     /// The rounds, and then the values of each choice. All have the same total.
     tables: Vec<QuantitySheet>,
 }
@@ -46,7 +48,8 @@ impl Summary {
             tables.push(QuantitySheet::count(app, id, query, uses).await?);
         }
         let people = count_people(app, id).await?;
-        Ok(Summary { title: spec.title.into(), at: Time(dibs_flow::now()), people, tables })
+        let is_recalled = app.read_campaign(id, |campaign, _| campaign.recall_reason().is_some())?;
+        Ok(Summary { title: spec.title.into(), at: Time(dibs_flow::now()), people, is_recalled, tables })
     }
 
     pub(super) fn has_known_uses(&self) -> bool {
@@ -94,7 +97,11 @@ impl Summary {
             line("당첨", "Won", Cell::Number(counts.won)),
             line("확정 대기", "Pending", unless_zero(counts.pending)),
             line("취소", "Cancelled", unless_zero(total.released - total.lapsed)),
-            line("미결제", "Not paid", unless_zero(total.lapsed)),
+            if self.is_recalled {
+                line("발급 전 종료", "Ended before issue", unless_zero(total.lapsed))
+            } else {
+                line("미결제", "Not paid", unless_zero(total.lapsed))
+            },
             line("사용", "Used", used),
             time("사용 집계 시각", "Uses as of", self.tables[0].uses_read_earlier_at()),
             line("사용률", "Use rate", rate),
