@@ -7,9 +7,12 @@ const openEvent = (id, options) => open(`${server.url}/console/campaigns#campaig
 
 // Holds back the page's requests to an address, until the returned function is called.
 async function hold(page, url) {
-  const { promise, resolve } = Promise.withResolvers();
-  await page.route(url, (route) => promise.then(() => route.fallback()));
-  return resolve;
+  let release;
+  const released = new Promise((resolve) => {
+    release = resolve;
+  });
+  await page.route(url, (route) => released.then(() => route.fallback()));
+  return release;
 }
 
 await test('a redraw keeps the field in which somebody types', async () => {
