@@ -338,14 +338,12 @@ await test('the till, support and results follow a checkout in the table of the 
   await scan(page, code, '쇼핑몰 전용');
   await inspect(page, 'till-in-shop');
   await shop.api('clock/advance', { seconds: 0 });
+  const unknown = ['쇼핑몰 확인 필요', '사용 여부는 알 수 없습니다', '일부 쿠폰의 사용 여부를 확인하지 못했습니다'];
   for (const [statement, atTill, inSupport, inResults] of [
     ["UPDATE wallet SET state = 'USED'", '이미 사용', '쇼핑몰에서 사용했습니다', '100%'],
-    [
-      'ALTER TABLE wallet RENAME TO away',
-      '쇼핑몰 확인 필요',
-      '사용 여부는 알 수 없습니다',
-      '일부 쿠폰의 사용 여부를 확인하지 못했습니다',
-    ],
+    ['DELETE FROM wallet', ...unknown],
+    // The results keep their latest count.
+    ['ALTER TABLE wallet RENAME TO away', ...unknown],
   ]) {
     sql(statement);
     await page.goto(`${shop.url}/console/till`);

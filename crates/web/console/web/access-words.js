@@ -54,6 +54,8 @@ export const words = {
     revoke: '키 폐기',
     revokeTitle: (name) => `${name}의 키를 폐기하시겠습니까?`,
     ownWarning: '지금 로그인한 내 키입니다. 폐기하면 바로 로그아웃되고, 다른 키가 있어야 다시 들어올 수 있습니다.',
+    lockOutWarning:
+      '만료되지 않는 마지막 관리자 키입니다. 다른 관리자 키가 모두 만료되면 아무도 키를 관리할 수 없습니다. 먼저 만료일이 없는 관리자 키를 만들어 주세요.',
     lastWarning: '마지막 키입니다. 폐기하면 누구나 키 없이 이 서버를 관리할 수 있게 됩니다.',
     revokeEffects: [
       '이 키를 쓰는 사람과 프로그램은 바로 접근할 수 없게 됩니다.',
@@ -124,6 +126,8 @@ export const words = {
     hide: 'I have saved it',
     revoke: 'Revoke',
     revokeTitle: (name) => `Revoke the access of ${name}?`,
+    lockOutWarning:
+      'This is the last admin key that does not expire. When the other admin keys have expired, nobody can manage keys. First create an admin key without an expiry.',
     ownWarning: 'This is your own key. You will be signed out at once, and need another key to come back.',
     lastWarning: 'This is the last key. Without it, anybody can manage this server.',
     revokeEffects: [

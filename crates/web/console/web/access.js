@@ -153,11 +153,6 @@ async function refresh(page, focused) {
   (find(`[data-do=${focused}]`) ?? find('h1')).focus();
 }
 
-const LOCK_OUT = {
-  ko: '만료되지 않는 마지막 관리자 키입니다. 다른 관리자 키가 모두 만료되면 아무도 키를 관리할 수 없습니다. 먼저 만료일이 없는 관리자 키를 만들어 주세요.',
-  en: 'This is the last admin key that does not expire. When the other admin keys have expired, nobody can manage keys. First create an admin key without an expiry.',
-};
-
 function isLastLastingAdmin(keys, name) {
   const lasting = keys.filter(({ role, expires_at: end }) => role === 'admin' && !end);
   return lasting.length === 1 && lasting[0].name === name;
@@ -167,7 +162,7 @@ async function revoke({ value: name }, t, page) {
   const isOwn = name === me.api_key;
   // A colleague may have revoked the other keys since the list was drawn.
   const { api_keys: keys } = await api('api-keys');
-  const lockOut = isLastLastingAdmin(keys, name) && LOCK_OUT[document.documentElement.lang];
+  const lockOut = isLastLastingAdmin(keys, name) && t.lockOutWarning;
   const warning = keys.length === 1 ? t.lastWarning : [lockOut, isOwn && t.ownWarning].filter(Boolean).join(' ');
   const isRevoked = await ask({
     title: t.revokeTitle(name),
