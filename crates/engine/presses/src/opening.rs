@@ -143,6 +143,7 @@ mod tests {
             limit_of_others: None,
             choice: dibs_model::Keys::new(),
             full_limit: None,
+            fact: None,
             user: number.to_string().into(),
             verdict: verdict.into(),
             at_us: OPENED + after_us,
