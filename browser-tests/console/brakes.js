@@ -64,7 +64,7 @@ for (const size of ['desk', 'phone']) {
     });
     await confirm(dialog, '쿠폰 회수');
     await see(page, '사유: 할인 금액 <오류>');
-    await see(page, '처리할 쿠폰이 1,200장 남았습니다');
+    await see(page, '확인할 당첨 내역이 1,200건 남았습니다');
     await page.unrouteAll({ behavior: 'wait' });
     await see(page, '취소 처리를 모두 마쳤습니다');
     equal([(await stored(id)).state, (await redeem(wins[1].code)).recall_reason], ['closed', '할인 금액 <오류>']);

@@ -369,6 +369,13 @@ await test('support explains a claim that was not eligible, and leaves the use o
   await find(page, 'gifted', '당첨되었습니다');
   includes(await answerOf(page), '사용 여부는 제휴사에서');
   await lacks(page, '사용하지 않았습니다');
+
+  await server.api('campaigns/partner-gift/codes', 'PARTNER-GIFT-2\n');
+  await page.reload();
+  await press(page, '재발급');
+  await page.getByRole('dialog').getByRole('combobox').selectOption('leaked_code');
+  await press(page, '다음');
+  await see(page, '제휴사에 폐기를 요청해 주세요');
   await page.finish();
 });
 

@@ -67,7 +67,7 @@ const ko = {
   recalled: '사용하지 않은 쿠폰을 회수했습니다',
   because: (reason) => `사유: ${reason}`,
   pending: (n) =>
-    n ? `처리할 쿠폰이 ${count(n)}장 남았습니다. 계산대에서는 이미 거절합니다.` : '취소 처리를 모두 마쳤습니다.',
+    n ? `확인할 당첨 내역이 ${count(n)}건 남았습니다. 계산대에서는 이미 거절합니다.` : '취소 처리를 모두 마쳤습니다.',
   notFound: koNotFound,
   stopped: '쿠폰 사용 중지 중',
   parts: { paused: (name) => `${name} 일시정지 중`, closed: (name) => `${name} 종료됨` },
@@ -100,6 +100,7 @@ const ko = {
           : '사용하지 않은 당첨을 모두 취소합니다. 쇼핑몰 테이블을 읽지 못해 건수는 알 수 없습니다.',
         notFound > 0 && koNotFound(notFound),
         '계산대에서는 즉시 거절합니다. 이미 사용한 쿠폰은 그대로입니다.',
+        Boolean(c.hold_seconds) && '결제한 고객의 쿠폰도 취소됩니다. 환불은 따로 처리해 주세요.',
         c.state === 'closed' ? '되돌릴 수 없습니다.' : '이벤트도 함께 종료되며, 되돌릴 수 없습니다.',
       ],
     },
@@ -174,7 +175,7 @@ const en = {
   recalled: 'The unused coupons are recalled',
   because: (reason) => `Reason: ${reason}`,
   pending: (n) =>
-    n ? `Coupons still to go through: ${count(n)}. POS terminals reject them already.` : 'All of them are cancelled.',
+    n ? `Wins still to check: ${count(n)}. POS terminals reject them already.` : 'All of them are cancelled.',
   notFound: enNotFound,
   stopped: 'Redemptions are stopped',
   parts: { paused: (name) => `Paused: ${name}`, closed: (name) => `Ended: ${name}` },
@@ -209,6 +210,7 @@ const en = {
           : 'All unused wins are cancelled. Their number is unknown, because the shop’s table has not been read.',
         notFound > 0 && enNotFound(notFound),
         'POS terminals reject them at once. Used coupons stay as they are.',
+        Boolean(c.hold_seconds) && 'Coupons that customers have paid for are cancelled too. Refund them yourself.',
         c.state === 'closed' ? 'This cannot be undone.' : 'The event ends too. This cannot be undone.',
       ],
     },

@@ -20,7 +20,7 @@ const words = {
       yes: '직접 발급',
       user: '고객 ID',
       effects: (c) => [
-        `지금 남은 수량은 ${actionWords.ko.left(c)}입니다.`,
+        `${c.choices ? '이벤트 전체에' : '지금'} 남은 수량은 ${actionWords.ko.left(c)}입니다.`,
         '참여 조건은 확인하지 않습니다.',
         Boolean(c.hold_seconds) && '결제 없이 바로 쿠폰이 발급됩니다.',
       ],
@@ -29,7 +29,11 @@ const words = {
       title: '쿠폰을 재발급하시겠습니까?',
       yes: '재발급',
       user: '새 쿠폰을 받을 고객 ID',
-      effects: () => ['지금 쿠폰은 취소되고 새 쿠폰 번호가 나옵니다. 되돌릴 수 없습니다.', '남은 수량은 그대로입니다.'],
+      effects: (c) => [
+        '지금 쿠폰은 취소되고 새 쿠폰 번호가 나옵니다. 되돌릴 수 없습니다.',
+        Boolean(c.imported_codes) && '제휴사에서는 이전 번호를 계속 쓸 수 있으니, 제휴사에 폐기를 요청해 주세요.',
+        '남은 수량은 그대로입니다.',
+      ],
     },
     transfer: '양도하려면 받을 고객의 ID를 입력하세요.',
     next: '다음',
@@ -83,7 +87,7 @@ const words = {
       yes: 'Grant a coupon',
       user: 'User id',
       effects: (c) => [
-        `Coupons left: ${actionWords.en.left(c)}.`,
+        `Coupons left${c.choices ? ' in the whole event' : ''}: ${actionWords.en.left(c)}.`,
         'The conditions of the event are not checked.',
         Boolean(c.hold_seconds) && 'The coupon is issued without a payment.',
       ],
@@ -92,8 +96,9 @@ const words = {
       title: 'Replace this coupon?',
       yes: 'Replace coupon',
       user: 'User id of the new coupon',
-      effects: () => [
+      effects: (c) => [
         'This coupon is cancelled, and the new one has another code. This cannot be undone.',
+        Boolean(c.imported_codes) && 'The old code still works at your partner, so ask them to void it.',
         'The number of coupons left stays the same.',
       ],
     },

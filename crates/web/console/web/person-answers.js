@@ -22,15 +22,23 @@ export function enRound({ round, roundDay }) {
   if (roundDay) return ` on ${day(roundDay, 'en-GB')}`;
   return round ? ` in round ${round}` : '';
 }
+// A rank counts the wins of all stores.
+const isOverall = (p) => p.rank > 1 && p.chosen?.length > 0;
 const koHow = (p) =>
-  p.isDrawn ? '추첨으로 ' : p.isPromoted ? '추첨 뒤 대기 순서에 따라 ' : p.rank ? `${koNth(p.rank)}로 ` : '';
+  p.isDrawn
+    ? '추첨으로 '
+    : p.isPromoted
+      ? '추첨 뒤 대기 순서에 따라 '
+      : p.rank
+        ? `${isOverall(p) ? '전체 ' : ''}${koNth(p.rank)}로 `
+        : '';
 const enHow = (p) =>
   p.isDrawn
     ? ' in the draw'
     : p.isPromoted
       ? ' from the waitlist after the draw'
       : p.rank
-        ? ` as number ${count(p.rank)}`
+        ? ` as number ${count(p.rank)}${isOverall(p) ? ' overall' : ''}`
         : '';
 // Both include the space between them and the verb.
 export const koPlace = (p) => `${koRound(p)}${koHow(p)}`;

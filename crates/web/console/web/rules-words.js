@@ -67,7 +67,7 @@ export const words = {
     lastStaysOpen: (day, time) => `${day} 뒤로는 새 회차 없이 남은 수량만 ${time}까지 발급`,
     choice: (key, name, n) => `${name} ${count(n)}${key === 'store' ? '곳' : '종'}`,
     atOneTime: (n) => `한 번에 최대 ${count(n)}장`,
-    waitlist: (n) => `대기 ${count(n)}명까지`,
+    waitlist: (n, span) => `대기 ${count(n)}명까지${span ? `(차례가 되면 ${span} 안에 결제)` : ''}`,
     validDays: (n) => `받은 뒤 ${count(n)}일간 사용`,
     validWholeDays: (n) => (n === 1 ? '받은 당일 사용' : `받은 날 포함 ${count(n)}일간 사용`),
     validBetween: (from, until) => [from && `${from}부터`, until && `${until}까지`, '사용'].filter(Boolean).join(' '),
@@ -131,7 +131,7 @@ export const words = {
     lastStaysOpen: (day, time) => `no new round after ${day}, and the last one stays open until ${time}`,
     choice: (key, name, n) => `${name}: ${plural(n, 'option')}`,
     atOneTime: (n) => `up to ${count(n)} at a time`,
-    waitlist: (n) => `waitlist of ${count(n)}`,
+    waitlist: (n, span) => `waitlist of ${count(n)}${span ? ` (${span} to pay)` : ''}`,
     validDays: (n) => `valid for ${plural(n, 'day')}`,
     validWholeDays: (n) => (n === 1 ? 'valid on the day of the win' : `valid for ${count(n)} calendar days`),
     validBetween: (from, until) =>

@@ -292,7 +292,7 @@ export function details(campaign, page) {
     !sentenceParts(campaign, page).some(({ field }) => field === 'stock') && t.total(campaign.stock),
     campaign.max_quantity > 1 && t.atOneTime(campaign.max_quantity),
     campaign.pace_per_minute !== undefined && `${paceWords().title}: ${paceText(campaign.pace_per_minute)}`,
-    campaign.waitlist && t.waitlist(campaign.waitlist),
+    campaign.waitlist && t.waitlist(campaign.waitlist, campaign.offer_seconds && spanWords(campaign.offer_seconds)),
     campaign.valid_from && t.validFrom(timeWords(campaign.valid_from)),
     days && (campaign.valid_zone ? t.validWholeDays : t.validDays)(days),
     until && t.validUntil(endWords(until)),
