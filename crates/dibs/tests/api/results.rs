@@ -117,7 +117,11 @@ fn the_workbook_without_cancelled_coupons_leaves_out_unpaid_reservations() {
     api.post("/v1/campaigns/c/claims/paid/confirm", &json!({})).expect_status(200);
 
     let workbook = api.get_as_admin("/v1/campaigns/c/winners.xlsx?lang=en&without_cancelled=true").bytes;
-    let options = dibs_sheets::CodeFileOptions { column: Some("User".into()), ..Default::default() };
+    let options = dibs_sheets::CodeFileOptions {
+        column: Some("User".into()),
+        skip_lines: Some(1),
+        ..Default::default()
+    };
     let file = dibs_sheets::CodeFile::read(&workbook, &options).unwrap();
     assert_eq!(file.codes().collect::<Vec<_>>(), ["paid"]);
 }
