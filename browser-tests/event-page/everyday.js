@@ -46,6 +46,9 @@ await test('everyday: a quantity is typed key by key, and shows its maximum afte
   await press(page, 'Get coupon: 20');
   await state(page, 'won');
   equal((await server.api('campaigns/typed/claims/kim')).quantity, 20);
+
+  await press(page, 'Get another one');
+  equal(await field.inputValue(), '1');
   await page.finish();
 });
 

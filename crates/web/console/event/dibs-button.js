@@ -269,6 +269,8 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       cancel: () => this.#cancel(button),
       startOver: () => {
         [this.#isChoosing, this.#aside] = [true, undefined];
+        // The quantity of the last win may exceed what the limit still allows.
+        if (this.#offer && client.win) this.quantity = undefined;
         client.startOver();
       },
       choose: () => this.#showChoice(),
