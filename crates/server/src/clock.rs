@@ -173,6 +173,7 @@ pub(crate) async fn watch_clock(flow: Arc<Flow>, folder: PathBuf, mut stopped: w
         () = watching => {}
         _ = stopped.wait_for(|is_stopped| *is_stopped) => {}
     }
+    // A copy from the last seconds before the stop must differ too.
     drop(stamp::renew(&folder));
 }
 

@@ -23,7 +23,7 @@ use dibs_sql::DatabaseUrl;
 
 use super::{config_file::ConfigFile, ledger::LedgerLogin, outcome::InvalidConfig, process::StopSignals};
 
-/// An export or one node's folder cannot prove that the log is complete.
+/// Writing a folder back does not open the log.
 const AFTER_RESTORE: &str = "The database has all records of this folder. After a restore, start the nodes, and run \
      `dibs take-over declare` (docs/disaster-recovery.md)";
 

@@ -85,7 +85,9 @@ pub fn record_restore(
             let campaign: &Campaign = listing.load();
             let to = last_lost_rank(campaign, campaign.last_used_rank(), since, now);
             // The older rules would sell the units of a repeated restock.
-            commands.extend((!campaign.is_upgraded()).then(|| (campaign.id().to_string(), Command::Upgrade)));
+            if !campaign.is_upgraded() {
+                commands.push((campaign.id().to_string(), Command::Upgrade));
+            }
             commands.push((campaign.id().to_string(), Command::SetAside(LostRanks { to, wait: true })));
         }
         commands.extend(set_early_codes_aside(store, place, &state)?);
@@ -113,7 +115,7 @@ pub fn record_settlements(
             let obstacle = match units {
                 None => Some(Obstacle::Uncounted),
                 Some(_) if missing_codes > 0 => Some(Obstacle::Codes(missing_codes)),
-                // If wins are lost, so may be payments, whose reservations would expire.
+                // Payments may be lost with the wins, and their reservations would then expire.
                 Some(1..) if campaign.pending_units() > 0 => Some(Obstacle::Payments),
                 Some(units) => {
                     commands.push((id.to_string(), Command::Settle { units }));
@@ -191,7 +193,10 @@ pub fn ranks_of_lost_grants(state: &State, id: &str) -> Option<LostRanks> {
 pub fn may_repeat_lost_campaign(flow: &Flow, id: &str, spec: &CampaignSpec) -> bool {
     let restored_at = {
         let state = flow.partition(id).state();
-        state.restores().next_back().filter(|_| state.listing(id).is_none()).map(|restore| restore.at)
+        if state.listing(id).is_some() {
+            return false;
+        }
+        state.restores().next_back().map(|restore| restore.at)
     };
     restored_at.is_some_and(|at| is_winnable_by(spec, at))
         && unsettled(flow).iter().any(|campaign| campaign.waits)

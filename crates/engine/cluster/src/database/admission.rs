@@ -8,10 +8,9 @@ use dibs_log::Store;
 
 use super::{
     copy::{LocalCopy, load_position, save_position},
-    reader::Position,
     repair::{Seal, exchange_records},
     storage::{Head, LogState, LogStorage, Places, read_head},
-    witness::{Returned, Witness},
+    witness::{Returned, Witness, nodes_seen},
 };
 use crate::ClusterError;
 
@@ -99,7 +98,7 @@ impl<'a> Admission<'a> {
     async fn may_vouch(&mut self) -> Result<bool, ClusterError> {
         let Witness { node, started_ms, place, returned } = &self.witness;
         let has_known_place = self.head.state.ensure_open().is_ok() && *place == self.places.stored;
-        if !has_known_place || returned.is_some() || super::witness::nodes_seen(self.store) > 1 {
+        if !has_known_place || returned.is_some() || nodes_seen(self.store) > 1 {
             return Ok(false);
         }
 
@@ -127,8 +126,10 @@ impl<'a> Admission<'a> {
 
     async fn report(&mut self, own: Returned) -> Result<(), ClusterError> {
         self.remember(&own)?;
-        // A lease of the node itself can be in the dump, and says until when that has worked.
-        own.report(self.storage, !self.witness.node).await
+        // The dump can have the node's own lease, which says when the outage began. The report gets the
+        // complement of that id, so that it does not replace this lease.
+        let report_id = !self.witness.node;
+        own.report(self.storage, report_id).await
     }
 
     /// Stores the log's place in its head and in the directory.
@@ -154,8 +155,7 @@ impl<'a> Admission<'a> {
         self.remember(&own)?;
 
         let copy = self.open_copy()?;
-        let exchanged: Result<(Position, u64), _> = exchange_records(self.storage, &copy, head).await;
-        match exchanged {
+        match exchange_records(self.storage, &copy, head).await {
             Ok((position, records)) => {
                 save_position(self.store, &position)?;
                 own.written_back += records;

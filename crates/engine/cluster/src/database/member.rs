@@ -98,7 +98,8 @@ impl Member {
             if !is_sealed {
                 match task.track(self.renew(flow, began)).await {
                     Ok(()) => {
-                        self.record_absence(std::mem::replace(&mut renewed_at, Instant::now()).elapsed());
+                        self.record_absence(renewed_at.elapsed());
+                        renewed_at = Instant::now();
                         if let Err(error) = self.watch_place().await {
                             tracing::warn!(%error, "the place of the log is not checked");
                         }
@@ -117,10 +118,13 @@ impl Member {
         }
     }
 
-    /// Customers whom a node could not serve have left no attempt, even if a load balancer has answered them.
+    /// Records a gap in the attempts if the lease had expired. A load balancer may have turned customers away
+    /// meanwhile, without a request to this node.
     fn record_absence(&self, since_renewal: Duration) {
         let absent_ms = since_renewal.as_millis() as i64;
-        if let Some(presses) = self.presses.as_ref().filter(|_| absent_ms >= LEASE_MS) {
+        if absent_ms >= LEASE_MS
+            && let Some(presses) = &self.presses
+        {
             let now_ms = now_us() / 1_000;
             presses.push(gap_batch(now_ms - absent_ms, now_ms));
         }
