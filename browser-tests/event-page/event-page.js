@@ -687,7 +687,6 @@ await test('a customer finds one of many stores, asks for two, and keeps both co
   await state(page, 'won');
   const first = await code(page);
   await press(page, '더 받기');
-  await press(page, '한 장 빼기');
   await press(page);
   await state(page, 'won');
   await press(page, '쿠폰 보기');
