@@ -18,6 +18,7 @@ await test('a till accepts its own coupons after its store was renamed', async (
   await page.keyboard.type(`${own.code}\n`);
   await press(page, '사용 처리');
   await heading(page, '처리 완료');
+  await see(page.locator('.till-name'), '성수역점');
   await page.keyboard.type(`${other.code}\n`);
   await see(page, '연남점');
   equal(await page.getByRole('button', { name: '사용 처리' }).count(), 0);

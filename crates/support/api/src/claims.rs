@@ -195,8 +195,10 @@ pub struct WinDetails {
     pub api_key: Option<String>,
     /// Why staff have cancelled the coupon. Shown to staff only.
     pub cancel_reason: Option<CancelReason>,
-    /// When staff have cancelled it with a reason.
+    /// When it was cancelled. Shown to staff only.
     pub cancelled_at: Option<Time>,
+    /// Who has cancelled it, as in the event `cancelled`. Shown to staff only.
+    pub cancelled_by: Option<String>,
     /// For staff: whether it is a valid, unused coupon that they can cancel. Absent if not.
     pub can_cancel: Option<bool>,
     /// For staff: whether a grant can replace it, also after its expiry. Absent if not.

@@ -102,13 +102,14 @@ function grantStep(s, { claim, code, issuance, grant_reason: reason }) {
 
 function cancelStep(s, claim, actor) {
   const { code, cancelled_at: at, replaced_by_user: successor } = claim;
-  if (at) return step(at, s.cancelled, [code, reasonWords(claim.cancel_reason), actor], 'minus');
   const lastKnown = claim.decided_at ?? claim.claim.timestamp;
   const what = claim.replaced_by_rank ? s.replaced : s.cancelled;
-  return (
-    claim.state === 'cancelled' &&
-    untimed(lastKnown, what, [successor ? `${code} → ${successor}` : code, actor], 'minus')
-  );
+  const details = [
+    successor ? `${code} → ${successor}` : code,
+    claim.cancel_reason && reasonWords(claim.cancel_reason),
+    claim.cancelled_by === 'customer' ? s.byCustomer : actor,
+  ];
+  return (at || claim.state === 'cancelled') && (at ? step : untimed)(at ?? lastKnown, what, details, 'minus');
 }
 
 // A recall has no time until it has reached the coupon.

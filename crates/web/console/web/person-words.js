@@ -256,6 +256,7 @@ export const words = {
       untimed: '시각 모름',
       hold: (seconds) => `제한 시간은 당첨 후 ${seconds % 60 ? `${count(seconds)}초` : `${count(seconds / 60)}분`}`,
       order: (id) => `주문 번호 ${id}`,
+      byCustomer: '고객이 직접 취소',
       byRestore: '복원 뒤 복구한 기록',
       place: (n) => `당첨 순서 ${count(n)}번`,
       queued: '입장 대기',
@@ -532,6 +533,7 @@ export const words = {
       hold: (seconds) =>
         `Payment is due ${seconds % 60 ? `${count(seconds)} s` : `${count(seconds / 60)} min`} after winning`,
       order: (id) => `Order ${id}`,
+      byCustomer: 'By the customer',
       byRestore: 'Recovered after a restore',
       place: (n) => `Winner number ${count(n)}`,
       queued: 'Queued',

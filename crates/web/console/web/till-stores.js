@@ -23,11 +23,13 @@ const ownValues = () => JSON.parse(stored('values') || '{}');
 /** @param {string} id @param {unknown} value */
 export const isOwnStore = (id, value) => Object.hasOwn(ownValues(), id) && ownValues()[id] === value;
 
-/** Notes which value has the name of the till's store. @param {Offer} offer */
+/** Notes which value has the name of the till's store, and follows a renaming of that value. @param {Offer} offer */
 export function rememberStore({ campaign: { id, choices = {} }, page }) {
   const key = storeChoice(Object.keys(choices), page);
-  const value = key ? choices[key].find((one) => nameOf(page, one) === stored('store')) : undefined;
+  if (!key || !stored('store')) return;
+  const value = choices[key].find((one) => nameOf(page, one) === stored('store'));
   if (value !== undefined) store('values', JSON.stringify({ ...ownValues(), [id]: String(value) }));
+  else if (Object.hasOwn(ownValues(), id)) store('store', nameOf(page, ownValues()[id]));
 }
 
 /** @param {string} name */

@@ -13,7 +13,7 @@ use dibs_flow::{
     rows::{Reading, Usage},
 };
 use dibs_model::{
-    Offset, Rank, Terms, Timestamp, Verdict,
+    Canceller, Offset, Rank, Terms, Timestamp, Verdict,
     command::{write_json_number, write_json_string},
 };
 
@@ -55,7 +55,10 @@ pub struct WinView {
     /// The order that has confirmed the win. Not shown to customers and tills.
     pub confirming_order: Option<Box<str>>,
     /// Shown to staff only.
+    /// The reason that staff have given.
     cancellation: Option<Cancellation>,
+    /// When the log has cancelled the win, and for whom.
+    cancelled: Option<dibs_decide::Cancellation>,
     /// Shown to staff only.
     grant: Option<Granted>,
     /// Rank and owner of the replacement. Shown to staff only.
@@ -168,6 +171,7 @@ impl WinView {
             order: None,
             confirming_order: None,
             cancellation: None,
+            cancelled: None,
             grant: None,
             replaced_by: None,
             is_replaceable: None,
@@ -196,6 +200,7 @@ impl WinView {
         WinView {
             api_key: campaign.actor(win.rank).map(Into::into),
             cancellation: cancellation(flow, campaign, &win),
+            cancelled: campaign.cancellation(win.rank).filter(|_| win.status == Status::Cancelled),
             grant: campaign.granted(win.rank),
             replaced_by: campaign
                 .replaced_by(win.rank)
@@ -411,14 +416,17 @@ impl WinView {
     /// Writes the JSON fields about the order, the cancellation and the grant of a win, as far as they are
     /// set.
     fn write_for_staff(&self, out: &mut Vec<u8>) {
-        let cancelled_at =
-            self.cancellation.as_ref().map(|cancellation| Time::from_ms(cancellation.at).to_string());
+        let reason_given_at = self.cancellation.as_ref().map(|cancellation| Timestamp(cancellation.at));
+        let cancelled_at = reason_given_at.or(self.cancelled.map(|cancelled| cancelled.at));
+        let cancelled_at = cancelled_at.map(|at| Time(at).to_string());
+        let cancelled_by = self.cancelled.and_then(|cancelled| cancelled.by).map(Canceller::name);
         let fields = [
             (r#","order":"#, self.order.as_deref()),
             (r#","confirming_order":"#, self.confirming_order.as_deref()),
             (r#","api_key":"#, self.api_key.as_deref()),
             (r#","cancel_reason":"#, self.cancellation.as_ref().map(|cancellation| &*cancellation.reason)),
             (r#","cancelled_at":"#, cancelled_at.as_deref()),
+            (r#","cancelled_by":"#, cancelled_by),
             (r#","grant_reason":"#, self.grant.map(|grant| grant.reason.name())),
         ];
         for (name, text) in fields.into_iter().filter_map(|(name, text)| Some((name, text?))) {
