@@ -218,7 +218,8 @@ await test('Change raises one store in one round, or only the total that they sh
     { names: { store: '매장', pangyo: '판교점' }, description: '직접 쓴 설명' },
     'PUT',
   );
-  const limits = async () => (await server.api('campaigns/stores/results')).cells.map(({ capacity }) => capacity);
+  const limits = async () =>
+    (await server.api('campaigns/stores/results?rows=values&round=1')).quantities.rows.map(({ quantity }) => quantity);
   const page = await open(at('campaigns#campaign=stores&rows=values&round=1'), { size: 'phone' });
   const dialog = await enterQuantity(page, '판교점', 7);
   await seen(dialog, '2 → 7');

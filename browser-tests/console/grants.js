@@ -33,7 +33,7 @@ await test('support grants a coupon after the sell-out, and must agree to add a 
   equal([stock, won, waitlisted], [2, 2, 1]);
   await page.goto(`${server.url}/console/attention`);
   await see(page, '직접 발급 (1): gala');
-  await page.goto(`${server.url}/console/results#campaign=gala`);
+  await page.goto(`${server.url}/console/campaigns#campaign=gala`);
   for (const text of ['직접 발급 1장', '직접 발급(불만 보상)']) await see(page, text);
   await page.finish();
 });
@@ -80,7 +80,7 @@ await test('support transfers a coupon to another customer', async () => {
   await inspect(page, 'grant-replaced');
   await page.getByRole('link', { name: '재발급된 쿠폰 보기(lee)' }).click();
   await see(page, 'lee · 좌석');
-  await page.goto(`${server.url}/console/results#campaign=seat`);
+  await page.goto(`${server.url}/console/campaigns#campaign=seat`);
   await see(page, '2번 쿠폰으로 재발급');
   await lacks(page, '직접 발급 1장');
   await lacks(page, '취소 1장 제외');

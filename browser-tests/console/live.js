@@ -151,7 +151,7 @@ await test('after a rush, the opening plays in slow motion, and the whole crowd 
   );
   const page = await live('rush');
   await shown(page, '.live.film');
-  const { started_at: start, sold_out_at: soldOutAt } = await server.api('campaigns/rush/live');
+  const { started_at: start, first_sold_out_at: soldOutAt } = await server.api('campaigns/rush/live');
   const seconds = (Date.parse(soldOutAt) - Date.parse(start)) / 1000;
   equal(await figure(page, 'hero'), seconds.toFixed(seconds < 10 ? 3 : 1));
   const end = await figure(page, 'number');

@@ -161,7 +161,7 @@ const SCREENS = {
     const { counts, round, draw, all_taken: isGone } = campaign;
     const { won, quantity, left } = counts;
     const race = () =>
-      `${won}장이 모두 나가기까지 ${spanOf(Date.parse(live.sold_out_at) - Date.parse(live.started_at))}`;
+      `${won}장이 모두 나가기까지 ${spanOf(Date.parse(live.first_sold_out_at) - Date.parse(live.started_at))}`;
     const hero = !isGone ? `남은 쿠폰 ${left}` : round || draw ? `모두 나갔습니다 ${won}장` : race();
     return [`live#campaign=${campaign.id}`, { '.hero': [hero], 'dd:has(#issued)': [`${won} / ${quantity}`] }];
   },
@@ -241,11 +241,11 @@ await test('every screen has the counts and times of the API, for every recipe',
 
   await runAll(server);
   const all = await Promise.all(RECIPES.map((recipe) => readFacts(server, recipe)));
-  for (const { campaign, live, results, changes } of all) {
+  for (const { campaign, results, changes } of all) {
     expect(results.total.won > 0, true, `${campaign.id} has winners`);
     if (!campaign.all_taken) continue;
     const inHistory = changes.findLast(({ change }) => change === 'sold_out')?.at;
-    expect([live.sold_out_at, inHistory], Array(2).fill(results.total.last_win_at), `sell-out of ${campaign.id}`);
+    expect(inHistory, results.total.last_win_at, `sell-out of ${campaign.id}`);
   }
   const withRest = all.filter(({ campaign }) => !campaign.all_taken).map(({ campaign }) => campaign.id);
   expect(withRest, ['culture-pass', 'lodging', 'weekdays'], 'recipes that end with coupons left');

@@ -192,7 +192,7 @@ await test('the trend of a year is shown by hour, and two weeks at a time', asyn
   const steps = Array.from({ length: 365 }, (_, n) => ({ at: new Date(first + n * DAY), won: 800, used: 500 }));
   const page = await signIn('campaigns', { size: 'phone' });
   await amend(page, '**/v1/campaigns/desk/results', { steps });
-  await page.goto(`${server.url}/console/results#campaign=desk`);
+  await page.goto(`${server.url}/console/campaigns#campaign=desk`);
   await seen(page, '오후 1시대에');
 
   await page.locator('#trend').getByRole('radio', { name: '날짜별' }).check();
@@ -209,7 +209,7 @@ await test('English results have names in lower case within a sentence', async (
   await server.api('campaigns/english/page', { names: { store: 'VIP Store' } }, 'PUT');
   const page = await signIn('campaigns', { lang: 'en' });
   await server.api('campaigns/english/claims', { user: 'kim', choice: { store: 'a' } });
-  await page.goto(`${server.url}/console/results#campaign=english`);
+  await page.goto(`${server.url}/console/campaigns#campaign=english`);
   await seen(page, /By VIP store/);
   await page.getByRole('option', { name: 'Every VIP store' }).waitFor({ state: 'attached' });
   await page.finish();

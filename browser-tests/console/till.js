@@ -351,7 +351,7 @@ await test('the till, support and results follow a checkout in the table of the 
     await scan(page, code, atTill);
     await page.goto(`${shop.url}/console/person#find=kim`);
     await see(page, inSupport);
-    await page.goto(`${shop.url}/console/results#campaign=web`);
+    await page.goto(`${shop.url}/console/campaigns#campaign=web`);
     await see(page, inResults);
   }
   await page.finish();

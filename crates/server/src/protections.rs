@@ -10,6 +10,7 @@ use std::{
 
 use anyhow::ensure;
 use dibs_broker::BrokerConfig;
+use dibs_flow::Flow;
 use dibs_log::{Store, folder::PROTECTIONS_FILE};
 
 use crate::config::{Config, ServerSettings, is_webhook};
@@ -21,9 +22,6 @@ const TLS_MODES: [&str; 3] = ["require", "verify-ca", "verify-full"];
 pub(crate) struct Setup<'a> {
     pub(crate) settings: &'a ServerSettings,
     pub(crate) kafka: KafkaAccess,
-    /// Whether an id is the same user at all JWT issuers. Data directories of earlier releases have another
-    /// default.
-    pub(crate) shares_users: bool,
 }
 
 /// How Kafka clients reach the built-in broker.
@@ -130,12 +128,12 @@ const PROTECTIONS: [Protection; 19] = [
         name: "first_jwt_issuer",
         effect: "it is no longer first in --jwt-issuer, so users of another issuer get the coupons of the same ids",
         read: |setup| issuers(setup).take(1).map(str::to_owned).collect(),
-        is_replaced: |earlier, setup| setup.shares_users && issuers(setup).any(|issuer| issuer == earlier),
+        is_replaced: |earlier, setup| shares_users(setup) && issuers(setup).any(|issuer| issuer == earlier),
     },
     Protection {
         name: "separate_jwt_users",
         effect: "without --jwt-issuer-users separate, users of different issuers with the same id share their coupons",
-        read: |setup| line_if(issuers(setup).count() > 1 && !setup.shares_users),
+        read: |setup| line_if(issuers(setup).count() > 1 && !shares_users(setup)),
         is_replaced: |_, setup| issuers(setup).count() < 2,
     },
     Protection {
@@ -215,6 +213,21 @@ fn issuers<'a>(setup: &Setup<'a>) -> impl Iterator<Item = &'a str> {
     list(setup.settings.jwt_issuer.as_deref().unwrap_or_default())
 }
 
+fn shares_users(setup: &Setup<'_>) -> bool {
+    setup.settings.jwt_issuer_users.as_deref() == Some("shared")
+}
+
+/// Fails if the default of `jwt_issuer_users` could give the stored winners other ids, and so a second coupon.
+pub(crate) fn check_issuer_users(settings: &ServerSettings, flow: &Flow) -> anyhow::Result<()> {
+    let issuers = list(settings.jwt_issuer.as_deref().unwrap_or_default());
+    ensure!(
+        issuers.count() < 2 || settings.jwt_issuer_users.is_some() || !flow.settings().may_share_jwt_users(),
+        "this installation began with release 0.1.0, which took an id for the same user at all JWT issuers. Set \
+         --jwt-issuer-users to shared to keep that, or to separate if they are different people"
+    );
+    Ok(())
+}
+
 /// The allowed values of each claim.
 fn required_claims<'a>(setup: &Setup<'a>) -> BTreeMap<&'a str, BTreeSet<&'a str>> {
     let mut claims = BTreeMap::<_, BTreeSet<_>>::new();
@@ -283,9 +296,8 @@ pub fn check_start(config: &Config) -> anyhow::Result<()> {
 /// Fails if a configuration lacks a protection that its data directory remembers.
 pub(crate) fn check_against_folder(Config { settings, validated, .. }: &Config) -> anyhow::Result<()> {
     let kafka = KafkaAccess::new(&validated.kafka, &validated.kafka_settings.iter().cloned().collect());
-    let shares_users = settings.jwt_issuer_users.as_deref() == Some("shared");
     let remembered = fs::read_to_string(validated.data.join(PROTECTIONS_FILE)).unwrap_or_default();
-    check(&Setup { settings, kafka, shares_users }, &remembered)
+    check(&Setup { settings, kafka }, &remembered)
 }
 
 /// Reads what the data directory remembers.
@@ -358,8 +370,7 @@ mod tests {
             has_remote_tls: listener == Some("tls"),
             has_remote_plaintext: listener == Some("plaintext"),
         };
-        let shares_users = settings.jwt_issuer_users.as_deref() == Some("shared");
-        read(&Setup { settings: &settings, kafka, shares_users })
+        read(&Setup { settings: &settings, kafka })
     }
 
     #[test]

@@ -54,8 +54,7 @@ impl ConfigReloader {
     }
 
     fn setup(&self) -> Setup<'_> {
-        let shares_users = self.jwt_verifier.as_ref().is_some_and(|verifier| verifier.shares_users());
-        Setup { settings: &self.in_effect, kafka: self.kafka_access, shares_users }
+        Setup { settings: &self.in_effect, kafka: self.kafka_access }
     }
 
     /// Rejects a start that lacks a protection of an earlier one, or of the other nodes. Behind a load
@@ -83,8 +82,11 @@ impl ConfigReloader {
     /// Applies the reloadable settings, and logs which changes need a restart. An invalid configuration
     /// changes nothing.
     pub(crate) fn reload(&mut self, app: &App, flow: &Flow) {
-        let loaded =
-            self.source.load().and_then(|config| protections::check_against_folder(&config).map(|()| config));
+        let loaded = self.source.load().and_then(|config| {
+            protections::check_against_folder(&config)?;
+            protections::check_issuer_users(&config.settings, flow)?;
+            Ok(config)
+        });
         let Config { settings, validated: config, .. } = match loaded {
             Ok(loaded) => loaded,
             Err(error) => {

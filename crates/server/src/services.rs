@@ -102,6 +102,7 @@ impl Services {
             None => start_flow(&store, &secret, shared_ledger, &config)?,
         });
         flow.answer_in(&tokio::runtime::Handle::current());
+        crate::protections::check_issuer_users(settings, &flow).context(InvalidConfig)?;
         memory::adopt_shared(&flow, &config)?;
         if let Some(cluster) = &cluster {
             cluster.attach(&flow);

@@ -11,7 +11,7 @@ use dibs_outbound::{CallError, Client, Headers, Options, Response};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use super::{config_file::ConfigFile, fields::format_json, local_time::local_time, outcome::Refused};
+use super::{config_file::ConfigFile, local_time::local_time, outcome::Refused};
 
 /// Client for the API of one server.
 #[derive(clap::Args, Clone)]
@@ -212,7 +212,7 @@ impl ApiResponse {
             let name = if per.is_empty() {
                 "stock".into()
             } else {
-                format!("limit per {}", format_json(&json!(per)))
+                format!("limit per {}", dibs_api::format_plain(&json!(per)))
             };
             format!("the {name} has {remaining} of {max} left")
         });

@@ -17,13 +17,13 @@ mod settings;
 mod show;
 mod winners;
 
-use std::{io::IsTerminal, path::PathBuf};
+use std::path::PathBuf;
 
 use anyhow::Context;
 use clap::Subcommand;
 use dibs_api::{
     campaigns::{self, Campaign, CampaignPage, DrawSeed, Restock},
-    journal::{CampaignChange, CampaignChanges, Difference, Signature, WriteOutcome},
+    journal::{CampaignChange, CampaignChanges, Signature, WriteOutcome},
 };
 use dibs_model::Setting;
 use serde::{Deserialize, Serialize};
@@ -417,7 +417,7 @@ pub(super) fn fetch_all(
     Ok(all)
 }
 
-/// Formats a change as a line: time, API key, change and number of coupons. On a terminal, its fields follow
+/// Formats a change as a line: time, API key, change and number of coupons. Its fields follow
 /// on their own lines.
 fn format_change(change: &CampaignChange) -> String {
     let number = change.units.or(change.imported).or(change.removed).or(change.rank.map(u64::from));
@@ -425,12 +425,10 @@ fn format_change(change: &CampaignChange) -> String {
     details.extend(change.per.iter().flatten().map(|(name, value)| format!(", {name}={value}")));
     let shows_fields = matches!(&*change.change, "change" | "page" | "recall" | "grant");
     let fields = if shows_fields { &change.changes[..] } else { &[] };
-    let (inline, below) = if std::io::stdout().is_terminal() { (&[][..], fields) } else { (fields, &[][..]) };
-    details.extend(inline.iter().map(|Difference { field, from, to }| format!(", {field}: {from} -> {to}")));
     let Signature { at, api_key, outcome, .. } = &change.signature;
     if *outcome == Some(WriteOutcome::Unknown) {
         details += " (outcome unknown)";
     }
     let key = api_key.as_deref().unwrap_or("-");
-    format!("{}  {key:<16}  {}{details}\n{}", local_time(at), change.change, format_changes(below))
+    format!("{}  {key:<16}  {}{details}\n{}", local_time(at), change.change, format_changes(fields))
 }

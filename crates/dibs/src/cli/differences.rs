@@ -1,16 +1,15 @@
 //! The old and new values of a change, as text.
 
-use std::{collections::BTreeSet, io::IsTerminal};
+use std::collections::BTreeSet;
 
 use dibs_api::{daily::DailySchedule, journal::Difference};
 use serde_json::{Map, Value};
 
 use super::fields::format_value;
 
-/// An indented line for each field. A terminal gets a line for each part of a field that differs.
+/// An indented line for each field, or each part of a field, that differs.
 pub(super) fn format_changes(changes: &[Difference]) -> String {
-    let format = if std::io::stdout().is_terminal() { format_parts } else { format_line };
-    changes.iter().map(|Difference { field, from, to }| format(field, from, to)).collect()
+    changes.iter().map(|Difference { field, from, to }| format_parts(field, from, to)).collect()
 }
 
 fn format_line(field: &str, from: &Value, to: &Value) -> String {

@@ -1,6 +1,6 @@
 //! Fields of the API as people type and read them.
 
-use std::{collections::BTreeMap, io::IsTerminal};
+use std::collections::BTreeMap;
 
 use dibs_api::format_plain;
 use serde_json::Value;
@@ -60,16 +60,10 @@ pub(super) fn format_value(name: &str, value: &Value) -> String {
         {
             local_time(time)
         }
-        // On a terminal, `format_json` escapes control characters.
-        Value::String(text) if !std::io::stdout().is_terminal() || text.is_empty() => text.clone(),
+        Value::String(text) if text.is_empty() => String::new(),
         Value::Array(times) if name == "rounds.at" => {
             times.iter().map(|time| format_value("at", time)).collect::<Vec<_>>().join(" ")
         }
-        other => format_json(other),
+        other => format_plain(other),
     }
-}
-
-/// Formats a value as plain text on a terminal. A pipe gets JSON, because programs parse it.
-pub(super) fn format_json(value: &Value) -> String {
-    if std::io::stdout().is_terminal() { format_plain(value) } else { value.to_string() }
 }

@@ -37,6 +37,6 @@ fn format_dry_run(body: &Value) -> Option<String> {
     text.extend(count.map(|count| format!("  count: {count}\n")));
     text.extend(people.map(|people| format!("  people affected: {people}\n")));
     text += &format_changes(&changes);
-    text += &Preview::of(body).format_for_output();
+    text += &Preview::of(body).format_rows();
     Some(text + &plan::format(&body["plan"]))
 }

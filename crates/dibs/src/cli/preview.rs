@@ -1,7 +1,5 @@
 //! The preview in the response to a dry run: the rows that a write alters, and its warnings.
 
-use std::io::IsTerminal;
-
 use dibs_api::quantities::{Counts, QuantityRow, RowChange};
 use serde::Deserialize;
 use serde_json::Value;
@@ -11,7 +9,7 @@ use super::{local_time::local_time, table::format_table};
 /// Most rounds, and most values, that are printed.
 const PRINTED_ROWS: usize = 14;
 
-/// A [`ChangePreview`](dibs_api::quantities::ChangePreview) that tolerates the warnings of a newer server.
+/// The printed part of a [`ChangePreview`](dibs_api::quantities::ChangePreview).
 #[derive(Default, Deserialize)]
 pub(super) struct Preview {
     rounds: Vec<RowChange>,
@@ -50,12 +48,7 @@ impl Preview {
         text
     }
 
-    /// The rows, if standard output is a terminal. Programs rely on the lines that a pipe gets.
-    pub(super) fn format_for_output(&self) -> String {
-        if std::io::stdout().is_terminal() { self.format_rows() } else { String::new() }
-    }
-
-    fn format_rows(&self) -> String {
+    pub(super) fn format_rows(&self) -> String {
         let Some(total) = &self.total else { return String::new() };
         if self.rounds.is_empty() && self.values.is_empty() && total.before == total.after {
             return String::new();

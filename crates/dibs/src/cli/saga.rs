@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::{
     api_client::{Answer, ApiClient, encode_segment},
-    fields::{format_json, format_value},
+    fields::format_value,
     local_time::local_time,
     outcome::{InvalidConfig, Refused},
     output::print_body,
@@ -221,7 +221,7 @@ fn detail(entry: &SagaStep) -> String {
 
 fn print_history(saga: &Saga) {
     println!("{} (version {}): {}", saga.id, saga.version, saga.state.name());
-    println!("input: {}", format_json(&json!(saga.input)));
+    println!("input: {}", dibs_api::format_plain(&json!(saga.input)));
     let row = |entry: &SagaStep| {
         vec![
             local_time(entry.at),

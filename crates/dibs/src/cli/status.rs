@@ -13,6 +13,7 @@ use serde_json::json;
 use super::{
     api_client::ApiClient,
     campaign,
+    local_time::local_time,
     outcome::{Outcome, Refused},
     output::print_body,
     table::format_table,
@@ -47,6 +48,7 @@ struct Status {
 
 pub(crate) fn run(api: &ApiClient) -> anyhow::Result<Outcome> {
     let mut status = fetch(api)?;
+    // A monitor that repeats this command must not keep the shop's table busy.
     if !api.json && std::io::stdout().is_terminal() {
         status.campaigns.iter_mut().flatten().for_each(|campaign| add_uses(api, campaign));
     }
@@ -82,9 +84,7 @@ fn add_uses(api: &ApiClient, campaign: &mut Campaign) {
     let path = format!("/v1/campaigns/{}/results?lean=true", campaign.id);
     let results = api.get(&path).and_then(|response| response.into_body());
     let Ok(results) = results else { return };
-    let total = &results["quantities"]["total"];
-    counts.used = total["used"].as_u64();
-    counts.may_be_used_elsewhere = total["may_be_used_elsewhere"].as_bool();
+    counts.used = results["quantities"]["total"]["used"].as_u64();
 }
 
 fn fetch_health(api: &ApiClient) -> anyhow::Result<NodeHealth> {
@@ -134,7 +134,7 @@ fn format_queues(queues: &[SagaQueue]) -> String {
         return String::new();
     }
     let row = |SagaQueue { topic, commands, oldest_sent_at, oldest_saga }: &SagaQueue| {
-        vec![topic.clone(), commands.to_string(), oldest_sent_at.to_string(), oldest_saga.clone()]
+        vec![topic.clone(), commands.to_string(), local_time(oldest_sent_at), oldest_saga.clone()]
     };
     let rows = Vec::from_iter(queues.iter().map(row));
     format!("\n{}", format_table(&["COMMAND_TOPIC", "WAITING", "OLDEST_SENT_AT", "OLDEST_SAGA"], &rows))

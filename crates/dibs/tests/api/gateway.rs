@@ -40,13 +40,7 @@ fn the_public_port_has_only_the_routes_of_customers() {
         served,
         [&["/healthz", "/readyz", "/v1/symbols", "/v1/users/{user}/coupons"][..], &own].concat()
     );
-    for (path, status) in [
-        ("/e/c", 200),
-        ("/dibs.js", 200),
-        ("/console/icon.svg", 200),
-        ("/console/", 404),
-        ("/console/ui.js", 404),
-    ] {
+    for (path, status) in [("/e/c", 200), ("/dibs.js", 200), ("/console/", 404), ("/console/ui.js", 404)] {
         assert_eq!(call("GET", path).status, status, "{path}");
     }
 }

@@ -48,7 +48,7 @@ fn each_row_gets_the_link_of_its_id_or_a_reason() {
         assert_eq!([0, 1].map(|index| &single["links"][index]["user"]), users);
         let url = |index: usize| single["links"][index]["url"].as_str().unwrap();
         assert_eq!(links_in(&made), [url(0), "", "", "", "", "", url(1)]);
-        let renamed = upload("이", "&column=2&leave_out=total&accept_rows=changed_id:2,similar_id");
+        let renamed = upload("이", "&column=2");
         assert_eq!(links_in(&renamed.expect_status(200)), links_in(&made));
     }
 }
@@ -101,7 +101,6 @@ fn the_first_links_fix_the_kind_and_dibs_asks_where_it_would_have_to_guess() {
         ("phones", json!({"link_users": ["kim@naver.com"]}), Some("not_a_user")),
         ("phones", json!({"link_users": ["kim"], "id_kind": "member"}), Some("other_kind")),
         ("members", json!({"link_users": ["01-0012345", "010-012345"]}), None),
-        ("members", json!({"link_users": ["01-0012345", "010-012345"], "allow_similar": true}), None),
     ] {
         let answer = api.post(&format!("/v1/campaigns/{id}/links"), &request);
         assert_eq!(

@@ -48,8 +48,7 @@ pub(crate) fn check_answers(coverage: &Coverage) {
     // The workbook is a list again, and its last column has the links.
     let workbook = BASE64.decode(answer["workbook"].as_str().unwrap().as_bytes()).unwrap();
     let again =
-        sheet(&api, "/v1/campaigns/c/links/sheet?column=3&dry_run=true&accept_rows=other_column", &workbook)
-            .expect_status(200);
+        sheet(&api, "/v1/campaigns/c/links/sheet?column=3&dry_run=true", &workbook).expect_status(200);
     assert_eq!((&again["first"][0]["user"], &again["workbook"]), (&made["url"], &Value::Null));
     api.post("/v1/campaigns/c/links/withdraw", &users).expect_status(200);
     api.post("/v1/campaigns/c/links/withdraw", &json!({"link_users": ["cho"]}))

@@ -225,7 +225,7 @@ fn a_java_shop_has_a_secret_in_base64_and_a_long_in_its_own_claim() {
 }
 
 /// A token of `hs256.txt` with further claims.
-fn token_with(user: &str, more: &Value) -> String {
+pub(crate) fn token_with(user: &str, more: &Value) -> String {
     let mut claims = valid_claims(user);
     claims.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
     token("HS256", &claims, &hs256())

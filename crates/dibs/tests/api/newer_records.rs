@@ -102,15 +102,3 @@ fn a_resize_or_a_leave_from_another_producer_is_dead_lettered() {
     assert_eq!(run_tool(&kafka, &consume, "").lines().count(), 4);
     assert_eq!(Api::new(&server.address).get("/v1/campaigns/c").json()["stock"], 5);
 }
-
-#[test]
-fn the_first_campaign_of_new_rules_raises_the_version_of_the_ledger() {
-    let mut server = Server::start(&KAFKA);
-    let old = Message { key: Some(b"old".into()), ..command("create", 9) };
-    Producer::connect(&server.kafka_address()).send(CLAIMS_TOPIC, [old]);
-    wait_until("its row", || (read_number(&server, "SELECT count(*) FROM campaigns") == 1).then_some(()));
-    let version = || read_number(&server, "SELECT version FROM schema_version");
-    assert_eq!(version(), 6);
-    create(&server);
-    wait_until("version 7", || (version() == 7).then_some(()));
-}

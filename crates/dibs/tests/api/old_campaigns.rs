@@ -7,10 +7,12 @@ use dibs_keys::Secret;
 use dibs_log::{DiskStorage, Store, StoreConfig};
 use serde_json::{Value, json};
 
+use crate::login::token_with;
 use crate::support::{
     commands::stdout,
     contract::Api,
-    server::{Server, run_dibs},
+    http::Connection,
+    server::{Server, fixture, run_dibs},
 };
 
 /// A server with three campaigns from 40 days ago: closed, open and sold out. `defaults` is the version of an
@@ -66,8 +68,28 @@ fn old_campaigns_leave_the_default_list_and_can_be_looked_up() {
 }
 
 #[test]
-fn an_earlier_installation_keeps_old_campaigns_in_its_default_list() {
-    let (server, _folder) = server_with_old_campaigns(Some(1));
-    assert_eq!(ids(&server, "/v1/campaigns"), ["closed", "open", "sold"]);
-    assert_eq!(ids(&server, "/v1/campaigns?all=false"), ["open"]);
+fn the_oldest_installations_have_the_same_defaults_and_declare_the_users_of_several_issuers() {
+    let (mut server, folder) = server_with_old_campaigns(Some(0));
+    assert_eq!(ids(&server, "/v1/campaigns"), ["open"]);
+    server.stop();
+
+    let (secret, key) = (Secret::new([7; 32]).to_hex(), fixture("hs256.txt"));
+    let login = ["--secret", &secret, "--jwt-hmac-secret-file", &key, "--jwt-issuer", "shop,partner"];
+    let data = ["serve", "--listen", "127.0.0.1:0", "--data", folder.path().to_str().unwrap()];
+    let undeclared = run_dibs(&[&data[..], &login].concat());
+    assert!(String::from_utf8_lossy(&undeclared.stderr).contains("--jwt-issuer-users"), "{undeclared:?}");
+    assert_eq!(undeclared.status.code(), Some(2));
+
+    let server = Server::start_in(folder.path(), &[&login[..], &["--jwt-issuer-users", "shared"]].concat());
+    let claim = |claims: Value| {
+        let token = format!("Bearer {}", token_with("lee", &claims));
+        Connection::open(&server.address).request(
+            "POST",
+            "/v1/campaigns/open/claims",
+            &[("authorization", &token)],
+            b"",
+        )
+    };
+    claim(json!({"iss": "shop", "aud": "mail"})).expect_problem(401, "user_unknown");
+    assert_eq!(claim(json!({"iss": "partner"})).expect_status(201)["user"], "lee");
 }

@@ -42,15 +42,12 @@ pub(crate) fn check_report(api: &Api<'_>) {
     let report = wait_until("the presses are recorded", || {
         Some(get("results").expect_status(200)).filter(|report| report["total"]["pressed"] == 4)
     });
-    let names = "won used unused cancelled capacity";
-    assert_eq!(fields(&report["total"], names), json!([4, 2, 1, 1, 20]));
-    assert_eq!(fields(&report["cells"][0], names), json!([4, 2, 1, 1, 4]));
-    assert_eq!(fields(&report["cells"][1], "value won"), json!(["b", 0]));
+    assert_eq!(fields(&report["total"], "won used unused cancelled"), json!([4, 2, 1, 1]));
     assert_eq!(fields(&report["rounds"][0], "round pressed"), json!([1, 4]));
     let steps = report["steps"].as_array().unwrap();
     assert_eq!(steps.iter().filter_map(|step| step["cancelled"].as_u64()).sum::<u64>(), 1);
     let list = api.get_as_admin("/v1/overview?find=report").expect_status(200);
-    assert_eq!(fields(&list["summaries"]["report"], "won cancelled used"), json!([4, 1, 2]));
+    assert_eq!(fields(&list["campaigns"][0]["counts"], "won used"), json!([3, 2]));
     get("results?by=size").expect_problem(422, "invalid_request");
 
     let users = |query: &str| {

@@ -84,7 +84,10 @@ fn a_campaign_sells_out_when_its_last_free_unit_goes() {
         |user, store, status| send(&api, "claims", json!({"user": user, "choice": {"store": store}}), status);
     claim("kim", "a", 201);
     claim("lee", "a", 202);
-    assert_eq!((&read(&api, "/live")["sold_out_at"], history(&api, "sold_out").len()), (&Value::Null, 0));
+    assert_eq!(
+        (&read(&api, "/live")["first_sold_out_at"], history(&api, "sold_out").len()),
+        (&Value::Null, 0)
+    );
     advance_to(&api, api.time_in(60));
     let last = claim("park", "b", 201)["claim"]["timestamp"].take();
     // Neither grant takes a free unit.
@@ -98,10 +101,14 @@ fn a_campaign_sells_out_when_its_last_free_unit_goes() {
     );
     let person = api.get_as_admin("/v1/people?find=lee").expect_status(200);
     assert_eq!(
-        [&read(&api, "/live")["sold_out_at"], &history(&api, "sold_out")[0]["at"], &person["sold_out_at"]],
+        [
+            &read(&api, "/live")["first_sold_out_at"],
+            &history(&api, "sold_out")[0]["at"],
+            &person["first_sold_out_at"]
+        ],
         [&last; 3]
     );
-    assert_eq!(read(&api, "/live")["sold_out_units"], 2);
+    assert_eq!(read(&api, "/live")["first_sold_out_units"], 2);
     assert_eq!(read(&api, "/winners?find=park")["winners"][0]["replaced_by_rank"], 3);
     wait_until("the last attempt is recorded", || {
         read(&api, "/opening")["last_coupon"]["after_us"].as_u64().filter(|us| *us > 50_000_000)

@@ -163,13 +163,24 @@ fn a_command_that_would_be_rejected_says_why_and_asks_nothing() {
 }
 
 #[test]
-fn without_a_key_only_a_pipe_gets_the_column_ever_issued() {
+fn a_pipe_gets_the_same_text_as_a_terminal() {
+    let server = Server::start(&[]);
+    let limits = json!([{"per": ["store"], "max": 3}]);
+    let campaign = json!({"id": "c", "stock": 5, "choices": {"store": ["a", "b"]}, "limits": limits});
+    Api::new(&server.address).post("/v1/campaigns", &campaign).expect_status(201);
+
+    for command in ["campaign list", "campaign show c", "campaign change c --stock 6 --dry-run", "status"] {
+        let piped = words_on_terminal(&server, &format!("{command} | cat"));
+        assert_eq!(words_on_terminal(&server, command), piped, "{command}");
+    }
+}
+
+#[test]
+fn without_a_key_the_list_leaves_out_what_only_staff_can_count() {
     let server = Server::start(&["--admin-key", ADMIN_KEY]);
     Api::new(&server.address).post("/v1/campaigns", &json!({"id": "c", "stock": 5})).expect_status(201);
-
     let words = words_on_terminal(&server, "campaign list");
-    assert!(words.starts_with("ID STATE STOCK WON REMAINING OPENS_AT TITLE c open 5 0 5 "), "{words}");
-    assert!(words_on_terminal(&server, "campaign list | cat").contains("REMAINING EVER_ISSUED OPENS_AT"));
+    assert_eq!(words, "ID STATE QUANTITY WON USED LEFT NEXT_OPENING TITLE c open 5 - - 5 - c");
 }
 
 #[test]

@@ -299,7 +299,7 @@ fn unusable_jwt_key_files_are_refused_with_a_reason() {
         ("--jwt-key", file("bare", bare.as_bytes()), "without its frame"),
         ("--jwt-key", file("key.der", &der("rsa.pub.pem")), "DER"),
         ("--jwt-key", file("empty", b" \n"), "an empty file"),
-        ("--jwt-key", file("utf16", &utf16), "UTF-16"),
+        ("--jwt-key", file("utf16", &utf16), "not a JWKS"),
         ("--jwt-key", file("secret", secret.as_bytes()), "--jwt-hmac-secret-file"),
         ("--jwt-key", file("no-keys.json", br#"{"keys":[]}"#), "no key"),
         ("--jwt-key", file("other.json", br#"{"marker":"marker"}"#), "not a JWKS"),
@@ -399,40 +399,15 @@ fn configured_issuer_and_audience_are_required() {
     }
 }
 
-/// RFC 7519, 4.1.3 refuses a token for another audience. Data directories from before this rule go on with a
-/// warning.
+/// RFC 7519, 4.1.3 refuses a token for another audience.
 #[test]
-fn an_audience_must_be_configured_in_new_data_folders() {
+fn an_audience_must_be_configured() {
     let mut claims = valid_claims("u");
     claims["aud"] = json!(["shop"]);
     let for_shop = token("HS256", &claims, &hs256());
     let server = start_with_key_file("hs256.txt");
     let refused = claim(&Api::new(&server.address), &for_shop).expect_problem(401, "user_unknown");
     assert!(refused["detail"].as_str().unwrap().contains("--jwt-audience"), "{refused}");
-
-    let folder = tempfile::tempdir().unwrap();
-    let secret = Secret::new([7; 32]);
-    write_first_settings(folder.path(), &json!({"fingerprint": secret.fingerprint()}));
-    let key_file = fixture("hs256.txt");
-    let args = ["--jwt-hmac-secret-file", &*key_file, "--secret", &secret.to_hex()];
-    let server = Server::start_in(folder.path(), &args);
-    let api = Api::new(&server.address);
-    api.post("/v1/campaigns", &json!({"id": "c", "stock": 10})).expect_status(201);
-    claim(&api, &for_shop).expect_status(201);
-    claim(&api, &for_shop).expect_status(200);
-    assert_eq!(server.log().matches("Set --jwt-audience \"shop\"").count(), 1, "{}", server.log());
-}
-
-/// Creates a data directory whose topic `dibs.settings` has this value of the setting `secret`.
-fn write_first_settings(folder: &Path, secret: &Value) {
-    let store = Store::open(Arc::new(DiskStorage::new(folder).unwrap()), StoreConfig::default()).unwrap();
-    store.create_topic(SETTINGS_TOPIC, 1).unwrap();
-    let mut batch = BatchBuilder::new();
-    batch.push(Some(b"secret"), Some(secret.to_string().as_bytes()));
-    let log = store.partition(SETTINGS_TOPIC, 0).unwrap();
-    log.append_batch(&batch.finish(0)).unwrap();
-    log.commit(0).unwrap();
-    store.close().unwrap();
 }
 
 /// A rehearsal goes through the same checks as the users of the shop.

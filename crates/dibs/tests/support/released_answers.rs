@@ -21,9 +21,16 @@ pub(crate) fn contains(now: &Value, then: &Value) -> bool {
     }
 }
 
-/// Corrects the one wrong result in the answers. Up to 0.3.0, a campaign sold out when its last winner from
-/// the waitlist paid, not when she won.
+/// Corrects the wrong results in the answers.
 fn corrected(server: &Server, path: &str, token: &str, mut body: Value) -> Value {
+    // Up to 0.7.0, the unknown uses of a partner's codes were 0.
+    if path == "/v1/campaigns/partner"
+        && let Some(Value::Object(counts)) = body.get_mut("counts")
+    {
+        counts.remove("used");
+        counts.remove("may_be_used_elsewhere");
+    }
+    // Up to 0.3.0, a campaign sold out when its last winner from the waitlist paid, not when she won.
     if matches!(path, "/v1/campaigns/expired/changes" | "/v1/campaigns/paid/changes") {
         let winners = Connection::open(&server.address).request(
             "GET",

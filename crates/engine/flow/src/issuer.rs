@@ -264,7 +264,6 @@ impl<L: Ledger> Issuer<L> {
 
         let mut batch = LedgerBatch {
             to: end,
-            rules: decisions.highest_rules(&self.state),
             changes: decisions.changes,
             traces: decisions.traces,
             renumberings: decisions.renumberings,

@@ -1,4 +1,4 @@
-//! What all nodes that share a log must agree on: the secret, the defaults and the API keys. Each setting is
+//! What all nodes that share a log must agree on: the secret and the API keys. Each setting is
 //! a record of the topic `dibs.settings`; its key names the setting, and its latest value counts.
 
 mod attachments;
@@ -57,19 +57,16 @@ const CONSOLE_USE_SECONDS: u32 = 86_400;
 /// The record key of a value that nodes share is this and its name.
 const SHARED_VALUE: &str = "node/";
 
-/// Version of the defaults that a new installation gets. Existing installations keep theirs, so that an
-/// update does not change what they accept or answer. Version 1 rejects JWTs for an audience that is not
-/// configured. Version 2 leaves old campaigns out of the default list. Version 3 lists campaigns that have
-/// not opened only for staff. Version 4 keeps the users of several JWT issuers apart.
-const DEFAULTS: u32 = 4;
+/// The first [`Installation::generation`] that keeps the users of several JWT issuers apart by default.
+const SEPARATE_JWT_USERS: u32 = 4;
 
 /// Value of the record `secret`, which the first start writes.
 #[derive(Serialize, Deserialize)]
 struct Installation {
     fingerprint: String,
-    /// Version of the defaults. 0 before they had versions.
-    #[serde(default)]
-    defaults: u32,
+    /// Grew with the releases, up to [`SEPARATE_JWT_USERS`].
+    #[serde(default, rename = "defaults")]
+    generation: u32,
     /// See [`Settings::webhook_salt`].
     #[serde(default)]
     webhook_salt: u32,
@@ -80,7 +77,7 @@ impl Installation {
         let prefix = if has_test_clock { TEST_CLOCK_PREFIX } else { "" };
         Installation {
             fingerprint: format!("{prefix}{}", secret.fingerprint()),
-            defaults: DEFAULTS,
+            generation: SEPARATE_JWT_USERS,
             // The highest bit keeps it apart from every partition number.
             webhook_salt: getrandom::u32().expect("the operating system has random bytes") | 1 << 31,
         }
@@ -177,9 +174,10 @@ impl Settings {
         if has_our_secret { Ok(settings) } else { Err(WrongSecret.into()) }
     }
 
-    /// Version of the defaults that this installation started with. 0 before they had versions.
-    pub fn defaults(&self) -> u32 {
-        self.current().installation.as_ref().map_or(0, |installation| installation.defaults)
+    /// Whether the stored user ids may be shared by several JWT issuers although no setting has said so. That
+    /// was the default of release 0.1.0.
+    pub fn may_share_jwt_users(&self) -> bool {
+        self.current().installation.as_ref().is_some_and(|own| own.generation < SEPARATE_JWT_USERS)
     }
 
     /// A random number that makes the webhook ids of installations differ. 0 for one that version 0.3 or

@@ -68,8 +68,6 @@ pub struct LedgerBatch {
     pub earlier_rows_end: Offset,
     /// Changes of the end of the log that the ledger keeps.
     pub tail: Vec<(Track, TailChange)>,
-    /// Highest rules version of the campaigns whose rows the batch writes. 0 if there are none.
-    pub rules: u32,
 }
 
 /// The ids of the events of records, by offset.

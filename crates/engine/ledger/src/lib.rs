@@ -40,7 +40,6 @@ mod ledger;
 mod metered;
 pub mod outbox;
 mod priority;
-mod release_fence;
 mod remote;
 mod rename;
 mod rewind;

@@ -92,8 +92,7 @@ impl Transaction {
     }
 }
 
-/// The name that earlier releases lock for their session, so that an upgrade can replace one relay after the
-/// other.
+/// Never change this name: two relays with different names would run at once.
 fn lock_name(table: &Table) -> String {
     match table.schema.as_deref() {
         None | Some("public") => format!("dibs.relay.@{}", Dialect::Postgres.quote(&table.name)),

@@ -12,7 +12,6 @@ pub(crate) static DEFAULT_RULES: LazyLock<ReplyRules> = LazyLock::new(|| {
 });
 
 /// How a service replies. A compensation inherits each missing entry from its step, and a step from its saga.
-// Earlier releases reject unknown fields in a stored definition, so unused ones are not written.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReplyRules {

@@ -49,7 +49,14 @@ pub(super) fn source(settings: &ServerSettings, listen: &[(Port, SocketAddr)]) -
              can identify the user"
         ),
         (None, Some(key)) => {
-            let config = JwtConfig { key, issuer, audience, user_claim, required, shares_users };
+            let config = JwtConfig {
+                key,
+                issuer,
+                audience,
+                user_claim,
+                required,
+                shares_users: shares_users == Some(true),
+            };
             Ok(UserSource::Jwt(Arc::new(Verifier::open(config)?)))
         }
         (_, None) if issuer.is_some() || audience.is_some() || user_claim.is_some() => bail!(

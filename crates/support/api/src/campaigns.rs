@@ -250,11 +250,8 @@ pub struct CampaignSearch {
     /// Text in the id, the title, the labels or the note.
     #[serde(default)]
     pub find: String,
-    /// Only campaigns in this state.
+    /// Only campaigns in this state. Here and in `states`, a campaign with `reopens_at` is `paused`.
     pub state: Option<CampaignState>,
-    /// With `true`, the filter `state` and the counts in `states` treat a campaign with `reopens_at` as
-    /// `paused`.
-    pub timed_pause_as_paused: Option<bool>,
     /// Only campaigns with this label.
     pub label: Option<String>,
     /// Only campaigns whose draw is in this state. `due` waits for its seed.
@@ -283,7 +280,7 @@ pub struct Overview {
     pub summaries: BTreeMap<String, CampaignSummary>,
 }
 
-/// What a list shows of a campaign's page and results.
+/// What a list shows of a campaign's page and opening.
 #[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 pub struct CampaignSummary {
@@ -293,12 +290,6 @@ pub struct CampaignSummary {
     pub picture: Option<String>,
     /// When it opened or will open. Absent for a draft that opens when it is published.
     pub started_at: Option<Time>,
-    /// Units of all issued coupons, including cancelled ones. A coupon and its replacement count once.
-    pub won: u64,
-    /// The part of `won` that is cancelled without a valid replacement. Absent if there is none.
-    pub cancelled: Option<u64>,
-    /// Units that are used. Absent if the shop's table has the uses, which only the results read.
-    pub used: Option<u64>,
 }
 
 /// The definition of a campaign.

@@ -15,20 +15,12 @@ names! {
 }
 
 names! {
-    /// Why a row gets no link: `empty_cell`, `not_a_user`, `changed_by_excel`, `shared_id` (a duplicate) or
-    /// `hidden_rows`. The other values are never sent.
+    /// Why a row gets no link. `shared_id` is a duplicate.
     Doubt {
-        Total = "total",
         Hidden = "hidden_rows",
-        OpenQuote = "open_quote",
-        Shifted = "shifted_cells",
         ChangedByExcel = "changed_by_excel",
         Empty = "empty_cell",
         Invalid = "not_a_user",
-        ChangedId = "changed_id",
-        OtherColumn = "other_column",
-        SimilarId = "similar_id",
-        ChangedRow = "changed_row",
         Duplicate = "shared_id",
     }
 }
@@ -38,8 +30,6 @@ names! {
 pub struct ListOptions {
     /// The first links of a campaign fix it. It can be left out if the ids leave no doubt.
     pub id_kind: Option<IdKind>,
-    /// Accepted for compatibility. It has no effect.
-    pub leave_out: Option<String>,
     /// Gives links to `hidden_rows`, and to ids that are `changed_by_excel` only in their format. Separate
     /// the reasons by commas. `hidden_rows:17` accepts only line 17.
     pub accept_rows: Option<String>,
@@ -55,9 +45,6 @@ pub struct MakeLinks {
     /// The first links of a campaign fix it. It can be left out if the ids leave no doubt.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id_kind: Option<IdKind>,
-    /// Accepted for compatibility. It has no effect.
-    #[serde(default)]
-    pub allow_similar: bool,
     /// The users are testers, whose ids fix no `id_kind`. Their links win real coupons, and only `all`
     /// withdraws them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -129,10 +129,6 @@ pub struct Live {
     pub started_at: Option<Time>,
     /// When the latest winner claimed.
     pub last_win_at: Option<Time>,
-    /// When the last free unit went, by the log. Only with `all_taken`.
-    pub sold_out_at: Option<Time>,
-    /// The units that were won by then. Grants can have added more since.
-    pub sold_out_units: Option<u64>,
     /// When the campaign first sold out. It stays when units come back or are added.
     pub first_sold_out_at: Option<Time>,
     /// The units that were won by then.

@@ -75,8 +75,6 @@ pub struct PersonInCampaign {
     pub started_at: Option<Time>,
     /// When the latest winner claimed.
     pub last_win_at: Option<Time>,
-    /// When the last free unit went, by the log. Only with `all_taken`.
-    pub sold_out_at: Option<Time>,
     /// When the campaign first sold out. It stays when units come back or are added.
     pub first_sold_out_at: Option<Time>,
     /// The place on the waitlist.

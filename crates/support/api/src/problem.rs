@@ -309,7 +309,7 @@ pub struct Problem {
     pub first_rows: Option<Vec<crate::links::FileRow>>,
 }
 
-const FILE_REASONS: [&str; 28] = [
+const FILE_REASONS: [&str; 21] = [
     "no_codes",
     "unreadable",
     "too_large",
@@ -329,15 +329,8 @@ const FILE_REASONS: [&str; 28] = [
     "not_a_user",
     "id_kind",
     "other_kind",
-    "member_ids",
-    "side_by_side",
     "all_left_out",
-    "shifted_cells",
-    "other_column",
-    "similar_id",
     "shared_id",
-    "changed_id",
-    "changed_row",
 ];
 
 impl From<ProblemType> for Problem {

@@ -22,23 +22,13 @@ pub struct Counts {
     pub won: u64,
     /// Units of reservations and queued wins. They are neither won nor left.
     pub pending: u64,
-    /// The part of `won` that is known to be used. Absent if the uses are unknown. Only the results read them
-    /// from the shop's table.
+    /// The part of `won` that is known to be used. Absent if the uses are unknown, as with a partner's codes
+    /// of which none is redeemed here. Only the results read the uses from the shop's table.
     pub used: Option<u64>,
-    /// True if the codes are imported and none is redeemed here. A `used` of 0 then says nothing, because
-    /// Dibs cannot see a use at the partner.
-    pub may_be_used_elsewhere: Option<bool>,
     /// Units that can still be won, now or later, if none comes back.
     pub left: u64,
     /// Whether `left` is only an upper bound, as with one limit per round and another per store.
     pub left_is_bound: bool,
-}
-
-impl Counts {
-    /// The used units, if they can be shown as a fact.
-    pub fn known_uses(&self) -> Option<u64> {
-        self.used.filter(|_| self.may_be_used_elsewhere.is_none())
-    }
 }
 
 names! {
@@ -71,8 +61,6 @@ pub struct QuantityRow {
     /// The part of `released` that never was a coupon, such as an unpaid reservation.
     #[serde(default)]
     pub lapsed: u64,
-    /// When its last unit was won. Only in the state `sold_out`.
-    pub sold_out_at: Option<Time>,
     /// When it first sold out. It stays when a unit comes back.
     pub first_sold_out_at: Option<Time>,
     /// The part of `quantity` that nobody has claimed. Only in the states `over` and `ended`, and not for a

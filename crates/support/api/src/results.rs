@@ -32,12 +32,12 @@ names! {
 /// Selects how much of a report is sent.
 #[derive(Deserialize, JsonSchema)]
 pub struct LeanResults {
-    /// Leaves out `pressed`, `values` and `cells`, and leaves `rounds` and `steps` empty.
+    /// Leaves out `pressed`, and leaves `rounds` and `steps` empty.
     #[serde(default)]
     pub lean: bool,
 }
 
-/// Attempts, wins and redemptions, by round, choice and time.
+/// Attempts, wins and redemptions, by round and over time.
 #[skip_serializing_none]
 #[derive(Serialize, JsonSchema)]
 pub struct Results {
@@ -54,12 +54,8 @@ pub struct Results {
     pub quantities: QuantityTable,
     /// The latest 20,000 rounds that have begun.
     pub rounds: Vec<Tally>,
-    /// The choice of `quantities`, `values` and `cells`.
+    /// The choice of `quantities`.
     pub by: Option<String>,
-    /// By value.
-    pub values: Option<Vec<Tally>>,
-    /// By round and value. Absent if there would be more than 20,000.
-    pub cells: Option<Vec<Tally>>,
     /// Units by quarter of an hour, without empty ones.
     pub steps: Vec<ResultStep>,
 }
@@ -98,10 +94,6 @@ pub struct Tally {
     pub round: Option<u32>,
     /// Start of the round.
     pub opens_at: Option<Time>,
-    /// A value of the choice `by`.
-    pub value: Option<String>,
-    /// The stock, or the limit that counts exactly this round and value.
-    pub capacity: Option<u64>,
     /// Distinct users who made an attempt. Absent unless every attempt is recorded.
     pub pressed: Option<u64>,
 }

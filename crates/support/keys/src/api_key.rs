@@ -128,8 +128,7 @@ pub struct ApiKey {
     expires_at: Option<i64>,
     /// Name of the key that created it; empty where no key was needed.
     pub created_by: Box<str>,
-    /// The name of its holder, in any script. `name` stays ASCII, because earlier releases drop a key with
-    /// another one.
+    /// The name of its holder, in any script.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub display_name: Option<String>,
 }

@@ -20,8 +20,8 @@ pub(crate) const STYLE: &str = "text/css; charset=utf-8";
 pub(crate) const IMAGE: &str = "image/svg+xml";
 
 /// The pages. They share one document, whose script loads the module of the same name.
-const PAGES: [&str; 10] =
-    ["", "live", "person", "campaigns", "editor", "results", "till", "access", "attention", "reference"];
+const PAGES: [&str; 9] =
+    ["", "live", "person", "campaigns", "editor", "till", "access", "attention", "reference"];
 
 /// Name, media type and content. `build.rs` lists them.
 static FILES: &[(&str, &str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/files.rs"));
@@ -120,11 +120,7 @@ pub fn respond(path: &str, request: &HeaderMap) -> Option<Response<Full<Bytes>>>
 
 /// The name of a page's module and stylesheet. `console.js` has the same rule.
 fn module_of(page: &str) -> &str {
-    match page {
-        "" => "live",
-        "results" => "campaigns",
-        other => other,
-    }
+    if page.is_empty() { "live" } else { page }
 }
 
 /// The file that a module imports in this line of its source. Modules are at most one folder deep.

@@ -6,7 +6,7 @@ import { Stopped } from './campaign-brakes.js';
 import { ActionButton, State, Thumbnail } from './campaign-state.js';
 import { linkTo, stateOf, stateWords, textOf } from './campaign-texts.js';
 import { count, flag, html, Icon } from './html.js';
-import { countsOf, knownUses, leftText, nextRoundAt, nextText, rateOf } from './quantities-texts.js';
+import { countsOf, leftText, nextRoundAt, nextText, rateOf } from './quantities-texts.js';
 import { quantityWords } from './quantities-words.js';
 import { opensAtOnce, periodText } from './rules-rounds.js';
 import { canOperate } from './ui.js';
@@ -31,7 +31,7 @@ const COLUMNS = {
   won: (campaign) => countsOf(campaign).won,
   rate(campaign) {
     const { won } = countsOf(campaign);
-    const used = knownUses(countsOf(campaign));
+    const { used } = countsOf(campaign);
     return won && used !== undefined ? used / won : -1;
   },
 };
@@ -40,7 +40,6 @@ const COLUMNS = {
 function readPage(asked, skip) {
   const query = new URLSearchParams({ limit: String(PAGE), skip: String(skip), find: asked.get('find') ?? '' });
   if (asked.get('state')) query.set('state', String(asked.get('state')));
-  query.set('timed_pause_as_paused', 'true');
   return api(`overview?${query}`);
 }
 
@@ -100,7 +99,7 @@ function Period(t, campaign, summary) {
 /** Only the event's page reads the uses from the shop's table. @param {Words} t @param {Campaign} campaign */
 function Rate(t, campaign) {
   const { won } = countsOf(campaign);
-  const used = knownUses(countsOf(campaign));
+  const { used } = countsOf(campaign);
   if (!won) return '–';
   if (used !== undefined) return `${rateOf({ won, used })}%`;
   return campaign.imported_codes

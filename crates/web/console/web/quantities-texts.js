@@ -18,9 +18,6 @@ export const countsOf = ({ counts }) => /** @type {Schemas['Counts'] & { quantit
 export const leftText = ({ left, left_is_bound: isBound }) =>
   isBound && left > 0 ? quantityWords().atMost(left) : count(left);
 
-/** The used units, if they can be shown as a fact. @param {Schemas['Counts']} counts */
-export const knownUses = (counts) => (counts.may_be_used_elsewhere ? undefined : counts.used);
-
 /** Used coupons in percent of the won ones. Only none is 0, and only all is 100. @param {{ won: number, used: number }} counts */
 export function rateOf({ won, used }) {
   const rate = (used / won) * 100;

@@ -131,15 +131,6 @@ impl App {
     pub fn new(flow: Arc<Flow>, secret: Secret, config: ApiConfig, stop: watch::Receiver<bool>) -> App {
         if let UserSource::Jwt(verifier) = &config.users {
             verifier.register_metrics();
-
-            // An installation keeps the version of the defaults with which it began. Version 1 began to check
-            // the audience of JWTs, and version 4 to keep the users of several issuers apart.
-            if flow.settings().defaults() < 1 {
-                verifier.accept_any_audience();
-            }
-            if flow.settings().defaults() < 4 {
-                verifier.share_users();
-            }
         }
 
         App {

@@ -50,8 +50,7 @@ impl RouteState {
         Counts {
             won: campaign.won_units(),
             pending: campaign.pending_units(),
-            used: has_uses_in_log.then(|| campaign.redeemed()),
-            may_be_used_elsewhere: (has_uses_in_log && row::is_used_at_partner(campaign)).then_some(true),
+            used: (has_uses_in_log && !row::is_used_at_partner(campaign)).then(|| campaign.redeemed()),
             ..row::offered(&campaign.forecast(now), Part::default())
         }
     }

@@ -73,15 +73,10 @@ pub fn router(app: &Arc<RouteState>, port: Port) -> Router {
         router = router.route(path, handler.route_layer(entrance));
     }
 
-    let console_paths: &[&str] = match port {
-        Port::Main => &["/console", "/console/", "/console/{*file}"],
-        // Event pages of earlier releases load this icon, and caches may still have those pages.
-        Port::Public => &["/console/icon.svg"],
-    };
-    for path in console_paths {
-        router = router.route(path, get(console));
-    }
     if matches!(port, Port::Main) {
+        for path in ["/console", "/console/", "/console/{*file}"] {
+            router = router.route(path, get(console));
+        }
         router = router.route("/", any(root));
     }
 

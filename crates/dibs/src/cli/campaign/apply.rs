@@ -88,7 +88,7 @@ fn print_dry_runs(api: &ApiClient, dry_runs: &[Step]) -> anyhow::Result<()> {
         list.push(json);
 
         text += &describe(&step.applied, "would be ");
-        text += &step.preview().format_for_output();
+        text += &step.preview().format_rows();
         text += &plan::format(&step.json["plan"]);
     }
     print_body(api, &list.into(), |_| text)
@@ -152,7 +152,7 @@ fn apply_all(definitions: &[Definition<'_>], dry_runs: &[Step], api: &ApiClient)
     let mut done = Vec::new();
     let outcome = definitions.iter().zip(dry_runs).try_for_each(|(definition, dry_run)| {
         let applied = definition.apply(api, false, dry_run.revision.as_deref())?.applied;
-        let text = describe(&applied, "") + &dry_run.preview().format_for_output();
+        let text = describe(&applied, "") + &dry_run.preview().format_rows();
         done.push(applied);
 
         // An interrupted run must show how far it came.

@@ -1,17 +1,12 @@
 //! `dibs campaign change`
 
-use std::io::IsTerminal;
-
 use anyhow::Context;
 use dibs_api::campaigns::Campaign;
 use dibs_model::Setting;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{
-    accept::Accept, emergency::DryRunResponse, fetch, send_settings, settings::ChangedSettings,
-    show::format_campaign,
-};
+use super::{accept::Accept, emergency::DryRunResponse, fetch, send_settings, settings::ChangedSettings};
 use crate::cli::{
     api_client::{ApiClient, encode_segment, now},
     confirm::Confirm,
@@ -63,7 +58,7 @@ fn print_dry_run(api: &ApiClient, path: &str, body: &impl Serialize) -> anyhow::
 
     let mut text = format!("{}: nothing was changed\n", response.id);
     text += &format_changes(&trial.changes);
-    text += &preview.format_for_output();
+    text += &preview.format_rows();
     text.extend(trial.people.map(|people| format!("People affected: {people}.\n")));
     text += &plan::format(plan);
 
@@ -74,11 +69,7 @@ fn print_dry_run(api: &ApiClient, path: &str, body: &impl Serialize) -> anyhow::
 
 fn send(api: &ApiClient, path: &str, body: &impl Serialize, confirm: Confirm) -> anyhow::Result<()> {
     let (campaign, dry_run) = send_settings(api, path, body, confirm)?;
-    let mut changes = match DryRunResponse::deserialize(&dry_run) {
-        Ok(response) if std::io::stdout().is_terminal() => response.trial.changes,
-        // Programs read the whole campaign.
-        _ => return print_body(api, &campaign.json, format_campaign),
-    };
+    let mut changes = DryRunResponse::deserialize(&dry_run)?.trial.changes;
 
     // A win since the dry run can have changed the result.
     for change in &mut changes {
@@ -86,7 +77,7 @@ fn send(api: &ApiClient, path: &str, body: &impl Serialize, confirm: Confirm) ->
     }
 
     let result = if changes.is_empty() { "unchanged" } else { "changed" };
-    let rows = Preview::of(&dry_run).format_for_output();
+    let rows = Preview::of(&dry_run).format_rows();
     print_body(api, &campaign.json, |_| {
         format!("{}: {result}\n{}{rows}", campaign.id, format_changes(&changes))
     })

@@ -145,7 +145,7 @@ impl<'a> Request<'a> {
     fn predict(&self, api: &ApiClient) -> anyhow::Result<(Value, String)> {
         let path = format!("{}?dry_run=true", self.path());
         let response = api.post(&path, self.key, &self.body)?.read::<DryRunResponse>()?;
-        let rows = Preview::of(&response.json).format_for_output();
+        let rows = Preview::of(&response.json).format_rows();
         let trial = response.typed.trial;
 
         // The count of a reduction is its units, which the sentence names already.

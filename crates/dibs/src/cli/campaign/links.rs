@@ -24,9 +24,6 @@ pub(crate) enum LinkCommand {
         /// ambiguous
         #[arg(long, value_name = "KIND", value_parser = ["phone", "email", "member"])]
         id_kind: Option<String>,
-        /// Accepted for compatibility. It has no effect
-        #[arg(long, hide = true)]
-        allow_similar: bool,
     },
     /// Revoke personal links. Coupons stay valid, and you can create new links
     WithdrawLinks {
@@ -45,11 +42,10 @@ pub(crate) enum LinkCommand {
 
 pub(super) fn run(command: &LinkCommand, api: &ApiClient) -> anyhow::Result<()> {
     match command {
-        LinkCommand::Link { id, users, id_kind, allow_similar } => {
+        LinkCommand::Link { id, users, id_kind } => {
             let request = MakeLinks {
                 link_users: users.clone(),
                 id_kind: id_kind.as_deref().and_then(IdKind::parse),
-                allow_similar: *allow_similar,
                 for_test: false,
             };
             make(api, id, &request)

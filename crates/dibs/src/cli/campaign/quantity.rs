@@ -41,7 +41,7 @@ pub(super) fn run(args: &QuantityArgs, api: &ApiClient) -> anyhow::Result<()> {
     let trial = api.post(&format!("{path}?dry_run=true"), None, &body)?.into_body()?;
     let preview = Preview::of(&trial);
     preview.warn(id);
-    let rows = preview.format_for_output();
+    let rows = preview.format_rows();
     if *dry_run {
         return print_body(api, &trial, |_| format!("{id}: nothing was changed\n{rows}"));
     }

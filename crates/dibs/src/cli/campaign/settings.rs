@@ -60,7 +60,7 @@ impl<const PLACE: u8> FromArgMatches for SettingArgs<PLACE> {
     }
 }
 
-/// The server checks the ranges, so that an older program can talk to a newer server.
+/// Only the server checks the ranges.
 fn option(setting: Setting) -> Arg {
     let info = setting.info();
     let arg = Arg::new(info.name).long(info.name.replace('_', "-")).help(info.help);

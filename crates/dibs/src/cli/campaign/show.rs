@@ -1,7 +1,5 @@
 //! A campaign as text, with the most important fields first.
 
-use std::io::IsTerminal;
-
 use dibs_api::quantities::Counts;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -38,14 +36,10 @@ pub(super) fn format_campaign(campaign: &Value) -> String {
     // This field only repeats the limits.
     fields.remove("adjusted");
 
-    // On a terminal, `won`, `used` and `left` are the numbers that the web console shows. Piped output keeps
-    // the server's fields, because programs rely on their released meanings.
-    if let Some(Ok(counts)) = fields.remove("counts").map(Counts::deserialize)
-        && std::io::stdout().is_terminal()
-    {
-        fields.remove("remaining");
+    // `won`, `used` and `left` are the numbers that the console shows.
+    if let Some(Ok(counts)) = fields.remove("counts").map(Counts::deserialize) {
         fields.insert("won".into(), counts.won.into());
-        fields.extend(counts.known_uses().map(|used| ("used".into(), used.into())));
+        fields.extend(counts.used.map(|used| ("used".into(), used.into())));
         fields.insert("left".into(), format_left(&counts).into());
     }
 

@@ -70,7 +70,9 @@ fn winners_lists_all_pages_and_show_starts_with_the_state() {
     let shown = shell.run(&format!("campaign show c {at}"));
     let names = Vec::from_iter(shown.lines().filter_map(|line| line.split_whitespace().next())).join(" ");
     assert!(
-        names.starts_with("id title state issuing stock won remaining held waitlisted issued opens_at"),
+        names.starts_with(
+            "id title state issuing stock won used left remaining held waitlisted issued opens_at"
+        ),
         "{shown}"
     );
 }

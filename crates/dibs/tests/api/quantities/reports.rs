@@ -34,7 +34,6 @@ fn a_coupon_that_is_won_again_does_not_move_the_first_sell_out() {
     let views = [event.table("")["total"].take(), event.get("/live"), event.person("late")];
     for view in &views {
         assert_eq!(day_of(&view["first_sold_out_at"]), "2060-03-01T11");
-        assert_eq!(day_of(&view["sold_out_at"]), "2060-03-07T15");
     }
     assert_eq!(day_of(&event.get("/changes")["first_sold_out_at"]), "2060-03-01T11");
 }
@@ -52,7 +51,6 @@ fn a_coupon_that_nobody_wins_again_leaves_the_sell_out_in_the_report() {
 
     for view in [event.table("")["total"].take(), event.get("/live"), event.get("/changes")] {
         assert_eq!(day_of(&view["first_sold_out_at"]), "2060-03-01T13");
-        assert_eq!(view["sold_out_at"], Value::Null);
     }
     assert_eq!(day_of(&event.column("rows=values&round=1", "first_sold_out_at")[0]), "2060-03-01T11");
     assert_eq!(event.column("", "first_sold_out_at")[1], Value::Null);
@@ -97,12 +95,11 @@ fn the_uses_of_a_partners_codes_are_unknown_until_one_is_redeemed_here() {
     event.api().call("POST", "/v1/campaigns/e/codes", &[], b"GIFT-1\nGIFT-2\n").expect_status(200);
     event.post("publish", &json!({})).expect_status(200);
     event.post("claims", &json!({"user": "kim"})).expect_status(201);
-    let uses_of = |counts: &Value| json!([counts["used"], counts["may_be_used_elsewhere"]]);
-    let uses = || [uses_of(&event.get("")["counts"]), uses_of(&event.table("")["total"])];
-    assert_eq!(uses(), [json!([0, true]), json!([0, true])]);
+    let uses = || json!([event.get("")["counts"]["used"], event.table("")["total"]["used"]]);
+    assert_eq!(uses(), json!([null, null]));
 
     event.api().post("/v1/coupons/GIFT-1/redeem", &json!({"by": "pos"})).expect_status(200);
-    assert_eq!(uses(), [json!([1, null]), json!([1, null])]);
+    assert_eq!(uses(), json!([1, 1]));
 }
 
 #[test]

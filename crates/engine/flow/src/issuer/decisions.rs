@@ -50,15 +50,6 @@ impl Decisions {
                 campaign.is_some_and(|campaign| campaign.lost_offset(coupon.rank).is_some())
             })
     }
-
-    /// The highest rules version of the campaigns whose rows change. 0 if there are none.
-    pub(super) fn highest_rules(&self, state: &State) -> u32 {
-        let campaigns = self.changes.iter().filter_map(|(_, change)| match change {
-            Change::Campaign(row) => state.campaign(&row.id),
-            _ => None,
-        });
-        campaigns.map(|campaign| campaign.spec().rules).max().unwrap_or(0)
-    }
 }
 
 impl<L: Ledger> Issuer<L> {

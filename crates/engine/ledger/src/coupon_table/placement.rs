@@ -24,8 +24,7 @@ pub(super) struct Written {
 }
 
 impl Written {
-    /// The record of a coupon that was cancelled before it had a row. Release 0.5.0 reads it as a row in
-    /// another table.
+    /// The record of a coupon that was cancelled before it had a row.
     pub(super) fn without_row() -> Written {
         Written::default()
     }
@@ -49,7 +48,7 @@ pub(super) enum Absence {
 impl Absence {
     pub(super) const ALL: [Absence; 3] = [Absence::Undecided, Absence::LeftOut, Absence::Gone];
 
-    /// Its value in the column `written`. It is no JSON, so release 0.6.0 inserts no row for it either.
+    /// Its value in the column `written`.
     pub(super) fn name(self) -> &'static str {
         match self {
             Absence::Undecided => "undecided",

@@ -4,10 +4,7 @@ use dibs_sql::{Connection, DatabaseUrl, Dialect, MIGRATION_LOCK, Sql, SqlError, 
 use futures_util::future::BoxFuture;
 
 use super::tables::quoted;
-use crate::{
-    error::{LedgerError, OpenError},
-    release_fence::FENCED_VERSION,
-};
+use crate::error::{LedgerError, OpenError};
 
 /// The tables that the steps create.
 pub const TABLES: [&str; 12] = [
@@ -32,7 +29,7 @@ pub fn clearing_statements(url: &DatabaseUrl) -> Vec<String> {
 }
 
 /// Migration steps, oldest first. Each step can be repeated after a failure. `@` is before each name of a
-/// table.
+/// table. Step 7 is empty: stored ledgers have that version, which differs from 6 only by its number.
 const POSTGRES_STEPS: &[&str] = &[
     include_str!("../../migrations/postgres/0001_tables.sql"),
     include_str!("../../migrations/postgres/0002_log_identity.sql"),
@@ -40,6 +37,7 @@ const POSTGRES_STEPS: &[&str] = &[
     include_str!("../../migrations/postgres/0004_terms.sql"),
     include_str!("../../migrations/postgres/0005_withdrawn.sql"),
     include_str!("../../migrations/postgres/0006_written.sql"),
+    "",
 ];
 const MYSQL_STEPS: &[&str] = &[
     include_str!("../../migrations/mysql/0001_tables.sql"),
@@ -48,6 +46,7 @@ const MYSQL_STEPS: &[&str] = &[
     include_str!("../../migrations/mysql/0004_terms.sql"),
     include_str!("../../migrations/mysql/0005_withdrawn.sql"),
     include_str!("../../migrations/mysql/0006_written.sql"),
+    "",
 ];
 
 /// The end of MySQL's message if a repeated step adds a column again.
@@ -121,12 +120,12 @@ impl Migration<'_> {
 
     /// Returns whether the tables are up to date.
     fn is_current(&self, found: Option<u32>) -> Result<bool, OpenError> {
-        let known = FENCED_VERSION;
+        let known = steps(self.url).len() as u32;
         match found {
             Some(found) if found > known => {
                 Err(OpenError::TooNew { ledger: self.url.to_string().into(), found, known })
             }
-            found => Ok(found >= Some(steps(self.url).len() as u32)),
+            found => Ok(found == Some(known)),
         }
     }
 

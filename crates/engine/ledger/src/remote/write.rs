@@ -23,7 +23,6 @@ use crate::{
     coupon_table::TableLayout,
     diagnostics,
     error::{LedgerError, Poison, Position},
-    release_fence,
     rows::Coupon,
     sums::Sums,
     tail,
@@ -281,9 +280,6 @@ impl Writer<'_> {
             for statement in rewind.statements(batch.partition, batch.to, |name| self.table(name)) {
                 self.db.run(&statement).await?;
             }
-        }
-        if let Some(statement) = release_fence::statement(batch, &self.table("schema_version")) {
-            self.db.run(&statement).await.map_err(LedgerError::from)?;
         }
 
         let changed = changed_ranks(batch, count);

@@ -7,10 +7,7 @@ use dibs_sql::TransientCause;
 use rusqlite::{Connection, OptionalExtension, Result, TransactionBehavior};
 
 use super::faults::{name_of, open_error};
-use crate::{
-    error::{LedgerError, OpenError},
-    release_fence::FENCED_VERSION,
-};
+use crate::error::{LedgerError, OpenError};
 
 /// Migration steps, oldest first. Never edit a released step; add a new one.
 const STEPS: &[&str] = &[
@@ -20,16 +17,16 @@ const STEPS: &[&str] = &[
     include_str!("../../migrations/sqlite/0004_terms.sql"),
     include_str!("../../migrations/sqlite/0005_withdrawn.sql"),
     include_str!("../../migrations/sqlite/0006_written.sql"),
+    // Stored ledgers have version 7, which differs from 6 only by its number.
+    "",
 ];
-const MIGRATED: u32 = STEPS.len() as u32;
-const KNOWN: u32 = FENCED_VERSION;
-const _: () = assert!(MIGRATED < KNOWN, "version 7 is taken: add an empty step 7, and remove release_fence");
+const KNOWN: u32 = STEPS.len() as u32;
 
 /// Runs all missing steps.
 pub(super) fn migrate(path: &Path, db: &mut Connection) -> Result<(), OpenError> {
     // Most starts have nothing to do. Reading the version takes no lock, so another writer does not delay the
     // start.
-    while !(MIGRATED..=KNOWN).contains(&version(db).map_err(|error| open_error(path, error))?) {
+    while version(db).map_err(|error| open_error(path, error))? != KNOWN {
         let found = run_next_step(db).map_err(|error| open_error(path, error))?;
         if found > KNOWN {
             return Err(OpenError::TooNew { ledger: name_of(path), found, known: KNOWN });
@@ -41,7 +38,7 @@ pub(super) fn migrate(path: &Path, db: &mut Connection) -> Result<(), OpenError>
 /// Returns an error unless the tables have the current version.
 pub(super) fn check(path: &Path, db: &Connection) -> Result<(), OpenError> {
     match version(db).map_err(|error| open_error(path, error))? {
-        MIGRATED..=KNOWN => Ok(()),
+        KNOWN => Ok(()),
         found if found > KNOWN => Err(OpenError::TooNew { ledger: name_of(path), found, known: KNOWN }),
         _ => {
             let detail = "its tables are being created".into();

@@ -20,7 +20,6 @@ use crate::{
     diagnostics,
     error::{LedgerError, Poison, Position},
     outbox::{EventKind, OutboxRow, add_trace, write_event_id, write_payload},
-    release_fence,
     rows::{Campaign, Coupon, CouponStatus, Identity, TermColumns},
     sums::Sums,
     tail::{self, TailChange, Track},
@@ -174,10 +173,6 @@ pub(super) fn change_tail(db: &mut Connection, track: &Track, changes: &[TailCha
 }
 
 fn store_position(tx: &Transaction<'_>, batch: &LedgerBatch) -> Result<()> {
-    if let Some(statement) = release_fence::statement(batch, "schema_version") {
-        tx.execute_batch(&statement)?;
-    }
-
     for (track, change) in &batch.tail {
         tx.execute_batch(&track.statement(change, Dialect::Sqlite, tail::TABLE))?;
     }

@@ -84,9 +84,8 @@ async fn tables_of_a_newer_program_are_refused_and_left_alone() {
     let path = dir.path().join("ledger.db");
     create_ledger_with_ten_coupons(&path).await;
     let db = Connection::open(&path).unwrap();
-    // The version after the last step is the release fence.
-    let known: u32 = db.query_row("SELECT version + 1 FROM schema_version", [], |row| row.get(0)).unwrap();
-    db.execute("UPDATE schema_version SET version = version + 2", []).unwrap();
+    let known: u32 = db.query_row("SELECT version FROM schema_version", [], |row| row.get(0)).unwrap();
+    db.execute("UPDATE schema_version SET version = version + 1", []).unwrap();
     let error = SqliteLedger::open(&path).unwrap_err();
     assert_eq!(
         error,

@@ -24,7 +24,7 @@ async fn check_newer_tables(server: Server) {
     let place = server.place();
     place.open().await.ready().await.unwrap();
     let mut admin = Admin::connect(server).await;
-    admin.run(&format!("UPDATE {} SET version = version + 2", place.table("schema_version"))).await;
+    admin.run(&format!("UPDATE {} SET version = version + 1", place.table("schema_version"))).await;
     let error = place.open().await.ready().await.unwrap_err();
     assert!(matches!(error, OpenError::TooNew { found, known, .. } if found == known + 1), "{error}");
     assert!(!error.is_transient());

@@ -41,9 +41,6 @@ pub(crate) async fn define(node: &Node, definitions: &[Definition]) -> Result<()
     for (number, partition) in node.partitions.iter().enumerate() {
         if partition.read().machine.needs_upgrade() {
             records.push((number, LogRecord::upgrade()));
-            // An earlier release stops at this snapshot. Without it, it would replay the log under its own
-            // rules.
-            records.push((number, LogRecord::snapshot()));
         }
     }
 

@@ -69,15 +69,6 @@ impl Campaign {
         self.granted(rank).is_some_and(|granted| granted.replaces.is_some() || granted.has_added_unit)
     }
 
-    /// Units of all issued coupons, including cancelled ones. A coupon and its replacement count once.
-    pub fn issued_units(&self) -> u64 {
-        if self.spec().allotment.max_quantity() == 1 {
-            return self.issued() - self.grants.successors.len() as u64;
-        }
-        let counted = self.wins_after(0).filter(|win| win.issued && self.replaced_by(win.rank).is_none());
-        counted.map(|win| u64::from(self.quantity(&win))).sum()
-    }
-
     /// Number of granted coupons, including cancelled ones.
     pub fn grant_count(&self) -> u64 {
         self.grants.granted.len() as u64

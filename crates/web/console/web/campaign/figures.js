@@ -8,7 +8,7 @@ import { common } from '../common-words.js';
 import { grantWords } from '../coupon-grant-words.js';
 import { dayWords, hourWords, timeWords, zoneWords } from '../dates.js';
 import { count, html } from '../html.js';
-import { countsOf, knownUses, lapsedText, leftText, rateOf, sellOutMs } from '../quantities-texts.js';
+import { countsOf, lapsedText, leftText, rateOf, sellOutMs } from '../quantities-texts.js';
 import { quantityWords } from '../quantities-words.js';
 import { firstOpening } from '../rules-rounds.js';
 import { countdownText, span } from '../times.js';
@@ -105,13 +105,11 @@ function Won(data, { won, quantity = 0 }) {
 }
 
 /** @param {Data} data @param {Schemas['Counts']} counts */
-function Used({ report }, counts) {
+function Used({ campaign, report }, { won, used }) {
   const t = eventWords();
-  const { won } = counts;
-  const used = knownUses(counts);
   if (won === 0) return '';
   if (used === undefined) {
-    const why = counts.may_be_used_elsewhere && !report?.results.total.unknown ? t.usedAtPartner : t.unknownUses;
+    const why = campaign.imported_codes && !report?.results.total.unknown ? t.usedAtPartner : t.unknownUses;
     return Figure('used unknown', t.used, report ? t.unknown : t.counting, { notes: [report && why] });
   }
 

@@ -5,7 +5,7 @@ import { serverNow } from '../api.js';
 import { nameOf, stateOf, stateWords } from '../campaign-texts.js';
 import { dayWords } from '../dates.js';
 import { count, html, Select, Switch } from '../html.js';
-import { knownUses, lapsedText, leftText, nextText, openingNames, rateOf, sellOutText } from '../quantities-texts.js';
+import { lapsedText, leftText, nextText, openingNames, rateOf, sellOutText } from '../quantities-texts.js';
 import { quantityWords } from '../quantities-words.js';
 import { hasKeys } from '../rules-limits.js';
 import { localDate } from '../rules-rounds.js';
@@ -105,7 +105,7 @@ function remarks({ campaign, results }, row) {
 /** @param {Row} row */
 function Numbers(row) {
   const { quantity, won } = row;
-  const used = knownUses(row);
+  const { used } = row;
   const isAhead = (!hasOpened(row) || quantity === 0) && won === 0;
   const usedText = used === undefined ? quantityWords().unknown : count(used);
   const Rate = won > 0 && used !== undefined && html` <small>${rateOf({ won, used })}%</small>`;

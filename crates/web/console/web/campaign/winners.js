@@ -6,7 +6,7 @@ import { reasonWords } from '../coupon-cancel.js';
 import { grantWords } from '../coupon-grant-words.js';
 import { zone } from '../dates.js';
 import { count, html, Icon, Select } from '../html.js';
-import { knownUses, openingNames } from '../quantities-texts.js';
+import { openingNames } from '../quantities-texts.js';
 import { quantityWords } from '../quantities-words.js';
 import { keyName } from '../rules.js';
 import { clockTime, day } from '../times.js';
@@ -98,7 +98,7 @@ function stateNames({ campaign, results }) {
     // A recall ends reservations that their customers could still have paid.
     ...(campaign.recall && { lapsed: t.unissued }),
     // A partner's code may have been used elsewhere.
-    ...(knownUses(results.quantities.total) === undefined && { unused: t.issued }),
+    ...(results.quantities.total.used === undefined && { unused: t.issued }),
   };
 }
 

@@ -18,8 +18,8 @@ pub(crate) use self::{health::IN_A_ROW, token::claims_of};
 use std::{
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, Once, OnceLock, PoisonError, RwLock,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock,
+        atomic::{AtomicU64, Ordering},
     },
     time::{Duration, Instant},
 };
@@ -56,14 +56,14 @@ pub struct JwtConfig {
     /// `iss` that a token must have, or several with commas between them; `None` accepts every token.
     pub issuer: Option<String>,
     /// `aud` that a token must have, or contain, or several with commas between them; `None` rejects tokens
-    /// with an `aud`, unless [`Verifier::accept_any_audience`] was called.
+    /// with an `aud`.
     pub audience: Option<String>,
     /// The claim that names the user, or a path with dots to it; `None` is `sub`.
     pub user_claim: Option<String>,
     /// Claims that a token must have, each with an allowed value.
     pub required: Vec<(String, String)>,
-    /// Whether an id is the same user at all issuers. `None` leaves it to [`Verifier::share_users`].
-    pub shares_users: Option<bool>,
+    /// Whether an id is the same user at all issuers.
+    pub shares_users: bool,
 }
 
 impl JwtConfig {
@@ -115,9 +115,6 @@ pub struct Verifier {
     trusted: RwLock<Arc<Trusted>>,
     source: Mutex<Source>,
     renewal: Renewal,
-    accepts_any_audience: AtomicBool,
-    shares_users: AtomicBool,
-    warned: Once,
     outcomes: Outcomes,
     /// Set by [`Verifier::register_metrics`].
     accepted_total: OnceLock<Counter>,
@@ -130,7 +127,6 @@ struct Trusted {
     has_audience: bool,
     user_claim: Option<String>,
     login: Login,
-    shares_users: Option<bool>,
     /// New keys or settings begin with none.
     accepted: Accepted,
     /// The longest remaining lifetime of an accepted token, in seconds.
@@ -179,9 +175,6 @@ impl Verifier {
             task: Task::default(),
             source: Mutex::new(Source { config, last: last_content, next_look: Instant::now() + LOOK_EVERY }),
             renewal: Renewal::new(),
-            accepts_any_audience: AtomicBool::new(false),
-            shares_users: AtomicBool::new(false),
-            warned: Once::new(),
             outcomes: Outcomes::default(),
             accepted_total: OnceLock::new(),
         })
@@ -204,53 +197,6 @@ impl Verifier {
     /// one.
     pub fn token_seconds(&self) -> Option<u64> {
         Some(self.trusted().longest_lifetime.load(Ordering::Relaxed)).filter(|seconds| *seconds > 0)
-    }
-
-    /// Whether an id is the same user at all issuers.
-    pub fn shares_users(&self) -> bool {
-        self.trusted().shares_users.unwrap_or(self.shares_users.load(Ordering::Relaxed))
-    }
-
-    /// Accepts tokens for any audience while none is configured, as installations did before they had
-    /// versions of their defaults. RFC 7519, 4.1.3 forbids it: another service's tokens are valid here.
-    pub(crate) fn accept_any_audience(&self) {
-        self.accepts_any_audience.store(true, Ordering::Relaxed);
-    }
-
-    /// Takes an id for the same user at all issuers unless the configuration says otherwise, as installations
-    /// before version 4 of the defaults did. Their winners have such ids.
-    pub(crate) fn share_users(&self) {
-        self.shares_users.store(true, Ordering::Relaxed);
-        self.warn_of_shared_users();
-    }
-
-    fn warn_of_shared_users(&self) {
-        let trusted = self.trusted();
-        if self.shares_users.load(Ordering::Relaxed)
-            && trusted.login.has_several_issuers()
-            && trusted.shares_users.is_none()
-        {
-            tracing::warn!(
-                "users of different issuers with the same id share their coupons. Set --jwt-issuer-users to separate, or to shared if \
-                 they are the same people"
-            );
-        }
-    }
-
-    /// Judges a token for an audience while none is configured.
-    fn judge_audience(&self, audience: &str) -> Result<(), Refusal> {
-        if !self.accepts_any_audience.load(Ordering::Relaxed) {
-            return Err(Reason::Audience.because(
-                "the JWT is for an audience (aud), and the server has none: start it with --jwt-audience",
-            ));
-        }
-        self.warned.call_once(|| {
-            tracing::warn!(
-                "users' JWTs are for the audience {audience:?}, and the server accepts any. Set --jwt-audience \
-                 {audience:?}, or users can claim with tokens that were made for another service"
-            );
-        });
-        Ok(())
     }
 
     /// Takes over the configuration and the keys of `new`, at a reload.
@@ -285,7 +231,6 @@ impl Verifier {
         if is_changed {
             self.outcomes.forget();
         }
-        self.warn_of_shared_users();
         self.task.progress();
         self.renewal.demand();
     }
@@ -494,25 +439,14 @@ impl Verifier {
     fn user_of_expired(&self, token: &str) -> Option<String> {
         let trusted = self.trusted();
         let named = token::user_in_claim(token, trusted.user_claim.as_deref().unwrap_or("sub")).ok()?;
-        let user = self.as_login(&trusted, token, named).ok()?;
+        let user = trusted.login.user_of(token, named).ok()?;
         UserId::check(&user).is_ok().then_some(user)
     }
 
     fn verify(&self, token: &str) -> Result<String, Refusal> {
         let trusted = self.trusted();
-        let user = trusted.subject(token, |audience| self.judge_audience(audience))?;
-        self.as_login(&trusted, token, user)
-    }
-
-    /// The id of the user that a verified token names, if the token is a login.
-    fn as_login(&self, trusted: &Trusted, token: &str, user: String) -> Result<String, Refusal> {
-        if trusted.login.is_plain() {
-            return Ok(user);
-        }
-        let claims = claims_of(token).ok_or(token::UNREADABLE)?;
-        trusted.login.check(&claims)?;
-        let is_shared = trusted.shares_users.unwrap_or(self.shares_users.load(Ordering::Relaxed));
-        if is_shared { Ok(user) } else { trusted.login.qualify(&claims, user) }
+        let user = trusted.subject(token)?;
+        trusted.login.user_of(token, user)
     }
 
     async fn verify_with_new_keys(&self, token: &str) -> Result<String, Refusal> {
@@ -554,7 +488,6 @@ impl Trusted {
             has_audience: audience.is_some(),
             user_claim: None,
             login: Login::default(),
-            shares_users: None,
             accepted: Accepted::new(),
             longest_lifetime: AtomicU64::new(0),
         }
@@ -565,18 +498,12 @@ impl Trusted {
         Arc::new(Trusted {
             user_claim: config.user_claim.clone().filter(|name| name != "sub"),
             login: Login::new(config),
-            shares_users: config.shares_users,
             ..trusted
         })
     }
 
-    /// Returns the user, or why the token is not valid. `judge_audience` is asked about the token's audience
-    /// if none is configured.
-    fn subject(
-        &self,
-        token: &str,
-        judge_audience: impl FnOnce(&str) -> Result<(), Refusal>,
-    ) -> Result<String, Refusal> {
+    /// Returns the user, or why the token is not valid.
+    fn subject(&self, token: &str) -> Result<String, Refusal> {
         // `accepted` caches the tokens that were verified before, so that their signatures are checked only
         // once.
         let fingerprint = Fingerprint::of(token);
@@ -590,10 +517,11 @@ impl Trusted {
             claims
         };
 
-        if !self.has_audience
-            && let Some(audience) = claims.audience()
-        {
-            judge_audience(audience)?;
+        // RFC 7519, 4.1.3. Otherwise the tokens of another service would be valid here.
+        if !self.has_audience && claims.audience().is_some() {
+            return Err(Reason::Audience.because(
+                "the JWT is for an audience (aud), and the server has none: start it with --jwt-audience",
+            ));
         }
 
         match &self.user_claim {

@@ -164,7 +164,6 @@ impl<'a> RowMaker<'a> {
             counts,
             released: wins.released,
             lapsed: wins.lapsed,
-            sold_out_at: None,
             first_sold_out_at: None,
             unclaimed: None,
             per: None,
@@ -173,7 +172,6 @@ impl<'a> RowMaker<'a> {
 
         let claimed = wins.won + wins.pending + wins.released;
         match row.state {
-            RowState::SoldOut => row.sold_out_at = wins.last_taken_at.map(Time),
             // After a sell-out, a round has only what came back, so its quantity tells nothing about demand.
             _ if self.first_sold_out_at.is_some_and(|at| at < times.start) => {}
             RowState::Over | RowState::Ended => {

@@ -138,7 +138,7 @@ impl QuantitySheet {
             Column::Won => Cell::Number(row.counts.won),
             Column::Pending => Cell::Number(row.counts.pending),
             Column::Used => {
-                row.counts.known_uses().map_or(Cell::Text(format.word("확인 불가", "Unknown")), Cell::Number)
+                row.counts.used.map_or(Cell::Text(format.word("확인 불가", "Unknown")), Cell::Number)
             }
             Column::Left => Cell::Number(row.counts.left),
             Column::State if row.counts.quantity == Some(0) => {

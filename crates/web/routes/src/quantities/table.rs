@@ -129,7 +129,7 @@ impl TableBuilder {
         let mut total = RowMaker::new(campaign, self.now, 1).make(self.selection, self.total_wins);
         if is_used_at_partner(campaign) && !self.total_wins.has_uses() {
             for row in self.rows.iter_mut().chain([&mut total]) {
-                row.counts.may_be_used_elsewhere = Some(true);
+                row.counts.used = None;
             }
         }
 

@@ -83,7 +83,7 @@ fn claims() -> Vec<Route> {
             .status(202, "The user is on the waitlist.")
             .appends_command()
             .problems(&[NotEligible, SoldOut, Cancelled, LimitReached, DrawPending, Closed, Paused, NotOpen]),
-        // It lacks the tag `backend`, because released generator settings list the models of that tag.
+        // It lacks the tag `backend`, because only the Java library sends batches.
         route(Batch, Key(ACT_FOR_USER), POST, "/v1/claims", batch::claim_all)
             .named("claims", "claimBatch", "Send several claims in one request")
             .note("Each claim has its own key and result, and an invalid one does not affect the others. The body has at most 64 KiB.")

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::{
     JwtConfig,
     refusal::{Reason, Refusal},
-    token::{claim, names},
+    token::{UNREADABLE, claim, claims_of, names},
 };
 
 /// Separates an issuer from its user. No issuer's URL has it.
@@ -15,7 +15,7 @@ const SEPARATOR: char = '|';
 #[derive(Default)]
 pub(super) struct Login {
     required: Vec<(String, String)>,
-    /// With several issuers, all of them. Otherwise empty.
+    /// With several issuers whose users are separate, all of them. Otherwise empty.
     issuers: Vec<String>,
 }
 
@@ -24,21 +24,22 @@ impl Login {
         let issuers = Vec::from_iter(config.issuer.iter().flat_map(|text| names(text)).map(str::to_owned));
         Login {
             required: config.required.clone(),
-            issuers: if issuers.len() > 1 { issuers } else { Vec::new() },
+            issuers: if issuers.len() > 1 && !config.shares_users { issuers } else { Vec::new() },
         }
     }
 
-    /// Whether every token is a login of the user that it names.
-    pub(super) fn is_plain(&self) -> bool {
-        self.required.is_empty() && self.issuers.is_empty()
-    }
-
-    pub(super) fn has_several_issuers(&self) -> bool {
-        !self.issuers.is_empty()
+    /// The id of the `user` that a verified token names, if the token is a login.
+    pub(super) fn user_of(&self, token: &str, user: String) -> Result<String, Refusal> {
+        if self.required.is_empty() && self.issuers.is_empty() {
+            return Ok(user);
+        }
+        let claims = claims_of(token).ok_or(UNREADABLE)?;
+        self.check(&claims)?;
+        self.qualify(&claims, user)
     }
 
     /// Each required claim must have one of its configured values, or be a list with one.
-    pub(super) fn check(&self, claims: &Value) -> Result<(), Refusal> {
+    fn check(&self, claims: &Value) -> Result<(), Refusal> {
         for (name, _) in &self.required {
             let mut allowed = self.required.iter().filter(|(other, _)| other == name);
             if !allowed.any(|(_, wanted)| has_claim(claims, name, wanted)) {
@@ -52,7 +53,7 @@ impl Login {
 
     /// An id is unique only within its issuer (OpenID Connect Core 1.0, 5.7). So users of all but the first
     /// one are `ISSUER|ID`.
-    pub(super) fn qualify(&self, claims: &Value, user: String) -> Result<String, Refusal> {
+    fn qualify(&self, claims: &Value, user: String) -> Result<String, Refusal> {
         let Some((first, others)) = self.issuers.split_first() else { return Ok(user) };
         let Some(issuer) = claims["iss"].as_str() else {
             return Err(Reason::Issuer.because("the JWT must name exactly one issuer (iss)"));

@@ -51,9 +51,9 @@ fn valid() -> Value {
 }
 
 impl Trusted {
-    /// Returns the user of a token, whatever its audience.
+    /// Returns the user of a token.
     fn user(&self, token: &str) -> Result<String, &'static str> {
-        self.subject(token, |_| Ok(())).map_err(|refusal| refusal.detail)
+        self.subject(token).map_err(|refusal| refusal.detail)
     }
 }
 

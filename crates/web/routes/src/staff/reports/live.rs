@@ -35,19 +35,11 @@ use crate::{
 /// Ranks that are read at once. The decider waits meanwhile.
 const RANKS: Rank = 10_000;
 
-/// The units that were won at the sell-out. Later grants that have added their own unit do not count.
-fn units_won_by(campaign: &Campaign, sold_out_at: Timestamp) -> u64 {
-    let is_added = |rank| campaign.granted(rank).is_some_and(|granted| granted.has_added_unit);
-    let later = campaign.granted_wins().filter(|win| win.timestamp > sold_out_at && is_added(win.rank));
-    campaign.live().saturating_sub(later.map(|win| u64::from(campaign.quantity(&win))).sum())
-}
-
 /// How far a campaign has come. It is a copy, because the decider waits while the state is locked.
 struct Progress {
     started_at: Option<Timestamp>,
     last_win_at: Option<Time>,
-    /// The time of the sell-out, and the units that were won by then.
-    sold_out: Option<(Time, u64)>,
+    /// The time of the first sell-out, and the units that were won by then.
     first_sell_out: Option<(Timestamp, u64)>,
     /// Coupons that the ledger does not have yet.
     waiting: u64,
@@ -68,7 +60,6 @@ impl Progress {
         Ok(Progress {
             started_at: campaign.started_at().filter(|at| *at <= now),
             last_win_at: last_win_at(campaign),
-            sold_out: campaign.sold_out_at(now).map(|at| (Time(at), units_won_by(campaign, at))),
             first_sell_out: campaign.first_sell_out(now),
             waiting: if is_behind { campaign.summary().coupons.saturating_sub(issued) } else { 0 },
             last_record: campaign.win_by_rank(campaign.ranks()).map_or(0, |win| win.decided),
@@ -90,7 +81,7 @@ pub(crate) async fn show(
 
     let now = now();
     let progress = Progress::read(&app, &id, now)?;
-    let Progress { started_at, last_win_at, sold_out, first_sell_out, .. } = progress;
+    let Progress { started_at, last_win_at, first_sell_out, .. } = progress;
     let attempts = started_at.zip(app.presses.as_ref()).and_then(|(at, presses)| presses.counts(&id, at));
     let ledger = describe_backlog(&app, &id, &progress).await;
 
@@ -100,8 +91,6 @@ pub(crate) async fn show(
         latest_round,
         started_at: started_at.map(Time),
         last_win_at,
-        sold_out_at: sold_out.map(|(at, _)| at),
-        sold_out_units: sold_out.map(|(_, units)| units),
         first_sold_out_at: first_sell_out.map(|(at, _)| Time(at)),
         first_sold_out_units: first_sell_out.map(|(_, units)| units),
         watching: app.streams.watchers(&id),

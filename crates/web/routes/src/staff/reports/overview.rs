@@ -90,7 +90,7 @@ fn find_matches(app: &RouteState, search: &CampaignSearch) -> Matches {
             return;
         }
 
-        let state = shown_state(search, campaign, now.max(log_time));
+        let state = shown_state(campaign, now.max(log_time));
         *result.states.entry(state.name()).or_default() += 1;
         if search.state.is_none_or(|wanted| wanted == state) {
             let ms_from_now = campaign.summary().started_at.map_or(i64::MAX, |at| (at.0 - now.0).abs());
@@ -110,11 +110,9 @@ fn find_matches(app: &RouteState, search: &CampaignSearch) -> Matches {
     result
 }
 
-/// A pause with an end counts as `scheduled`, unless the caller asks otherwise.
-fn shown_state(search: &CampaignSearch, campaign: &Listing, now: Timestamp) -> CampaignState {
-    let is_paused = search.timed_pause_as_paused == Some(true) && campaign.awaits_reopening(now);
+fn shown_state(campaign: &Listing, now: Timestamp) -> CampaignState {
     match campaign_state(campaign.display_phase_at(now)) {
-        CampaignState::Scheduled if is_paused => CampaignState::Paused,
+        CampaignState::Scheduled if campaign.awaits_reopening(now) => CampaignState::Paused,
         state => state,
     }
 }
@@ -146,13 +144,9 @@ fn summary(app: &RouteState, shown: &Campaign) -> Option<CampaignSummary> {
     let offer = app.offer(id);
     let state = app.flow.partition(id).state();
     let campaign = state.campaign(id)?;
-    let won = campaign.issued_units();
     Some(CampaignSummary {
         benefit: offer.benefit(),
         picture: offer.picture().map(str::to_owned),
         started_at: campaign.started_at().map(Time),
-        won,
-        cancelled: won.checked_sub(campaign.won_units()).filter(|units| *units > 0),
-        used: shown.counts.as_ref()?.used,
     })
 }

@@ -299,7 +299,6 @@ async fn claims_of(
             campaign: public,
             started_at: campaign.started_at().map(Time),
             last_win_at: last_win_at(campaign),
-            sold_out_at: campaign.sold_out_at(dibs_flow::now()).map(Time),
             first_sold_out_at: campaign.first_sell_out(dibs_flow::now()).map(|(at, _)| Time(at)),
             waitlist_position: campaign.position_of(user),
             draw_entry: campaign.draw_entry(user),

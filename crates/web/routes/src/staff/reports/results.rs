@@ -1,4 +1,4 @@
-//! The report of a campaign: pressed, won and used, by round, by choice and over time.
+//! The report of a campaign: pressed, won and used, by round and over time.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -10,7 +10,7 @@ use dibs_api::{
 };
 use dibs_decide::{Campaign, Win};
 use dibs_flow::{now, rows::Reading};
-use dibs_model::{CampaignSpec, Timestamp, allotment::Limit};
+use dibs_model::{CampaignSpec, Timestamp};
 use dibs_presses::Crowd;
 use dibs_sheets::Workbook;
 
@@ -28,8 +28,8 @@ use crate::{
 
 /// Length of a step in time. The hours of every time zone begin with a step.
 const STEP_MS: i64 = 15 * 60_000;
-/// Maximum number of pairs of a round and a value. Nobody can read a larger table.
-const MAX_PAIRS: usize = 20_000;
+/// Maximum number of rounds. Nobody can read a larger table.
+const MAX_ROUNDS: u32 = 20_000;
 
 fn add_to(tally: &mut Tally, state: WinnerState, units: u64, at: Option<Timestamp>) {
     *match state {
@@ -50,10 +50,6 @@ fn add_to(tally: &mut Tally, state: WinnerState, units: u64, at: Option<Timestam
 struct Report {
     total: Tally,
     rounds: BTreeMap<u32, Tally>,
-    /// By the index of a value.
-    values: BTreeMap<u32, Tally>,
-    /// By round and value. It stops growing above [`MAX_PAIRS`].
-    pairs: BTreeMap<(u32, u32), Tally>,
     /// By the start of a step, in ms.
     steps: BTreeMap<i64, StepUnits>,
 }
@@ -67,16 +63,8 @@ struct StepUnits {
 }
 
 impl Report {
-    /// Counts a win in the total, in its round, and in its value of the choice `axis`. `reading` is what the
-    /// shop's table says about its coupon.
-    fn add(
-        &mut self,
-        campaign: &Campaign,
-        win: &Win<'_>,
-        reading: Reading,
-        axis: Option<usize>,
-        now: Timestamp,
-    ) {
+    /// Counts a win in the total and in its round. `reading` is what the shop's table says about its coupon.
+    fn add(&mut self, campaign: &Campaign, win: &Win<'_>, reading: Reading, now: Timestamp) {
         let state = state_of(campaign, win, reading, now);
         let units = campaign.quantity(win).into();
         // A grant that brings its own unit says nothing about when the stock ran out.
@@ -94,15 +82,8 @@ impl Report {
             }
         };
 
-        let round = campaign.round_of(win);
         add(&mut self.total);
-        add(self.rounds.entry(round).or_default());
-        if let Some(value) = axis.and_then(|axis| campaign.value_of(win, axis)) {
-            add(self.values.entry(value).or_default());
-            if self.pairs.len() <= MAX_PAIRS {
-                add(self.pairs.entry((round, value)).or_default());
-            }
-        }
+        add(self.rounds.entry(campaign.round_of(win)).or_default());
 
         self.add_to_steps(campaign, win, reading, state);
     }
@@ -128,7 +109,7 @@ impl Report {
         self.steps.entry(at.0 - at.0.rem_euclid(STEP_MS)).or_default()
     }
 
-    /// The results without their rounds, values and steps.
+    /// The results without their rounds and steps.
     fn lean(
         &self,
         campaign: &Campaign,
@@ -140,25 +121,17 @@ impl Report {
             at: Time(now),
             uses_read_at: None,
             table_rows: None,
-            total: Tally { capacity: Some(campaign.stock()), ..self.total.clone() },
+            total: self.total.clone(),
             quantities,
             rounds: Vec::new(),
             by: axis.map(|axis| campaign.spec().allotment.axes()[axis].name().into()),
-            values: None,
-            cells: None,
             steps: Vec::new(),
         }
     }
 
-    /// Adds what [`Report::lean`] leaves out: the number of people who tried, and the tallies by round, over
-    /// time, and by the values of the choice `axis`.
-    fn add_details(
-        &self,
-        shown: &mut Results,
-        campaign: &Campaign,
-        axis: Option<usize>,
-        crowd: Option<&Crowd>,
-    ) {
+    /// Adds what [`Report::lean`] leaves out: the number of people who tried, and the tallies by round and
+    /// over time.
+    fn add_details(&self, shown: &mut Results, campaign: &Campaign, crowd: Option<&Crowd>) {
         let Time(now) = shown.at;
         let spec = campaign.spec();
         let pressed = |round| crowd.map(|crowd| crowd.people.get(&round).copied().unwrap_or(0));
@@ -166,13 +139,12 @@ impl Report {
         shown.total.pressed = pressed(0);
 
         let last_round = spec.round_at(now.min(campaign.summary().closes_at));
-        let first_round = last_round.saturating_sub(MAX_PAIRS as u32) + 1;
+        let first_round = last_round.saturating_sub(MAX_ROUNDS) + 1;
         shown.rounds = Vec::from_iter((first_round..=last_round).map(|round| Tally {
             round: Some(round),
             opens_at: Some(Time(spec.round_start(round))),
-            capacity: capacity(campaign, round, None),
             pressed: pressed(round),
-            ..or_empty(self.rounds.get(&round))
+            ..self.rounds.get(&round).cloned().unwrap_or_default()
         }));
 
         shown.steps = Vec::from_iter(self.steps.iter().map(|(at, units)| ResultStep {
@@ -181,48 +153,7 @@ impl Report {
             used: units.used,
             cancelled: (units.cancelled > 0).then_some(units.cancelled),
         }));
-
-        if let Some(axis) = axis {
-            shown.values = Some(self.by_value(spec, axis));
-            shown.cells = self.by_round_and_value(campaign, axis, last_round);
-        }
     }
-
-    fn by_value(&self, spec: &CampaignSpec, axis: usize) -> Vec<Tally> {
-        let values = (0..).zip(spec.allotment.axes()[axis].parts());
-        values
-            .map(|(index, (value, _))| Tally {
-                value: Some(value.into()),
-                ..or_empty(self.values.get(&index))
-            })
-            .collect()
-    }
-
-    /// `None` if there are too many pairs.
-    fn by_round_and_value(&self, campaign: &Campaign, axis: usize, last_round: u32) -> Option<Vec<Tally>> {
-        let allotment = &campaign.spec().allotment;
-        let values = || (0..).zip(allotment.axes()[axis].parts());
-        // A campaign without rounds has only round 0.
-        let rounds = u32::from(allotment.rounds().is_some())..=last_round;
-        if rounds.clone().count() * values().count() > MAX_PAIRS {
-            return None;
-        }
-
-        let mut tallies = Vec::new();
-        for round in rounds {
-            tallies.extend(values().map(|(index, (value, combination))| Tally {
-                round: (round > 0).then_some(round),
-                value: Some(value.into()),
-                capacity: capacity(campaign, round, Some((axis, combination))),
-                ..or_empty(self.pairs.get(&(round, index)))
-            }));
-        }
-        Some(tallies)
-    }
-}
-
-fn or_empty(tally: Option<&Tally>) -> Tally {
-    tally.cloned().unwrap_or_default()
 }
 
 /// The time of a win. For a replacement, it is the time of the original coupon.
@@ -230,22 +161,6 @@ fn first_won_at(campaign: &Campaign, win: &Win<'_>) -> Timestamp {
     let ranks = std::iter::successors(Some(win.rank), |rank| campaign.granted(*rank)?.replaces);
     let original = ranks.last().and_then(|rank| campaign.win_by_rank(rank));
     campaign.won_at(original.as_ref().unwrap_or(win))
-}
-
-/// Returns the maximum of the limit that counts by exactly this round and this value. `None` without such a
-/// limit.
-///
-/// Round 0 stands for all rounds. `value` has the index of a choice ("axis"), and the number of one of its
-/// values.
-fn capacity(campaign: &Campaign, round: u32, value: Option<(usize, u32)>) -> Option<u64> {
-    let counts_by_same_keys = |limit: &Limit| {
-        let has_round = limit.per().iter().any(|key| key == "round");
-        !limit.is_personal() && has_round == (round > 0) && limit.axes().eq(value.map(|(axis, _)| axis))
-    };
-    let (index, limit) =
-        (0..).zip(campaign.spec().allotment.limits()).find(|(_, limit)| counts_by_same_keys(limit))?;
-    let combination = value.map_or(0, |(_, combination)| combination);
-    Some(campaign.max_of((index, limit.period(round), combination)))
 }
 
 /// `GET /v1/campaigns/{id}/results`: counts attempts, wins and redemptions. With `lean`, it leaves out the
@@ -269,7 +184,7 @@ pub(crate) async fn show(
         let mut report = Report::default();
         read_wins(app, &id, |campaign, wins| {
             for win in wins {
-                report.add(campaign, &win, uses.of(&win), axis, now);
+                report.add(campaign, &win, uses.of(&win), now);
             }
             // Never stop early.
             false
@@ -280,7 +195,7 @@ pub(crate) async fn show(
             results.uses_read_at = uses.read_at();
             results.table_rows = table_rows;
             if !lean {
-                report.add_details(&mut results, campaign, axis, crowd.as_ref());
+                report.add_details(&mut results, campaign, crowd.as_ref());
             }
             Json(results)
         })

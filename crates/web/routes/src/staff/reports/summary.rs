@@ -53,7 +53,7 @@ impl Summary {
     }
 
     pub(super) fn has_known_uses(&self) -> bool {
-        self.tables[0].total().counts.known_uses().is_some()
+        self.tables[0].total().counts.used.is_some()
     }
 
     /// Begins a workbook with these sheets.
@@ -83,8 +83,8 @@ impl Summary {
         let number = |number: Option<u64>| number.map_or(Cell::Empty, Cell::Number);
         let unless_zero = |units: u64| number(Some(units).filter(|units| *units > 0));
 
-        let used = counts.known_uses().map_or(Cell::Text(format.word("확인 불가", "Unknown")), Cell::Number);
-        let rate = match counts.known_uses() {
+        let used = counts.used.map_or(Cell::Text(format.word("확인 불가", "Unknown")), Cell::Number);
+        let rate = match counts.used {
             Some(used) if counts.won > 0 => Cell::Formatted(used as f64 / counts.won as f64, &PERCENT),
             _ => Cell::Empty,
         };

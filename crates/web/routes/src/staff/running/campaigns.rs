@@ -60,17 +60,12 @@ fn find_ids(
     after: &str,
     limit: usize,
 ) -> Vec<CampaignId> {
-    // An installation keeps the version of the defaults that it began with. Since version 2, the list leaves
-    // out old campaigns. Since version 3, only staff see campaigns that have not opened.
-    let defaults_version = app.flow.settings().defaults();
-    let lists_scheduled = defaults_version < 3;
-    let lists_old = filter.all.unwrap_or(filter.label.is_some() || defaults_version < 2);
+    let lists_old = filter.all.unwrap_or(filter.label.is_some());
 
     let now = dibs_flow::now();
     let is_listed = |campaign: &&dibs_decide::Listing| {
         let spec = campaign.spec();
-        let is_public = spec.has_begun(now) || (lists_scheduled && !spec.draft);
-        let is_visible = is_staff || is_public;
+        let is_visible = is_staff || spec.has_begun(now);
         is_visible && filter.label.as_deref().is_none_or(|label| spec.has_label(label))
     };
 

@@ -115,24 +115,18 @@ fn after_begun(mut new: RoundsSetting, stored: &CampaignSpec, begun: u32, now: T
 
     let Some(replaced) = count_replaced(&new, &given, &past, stored, now) else { return new };
 
-    // Under older rules, a moved schedule is stored only as a list of times, without its daily rule. An
-    // earlier release may serve the campaign again.
-    let keeps_schedule = stored.has(Rule::ReversibleChanges);
     // New times count from now on. For an ended campaign, they count from its end. Otherwise, extending it
     // would reopen the last round before that end.
-    let cutoff = if keeps_schedule && can_begin_late && has_ended { stored.ends_at().0 - 1 } else { now.0 };
+    let cutoff = if can_begin_late && has_ended { stored.ends_at().0 - 1 } else { now.0 };
 
     let mut times = past;
     times.extend(given.iter().skip(replaced).filter(|at| **at > cutoff));
-    if keeps_schedule && let Some(today) = local_day(&new, now.0) {
+    if let Some(today) = local_day(&new, now.0) {
         keep_today(&mut times, &given, stored, &today);
     }
 
     if times != given {
         new.move_starts(times);
-        if !keeps_schedule {
-            new.daily = None;
-        }
     }
     new
 }
@@ -162,7 +156,7 @@ fn count_replaced(
     // day is skipped if all its requested times were scheduled already.
     let Range { start, end } = positions_in(given, &day);
     let is_scheduled = |at: &i64| stored.round_start(stored.round_at(Timestamp(*at)).max(1)).0 == *at;
-    if stored.has(Rule::ReversibleChanges) && given[start..end].iter().all(is_scheduled) {
+    if given[start..end].iter().all(is_scheduled) {
         Some(start)
     } else {
         Some(end.min(start + positions_in(past, &day).len()))

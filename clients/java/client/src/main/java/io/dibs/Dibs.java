@@ -110,11 +110,6 @@ public class Dibs implements AutoCloseable {
         return changeClaim("cancel", campaign, user, Map.of("rank", rank)).read(Win.class);
     }
 
-    /** Does {@link #cancelLatest}, without a result. */
-    public void cancel(String campaign, String user) {
-        cancelLatest(campaign, user);
-    }
-
     /**
      * Cancels a user's place on the waitlist, or else their only win. Returns the win, if it was one.
      *
@@ -193,12 +188,7 @@ public class Dibs implements AutoCloseable {
      *
      * @throws RejectedException also if winners would get no row in your coupon table. Nothing is created then.
      */
-    public void apply(Campaign campaign) {
-        applyAndReport(campaign);
-    }
-
-    /** Does {@link #apply}, and returns its effect. */
-    public Applied applyAndReport(Campaign campaign) {
+    public Applied apply(Campaign campaign) {
         Request request = post(campaign.settings(), "campaigns", campaign.id(), "apply").asOperator();
         Response dryRun = call("checkCampaign", request.asDryRun());
         boolean isUnchanged = dryRun.read(Applied.class).result() == Applied.Result.UNCHANGED;

@@ -66,7 +66,7 @@ class ContractTest {
             dibs.change(Change.of("days").title("Spring"));
             dibs.apply(daily.title("Spring"));
             dibs.change(Change.of("days").title("Spring week"));
-            assertThat(dibs.applyAndReport(daily.title("Spring")).result()).isEqualTo(Applied.Result.UNCHANGED);
+            assertThat(dibs.apply(daily.title("Spring")).result()).isEqualTo(Applied.Result.UNCHANGED);
         }
     }
 
@@ -159,11 +159,11 @@ class ContractTest {
         Instant later = Instant.now().plus(Duration.ofDays(9)).truncatedTo(ChronoUnit.SECONDS);
         try (Proxy proxy = Proxy.lossy(node); Dibs dibs = Node.client(proxy.url()).build()) {
             Campaign campaign = Campaign.of("life", 2).closesAt(null);
-            assertThat(dibs.applyAndReport(campaign).result()).isEqualTo(Applied.Result.CREATED);
+            assertThat(dibs.apply(campaign).result()).isEqualTo(Applied.Result.CREATED);
             dibs.claim("life", 1);
             dibs.claim("life", 2);
             dibs.restock("life", 1);
-            assertThat(dibs.applyAndReport(campaign).totalStock()).isEqualTo(3);
+            assertThat(dibs.apply(campaign).totalStock()).isEqualTo(3);
             assertThat(dibs.change(Change.of("life").stock(5).closesAt(later))).extracting("stock", "remaining", "closesAt")
                     .containsExactly(5L, 3L, later);
             assertThat(dibs.change(Change.of("life").closesAt(null).replaceData(Map.of("policy_id", 7))).closesAt()).isNull();
