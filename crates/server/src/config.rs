@@ -10,7 +10,9 @@ mod events;
 mod file;
 mod kafka_client;
 mod log;
+mod password;
 mod ports;
+mod problems;
 mod redacted;
 mod retention;
 mod saga_start;
@@ -46,6 +48,8 @@ pub(crate) use events::EventsConfig;
 pub use events::{is_webhook, webhook};
 pub use kafka_client::read_properties;
 pub use log::{LOG_LEVEL_ADVICE, LogPlace, LogSetting};
+pub use password::read_password;
+use problems::Problems;
 use redacted::is_secret_name;
 pub use redacted::{KafkaSetting, LedgerSetting, Redacted};
 pub(crate) use retention::Retention;
@@ -53,7 +57,7 @@ pub use saga_start::check_sagas;
 pub use settings::{EVENTS_TOPIC, ServerSettings};
 use spelling::suggest_field;
 
-use crate::{beacon, clock::ConfirmedTime, text_file};
+use crate::{beacon, clock::ConfirmedTime};
 
 /// The sources of a server's configuration: flags, variables and a file.
 #[derive(Clone, clap::Args)]
@@ -74,19 +78,26 @@ impl ConfigSource {
 
     /// Reads the configuration file and returns all settings, without defaults and without validation.
     pub fn read(&self) -> anyhow::Result<ServerSettings> {
+        Problems::collect(|problems| self.read_known(problems))
+    }
+
+    fn read_known(&self, problems: &mut Problems) -> anyhow::Result<ServerSettings> {
         let settings = self.settings.clone();
         match &self.config {
-            Some(path) => Ok(settings.or(file::read(path)?)),
+            Some(path) => Ok(settings.or(file::read_known(path, problems)?)),
             None => Ok(settings),
         }
     }
 
     /// Reads and validates the configuration.
     pub fn load(&self) -> anyhow::Result<Config> {
-        let settings = self.read()?.with_defaults();
-        let validated = ServerConfig::new(settings.clone())?;
-        validated.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-        Ok(Config { source: self.clone(), settings, validated })
+        let config = Problems::collect(|problems| {
+            let settings = self.read_known(problems)?.with_defaults();
+            let validated = ServerConfig::validate(settings.clone(), problems)?;
+            Ok(Config { source: self.clone(), settings, validated })
+        })?;
+        config.validated.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        Ok(config)
     }
 
     /// Returns the configured files that contain secrets or personal data.
@@ -105,8 +116,8 @@ impl ConfigSource {
         };
 
         let has_secret_properties = |path: &Path| {
-            let text = text_file::read(path).unwrap_or_default();
-            Properties::parse(&text).names().any(is_secret_name)
+            let text = dibs_setting_file::read(path).unwrap_or_default();
+            Properties::parse(&text).unwrap_or_default().names().any(is_secret_name)
         };
 
         let ledger_file = match settings.ledger.as_ref().map(LedgerSetting::url) {
@@ -210,16 +221,18 @@ impl ServerConfig {
 
     /// Fills in the defaults and validates all settings.
     pub(crate) fn new(settings: ServerSettings) -> anyhow::Result<ServerConfig> {
-        let settings = settings.with_defaults();
+        Problems::collect(|problems| ServerConfig::validate(settings.with_defaults(), problems))
+    }
 
+    /// Goes on after each of the `problems` that leaves the other settings clear.
+    fn validate(settings: ServerSettings, problems: &mut Problems) -> anyhow::Result<ServerConfig> {
         let addresses = listen_addresses(&settings)?;
-        let users = users::source(&settings, &addresses)?;
         let kafka_settings = server_kafka_settings(&settings)?;
         let kafka = broker_config(&kafka_settings)?.unwrap_or_else(BrokerConfig::in_process);
         if settings.test_clock {
             test_clock::check(&settings, &addresses, &kafka)?;
         }
-        check_admin_key(&settings, &addresses, &kafka)?;
+        problems.note(check_admin_key(&settings, &addresses, &kafka));
         let kafka_users = settings.kafka_add_scram.clone();
         if !kafka_users.is_empty() && kafka.listeners.is_empty() {
             bail!("--kafka-add-scram needs an address where Kafka clients log in: see --kafka-config");
@@ -247,11 +260,12 @@ impl ServerConfig {
         let ledger = settings.ledger.as_ref().expect("has a default").url()?;
         let ledger_name =
             dibs_sql::without_password(settings.ledger.as_ref().expect("has a default").reveal());
-        check_password_is_used(&settings, &ledger)?;
-        let events = events::config(&settings)?;
+        problems.note(check_password_is_used(&settings, &ledger));
+        let events = problems.note(events::config(&settings));
         let ledger_server = ledger_options(&settings, events.is_some())?;
         let table_file = settings.coupon_table.as_deref().filter(|file| file.as_os_str() != "off");
-        let coupon_table = table_file.map(read_coupon_table).transpose()?;
+        let coupon_table = table_file.map(|file| coupon_table::read_known(file, problems)).transpose();
+        let coupon_table = problems.note(coupon_table);
         let cancellation_obstacle = coupon_table.as_ref().and_then(CouponTable::cancellation_obstacle);
         if settings.erase_after_days.is_some()
             && let Some(warning) = coupon_table.as_ref().and_then(CouponTable::erasure_warning)
@@ -259,6 +273,14 @@ impl ServerConfig {
             warnings.push(format!("--erase-after-days: {warning}"));
         }
 
+        let accepted =
+            Vec::from_iter(hazards(&settings.accept).filter_map(|hazard| problems.note(hazard.map(Some))));
+        let sagas = problems.note(settings.sagas.as_deref().map(read_sagas).transpose()).unwrap_or_default();
+        let destination = settings.events.as_deref().expect("has a default");
+        warnings.extend(problems.note(check_sagas(&sagas, destination, &accepted)));
+
+        let shop = problems.note(shop(&settings));
+        let users = users::source(&settings, &addresses)?;
         warnings.extend(users::warnings(&settings, &users, &addresses));
 
         let flow = flow_config(&settings, &ledger, coupon_table.as_ref())?;
@@ -266,17 +288,14 @@ impl ServerConfig {
             settings.allow_origin.iter().map(|text| text.parse()).collect();
         let allowed_origins = origins.map_err(|error| anyhow!("--allow-origin: {error}"))?;
         let secret = secret(settings.secret.as_ref().map(Redacted::reveal), settings.secret_file.as_deref())?;
-        let accepted = accepted_hazards(&settings.accept)?;
         let cluster =
             cluster::config(&settings, &ledger, ledger_server.password.as_ref(), secret.as_ref(), &accepted)?;
         let gate = cluster::gate(&settings)?;
 
-        let sagas = settings.sagas.as_deref().map(read_sagas).transpose()?.unwrap_or_default();
-        warnings.extend(check_sagas(&sagas, settings.events.as_deref().expect("has a default"), &accepted)?);
         let trusted_proxies = users::trusted_proxies(&settings)?;
 
         Ok(ServerConfig {
-            shop: shop(&settings)?,
+            shop,
             beacon: settings.beacon.as_deref().map(beacon::client).transpose()?,
             coupon_table,
             coupon_table_file: table_file.map(coupon_table::lasting_name).transpose()?,
@@ -318,8 +337,12 @@ impl ServerConfig {
 
 /// Reads the names of `accept`.
 pub fn accepted_hazards(names: &[String]) -> anyhow::Result<Vec<Hazard>> {
+    hazards(names).collect()
+}
+
+fn hazards(names: &[String]) -> impl Iterator<Item = anyhow::Result<Hazard>> {
     let names = names.iter().filter(|name| !name.trim().is_empty());
-    names.map(|name| name.parse().map_err(anyhow::Error::msg)).collect()
+    names.map(|name| name.parse().map_err(anyhow::Error::msg))
 }
 
 /// A password without its database means that the setting of the database was lost.
@@ -402,7 +425,7 @@ fn ledger_options(settings: &ServerSettings, publishes_events: bool) -> anyhow::
 
 /// Reads and validates the definitions of sagas.
 pub fn read_sagas(file: &Path) -> anyhow::Result<Vec<Definition>> {
-    parse_definitions(&text_file::read(file)?).map_err(|error| invalid_file(file, &error))
+    parse_definitions(&dibs_setting_file::read(file)?).map_err(|error| invalid_file(file, &error))
 }
 
 fn invalid_file(file: &Path, error: &dyn ToString) -> anyhow::Error {
@@ -417,7 +440,7 @@ fn shop(settings: &ServerSettings) -> anyhow::Result<Shop> {
 }
 
 fn read_shop(file: &Path) -> anyhow::Result<Shop> {
-    let shop = Shop::parse(&text_file::read(file)?, file.parent().unwrap_or(Path::new("")));
+    let shop = Shop::parse(&dibs_setting_file::read(file)?, file.parent().unwrap_or(Path::new("")));
     shop.map_err(|error| invalid_file(file, &error))
 }
 
@@ -426,7 +449,9 @@ pub fn secret(secret: Option<&str>, file: Option<&Path>) -> anyhow::Result<Optio
     let (name, hex) = match (secret, file) {
         (Some(_), Some(_)) => bail!("--secret and --secret-file exclude each other"),
         (Some(hex), None) => ("--secret".to_owned(), hex.to_owned()),
-        (None, Some(file)) => (file.display().to_string(), text_file::read_secret("--secret-file", file)?),
+        (None, Some(file)) => {
+            (file.display().to_string(), dibs_setting_file::read_secret("--secret-file", file)?)
+        }
         (None, None) => return Ok(None),
     };
     let secret = Secret::from_hex(&hex);
@@ -501,7 +526,7 @@ pub fn kafka_settings(
 ) -> anyhow::Result<Vec<(String, String)>> {
     let mut settings = Vec::new();
     if let Some(file) = file {
-        settings.extend(Properties::parse(&text_file::read_secret("the broker settings", file)?));
+        settings.extend(read_properties("the broker settings", Some(file))?);
     }
     for (number, pair) in (1..).zip(pairs) {
         // The error does not quote the text, because it may contain a password.
@@ -556,7 +581,7 @@ pub fn ledger_password(text: Option<&str>, file: Option<&Path>) -> anyhow::Resul
     match (text, file) {
         (Some(_), Some(_)) => bail!("--ledger-password and --ledger-password-file exclude each other"),
         (text, None) => Ok(text.map(Password::from)),
-        (None, Some(file)) => text_file::read_password("--ledger-password-file", file).map(Some),
+        (None, Some(file)) => read_password("--ledger-password-file", file).map(Some),
     }
 }
 

@@ -10,7 +10,7 @@
 //! `event_relay` publish events, `presses` records attempts, `beacon` draws, `test_clock` moves the time, and
 //! `host` answers what the API asks about the machine.
 //!
-//! Commands that work without a server share [`config`], [`data`] and [`text_file`] with it.
+//! Commands that work without a server share [`config`] and [`data`] with it.
 //!
 //! This crate handles no signals and prints nothing. It installs no logger and no recorder of metrics.
 
@@ -43,7 +43,6 @@ pub mod standby;
 mod take_over;
 mod test_clock;
 mod test_database;
-pub mod text_file;
 
 pub use clock::check_clock;
 pub use database_restore::DatabaseRestore;

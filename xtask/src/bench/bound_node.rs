@@ -90,7 +90,7 @@ async fn connect(bootstrap: &str) -> anyhow::Result<(Producer, Fetcher)> {
     let config = ClientConfig::new(Some(bootstrap), &mut Properties::default())?;
     let (writing, reading) = (Cluster::connect(config.clone()).await?, Cluster::connect(config).await?);
     let topic = writing.topic(TOPIC, false).await?;
-    let settings = ProducerConfig::new(&mut Properties::parse(PRODUCER_SETTINGS))?;
+    let settings = ProducerConfig::new(&mut Properties::parse(PRODUCER_SETTINGS)?)?;
     let mut producer = Producer::new(writing, &topic, settings);
     push(&mut producer, &[])?;
     producer.flush().await?;

@@ -19,7 +19,7 @@ pub(super) async fn write_numbers(
 ) -> anyhow::Result<Writes> {
     let description = cluster.topic(&topic, false).await?;
     // Without linger, several requests are in flight.
-    let config = ProducerConfig::new(&mut Properties::parse("linger.ms=0"))?;
+    let config = ProducerConfig::new(&mut Properties::parse("linger.ms=0")?)?;
     let mut producer = Producer::new(cluster, &description, config);
     let mut log = Log::default();
     let mut ticks = interval(pause);

@@ -7,6 +7,7 @@ use dibs_api::{
     operations::{Audit, Clock},
     problem::{FullLimit, Problem, ProblemType},
 };
+pub(crate) use dibs_outbound::encode_segment;
 use dibs_outbound::{CallError, Client, Headers, Options, Response};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -159,7 +160,7 @@ impl ApiClient {
         let response = send(&format!("{path}{separator}dry_run=true"))?;
         ensure!(
             response.status >= 300 || response.body["trial"].is_object(),
-            "the server did not confirm the dry run, and may have made the change. Check it, and upgrade the server"
+            "the server did not confirm the dry run, and may have made the change. Check it"
         );
         Ok(response)
     }
@@ -221,7 +222,8 @@ impl ApiResponse {
         let key_advice = (problem.kind == ProblemType::AdminKeyRequired.info().uri)
             .then(|| "it is missing, wrong, revoked or expired. Check DIBS_ADMIN_KEY or --admin-key".into());
         let detail =
-            Vec::from_iter(limit.or(key_advice).or(problem.detail).into_iter().chain(round)).join("; ");
+            Vec::from_iter(limit.or(key_advice).or(problem.detail.map(local_time)).into_iter().chain(round))
+                .join("; ");
 
         let message = if detail.is_empty() {
             problem.title.into()
@@ -238,11 +240,4 @@ impl ApiResponse {
 /// The current time. Call [`ApiClient::follow_test_clock`] first.
 pub(crate) fn now() -> jiff::Timestamp {
     jiff::Timestamp::from_millisecond(dibs_clock::now_ms()).unwrap_or(jiff::Timestamp::MAX)
-}
-
-/// Percent-encodes one segment of a path.
-pub(crate) fn encode_segment(text: &str) -> String {
-    let is_unreserved = |b: u8| b.is_ascii_alphanumeric() || b"-._~".contains(&b);
-    let encode = |b: u8| if is_unreserved(b) { char::from(b).to_string() } else { format!("%{b:02X}") };
-    text.bytes().map(encode).collect()
 }

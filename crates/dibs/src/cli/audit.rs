@@ -201,8 +201,9 @@ fn audit_folder(command: &AuditCommand, folder: &Path) -> anyhow::Result<Audit> 
         result.not_compared.push("the coupon table that this folder has filled. Add --coupon-table".into());
     }
     if let Some(file) = &command.receipts {
-        let text =
-            std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;
+        let bytes = std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
+        let text = dibs_setting_file::decode(&bytes)
+            .with_context(|| format!("{} is not UTF-8. Save it as UTF-8", file.display()))?;
         let key = ReceiptSigner::new(&secret).public_key();
         check_receipts(&store, text.lines(), &key, &mut result)?;
     }

@@ -78,7 +78,8 @@ struct RequestArgs {
     #[arg(long, value_name = "TOPIC")]
     truncate: Vec<String>,
 
-    /// Show what would be erased, and change nothing. Needs a backup or a stopped server
+    /// Show what would be erased, and change nothing. With the log on disk, it needs a backup or a stopped
+    /// server
     #[arg(long)]
     dry_run: bool,
 }

@@ -159,7 +159,7 @@ impl OutboxArgs {
             url: url.context(InvalidConfig)?,
             password: match &self.from_password_file {
                 Some(file) => Some(
-                    dibs_server::text_file::read_password("--from-password-file", file)
+                    dibs_server::config::read_password("--from-password-file", file)
                         .context(InvalidConfig)?,
                 ),
                 None => self.from_password.as_deref().map(Into::into),
@@ -315,7 +315,13 @@ fn print_blocked(events: Vec<dibs_relay::BlockedEvent>, json: bool) {
     }
 
     let rows = Vec::from_iter(events.into_iter().map(|event| {
-        vec![event.id, event.aggregate, event.attempts.to_string(), event.failed_at, event.reason]
+        vec![
+            event.id,
+            event.aggregate,
+            event.attempts.to_string(),
+            super::local_time::local_time(event.failed_at),
+            event.reason,
+        ]
     }));
     print!("{}", format_table(&["ID", "AGGREGATE", "ATTEMPTS", "LAST", "REASON"], &rows));
 }

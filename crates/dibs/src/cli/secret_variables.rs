@@ -7,7 +7,6 @@ use std::{env, ffi::OsString, path::Path};
 
 use anyhow::ensure;
 use clap::{Arg, Command, error::ErrorKind};
-use dibs_server::text_file;
 use dibs_setting_file::VARIABLE_PREFIX;
 
 const FILE_SUFFIX: &str = "_FILE";
@@ -68,7 +67,7 @@ fn flag_value(name: &str, value: &Path) -> anyhow::Result<String> {
     if !name.ends_with(FILE_SUFFIX) {
         return Ok(format!("{VARIABLE_PREFIX}{name}"));
     }
-    let text = text_file::read_secret(name, value)?;
+    let text = dibs_setting_file::read_secret(name, value)?;
     let secret = text.trim_end_matches(['\r', '\n']);
     ensure!(!secret.is_empty(), "{name} names the empty file {}", value.display());
     Ok(secret.to_owned())

@@ -1,10 +1,7 @@
 //! `dibs serve`: runs the whole product in one process.
 
 use anyhow::Context;
-use dibs_server::{
-    Metrics, Server,
-    config::{Config, ConfigSource},
-};
+use dibs_server::{Metrics, Server, config::ConfigSource};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::{
@@ -65,10 +62,12 @@ pub(crate) fn run(command: &ServeCommand) -> anyhow::Result<()> {
 
 /// Prints the settings with their defaults. Then fails if one is invalid, or a protection is lost.
 fn print_config(command: &ServeCommand) -> anyhow::Result<()> {
-    let settings = command.source.read().context(InvalidConfig)?;
-    print!("{}", settings.clone().with_defaults().to_toml()?);
+    // `load` reports a file that cannot be read, together with the other problems.
+    if let Ok(settings) = command.source.read() {
+        print!("{}", settings.with_defaults().to_toml()?);
+    }
 
-    let config = Config::new(settings).context(InvalidConfig)?;
+    let config = command.source.load().context(InvalidConfig)?;
     dibs_server::protections::check_start(&config).context(InvalidConfig)?;
     Ok(())
 }

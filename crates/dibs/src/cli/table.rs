@@ -1,12 +1,14 @@
 //! Text tables for terminals.
 
+use unicode_width::UnicodeWidthStr;
+
 /// Minimum width of a column, as in the output of Kafka's tools. The last column has none.
 const MIN_WIDTH: usize = 9;
 
 /// Formats rows as left-aligned columns. Each column is as wide as its longest cell.
 pub(crate) fn format_table(header: &[&str], rows: &[Vec<String>]) -> String {
     let width = |i: usize| {
-        let cells = rows.iter().filter_map(|row| row.get(i)).map(|cell| display_width(cell));
+        let cells = rows.iter().filter_map(|row| row.get(i)).map(|cell| cell.width());
         let min_width = if i + 1 < header.len() { MIN_WIDTH } else { 0 };
         cells.max().unwrap_or(0).max(header[i].len()).max(min_width)
     };
@@ -15,7 +17,7 @@ pub(crate) fn format_table(header: &[&str], rows: &[Vec<String>]) -> String {
         let mut line = String::new();
         for (cell, width) in cells.zip(&widths) {
             line.push_str(cell);
-            line.extend(std::iter::repeat_n(' ', width.saturating_sub(display_width(cell)) + 1));
+            line.extend(std::iter::repeat_n(' ', width.saturating_sub(cell.width()) + 1));
         }
         line.truncate(line.trim_end().len());
         line.push('\n');
@@ -26,17 +28,6 @@ pub(crate) fn format_table(header: &[&str], rows: &[Vec<String>]) -> String {
         out.push_str(&line(&mut row.iter().map(String::as_str)));
     }
     out
-}
-
-/// Returns the number of terminal columns that a string occupies. Korean, Japanese and Chinese characters
-/// occupy two.
-fn display_width(text: &str) -> usize {
-    let is_wide = |c: char| {
-        matches!(c, '\u{1100}'..='\u{115f}' | '\u{2e80}'..='\u{a4cf}' | '\u{ac00}'..='\u{d7a3}'
-            | '\u{f900}'..='\u{faff}' | '\u{fe30}'..='\u{fe6f}' | '\u{ff00}'..='\u{ff60}'
-            | '\u{ffe0}'..='\u{ffe6}' | '\u{1f300}'..='\u{1f9ff}' | '\u{20000}'..='\u{3fffd}')
-    };
-    text.chars().map(|c| if is_wide(c) { 2 } else { 1 }).sum()
 }
 
 #[cfg(test)]

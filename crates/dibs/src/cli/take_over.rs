@@ -175,7 +175,5 @@ fn read_text(file: &Path) -> anyhow::Result<String> {
     let mut bytes = Vec::new();
     from.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
     ensure!(bytes.len() as u64 <= MAX_FILE_BYTES, "it has more than {} MB: split it", MAX_FILE_BYTES >> 20);
-    let text = dibs_sheets::decode_text(&bytes);
-    ensure!(!text.contains('\0'), "it is not a text file with one receipt on each line");
-    Ok(text)
+    dibs_setting_file::decode(&bytes).context("it is not a text in UTF-8 with one receipt on each line")
 }

@@ -115,9 +115,7 @@ impl CodeImport {
         campaign: &CampaignId,
         lines: impl Iterator<Item = &'c str>,
     ) -> Result<u64, ImportError> {
-        // Spreadsheets begin a file with a byte-order mark.
-        let around = |c: char| c.is_whitespace() || c == '\u{feff}';
-        let lines: Vec<&str> = lines.map(|line| line.trim_matches(around)).collect();
+        let lines: Vec<&str> = lines.map(str::trim).collect();
         if let Some(i) = lines.iter().position(|code| !code.is_empty() && !is_code(code)) {
             return Err(ImportError::Code { line: i + 1 });
         }

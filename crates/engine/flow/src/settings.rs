@@ -42,8 +42,7 @@ const SECRET: &str = "secret";
 const PARTITIONS: &str = "partitions";
 /// Record key of the time by which the test clock is ahead, in ms.
 const TEST_CLOCK: &str = "test-clock";
-/// Precedes the fingerprint in a log with a test clock. So releases that know no test clock reject this log
-/// too.
+/// Precedes the fingerprint in a log with a test clock.
 const TEST_CLOCK_PREFIX: &str = "test-clock:";
 /// Record key of the time at which lost commits of the database were noticed, in ms.
 const LOST_COMMITS: &str = "lost-commits";

@@ -320,7 +320,7 @@ mod tests {
 
     #[test]
     fn idempotence_is_the_default_where_acks_and_requests_in_flight_allow_it() {
-        let config = |text| ProducerConfig::new(&mut Properties::parse(text));
+        let config = |text| ProducerConfig::new(&mut Properties::parse(text).unwrap());
         assert!(config("").unwrap().idempotent);
         assert!(!config("acks=1").unwrap().idempotent);
         assert!(!config("enable.idempotence=false").unwrap().idempotent);

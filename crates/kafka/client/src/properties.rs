@@ -6,6 +6,8 @@ use std::{
     str::FromStr,
 };
 
+use java_properties::PropertiesIter;
+
 use crate::ClientError;
 
 /// Settings by Kafka's names. Each component takes the settings that it supports; the remaining ones are
@@ -21,25 +23,17 @@ impl fmt::Debug for Properties {
 }
 
 impl Properties {
-    /// Parses a Java properties file: `name=value`, `name: value` or `name value`, comments with `#` and `!`,
-    /// lines continued with a backslash, and Java's escapes.
-    pub fn parse(text: &str) -> Properties {
+    /// Parses a Java properties file.
+    ///
+    /// # Errors
+    /// [`ClientError::Config`] for a malformed `\u` escape. It names the line, and never quotes it.
+    pub fn parse(text: &str) -> Result<Properties, ClientError> {
         let mut properties = Properties::default();
-        // Windows editors begin a file with a byte-order mark.
-        let mut lines = text.trim_start_matches('\u{feff}').lines();
-        while let Some(line) = lines.next() {
-            let mut logical = line.trim_start().to_owned();
-            if logical.is_empty() || logical.starts_with(['#', '!']) {
-                continue;
-            }
-            while is_continued(&logical) {
-                logical.pop();
-                logical.push_str(lines.next().unwrap_or_default().trim_start());
-            }
-            let (name, value) = split_at_separator(&logical);
-            properties.set(&unescape(name), &unescape(value));
-        }
-        properties
+        // The library's default is Windows-1252.
+        PropertiesIter::new_with_encoding(text.as_bytes(), encoding_rs::UTF_8)
+            .read_into(|name, value| properties.set(&name, &value))
+            .map_err(|error| ClientError::Config(format!("{error}. Write a backslash as two")))?;
+        Ok(properties)
     }
 
     /// Sets or replaces a setting.
@@ -82,59 +76,15 @@ impl IntoIterator for Properties {
     }
 }
 
-/// Returns whether the next line continues this one: it ends with an odd number of backslashes.
-fn is_continued(line: &str) -> bool {
-    line.bytes().rev().take_while(|&b| b == b'\\').count() % 2 == 1
-}
-
-/// Splits a line into name and value at the first `=`, `:` or space that is not escaped.
-fn split_at_separator(line: &str) -> (&str, &str) {
-    let mut escaped = false;
-    for (at, letter) in line.char_indices() {
-        if !escaped && matches!(letter, '=' | ':' | ' ' | '\t') {
-            let rest = line[at..].trim_start();
-            let rest = rest.strip_prefix(['=', ':']).unwrap_or(rest);
-            return (&line[..at], rest.trim_start());
-        }
-        escaped = letter == '\\' && !escaped;
-    }
-    (line, "")
-}
-
-fn unescape(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    let mut letters = text.chars();
-    while let Some(letter) = letters.next() {
-        if letter != '\\' {
-            out.push(letter);
-            continue;
-        }
-        match letters.next() {
-            Some('t') => out.push('\t'),
-            Some('n') => out.push('\n'),
-            Some('r') => out.push('\r'),
-            Some('f') => out.push('\u{c}'),
-            Some('u') => {
-                let digits: String = letters.by_ref().take(4).collect();
-                let code = u32::from_str_radix(&digits, 16).ok().and_then(char::from_u32);
-                out.push(code.unwrap_or(char::REPLACEMENT_CHARACTER));
-            }
-            Some(other) => out.push(other),
-            None => {}
-        }
-    }
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn parse_accepts_every_form_of_a_java_properties_file() {
-        let text = "\u{feff}a=1\n# comment\n! too\n\n b : 2 \nc 3\nd=x=y\ne = one, \\\n    two\nf=a\\tb\\u0041\ng\n\
+        let text = "a=1\n# comment\n! too\n\n b : 2 \nc 3\nd=x=y\ne = one, \\\n    two\nf=a\\tb\\u0041\ng\n\
                     h\\=i=j\npath=C:\\\\\n";
-        let mut p = Properties::parse(text);
+        let mut p = Properties::parse(text).unwrap();
         for (name, value) in [
             ("a", "1"),
             ("b", "2"),
@@ -149,5 +99,19 @@ mod tests {
             assert_eq!(p.take(name).as_deref(), Some(value), "{name}");
         }
         assert_eq!(p, Properties::default());
+    }
+
+    #[test]
+    fn values_of_any_length_keep_their_characters() {
+        for length in [1, 20, 21, 22, 63, 64, 100_000] {
+            let value = format!("{}🎟", "김".repeat(length));
+            assert_eq!(Properties::parse(&format!("a={value}")).unwrap().take("a"), Some(value));
+        }
+    }
+
+    #[test]
+    fn a_malformed_escape_is_named_by_its_line_alone() {
+        let error = Properties::parse("a=1\npassword=se\\ucret").unwrap_err().to_string();
+        assert!(error.contains('2') && !error.contains("cret"), "{error}");
     }
 }

@@ -357,7 +357,7 @@ mod tests {
     use crate::Properties;
 
     fn config(text: &str) -> ProducerConfig {
-        ProducerConfig::new(&mut Properties::parse(text)).unwrap()
+        ProducerConfig::new(&mut Properties::parse(text).unwrap()).unwrap()
     }
 
     /// Creates a queue with one closed batch for each number of records.

@@ -189,7 +189,9 @@ fn take_inline(properties: &mut Properties, name: &str) -> Option<Pem> {
 fn read_pem(pem: &Pem) -> Result<Vec<u8>, ClientError> {
     match pem {
         Pem::Inline(text) => Ok(text.clone().into_bytes()),
-        Pem::File(file) => std::fs::read(file).map_err(|e| config_error(&format!("cannot read {file}: {e}"))),
+        Pem::File(file) => dibs_setting_file::read(file.as_ref())
+            .map(String::into_bytes)
+            .map_err(|error| config_error(&error.to_string())),
     }
 }
 
@@ -286,7 +288,8 @@ mod tests {
         for text in
             ["ssl.truststore.location=/x/trust.jks", "ssl.keystore.location=/x/k\nssl.keystore.type=PKCS12"]
         {
-            let error = TlsSettings::take_from(&mut Properties::parse(text)).err().unwrap().to_string();
+            let error =
+                TlsSettings::take_from(&mut Properties::parse(text).unwrap()).err().unwrap().to_string();
             assert!(error.contains("only PEM"), "{error}");
         }
     }
@@ -294,14 +297,14 @@ mod tests {
     #[test]
     fn an_empty_identification_algorithm_disables_the_host_name_check() {
         let text = "ssl.endpoint.identification.algorithm=";
-        assert!(!TlsSettings::take_from(&mut Properties::parse(text)).unwrap().verify_host_name);
+        assert!(!TlsSettings::take_from(&mut Properties::parse(text).unwrap()).unwrap().verify_host_name);
         assert!(TlsSettings::take_from(&mut Properties::default()).unwrap().verify_host_name);
     }
 
     #[test]
     fn load_names_the_file_that_it_cannot_read() {
         let text = "ssl.truststore.location=/nowhere/ca.pem";
-        let settings = TlsSettings::take_from(&mut Properties::parse(text)).unwrap();
+        let settings = TlsSettings::take_from(&mut Properties::parse(text).unwrap()).unwrap();
         assert!(settings.load().unwrap_err().to_string().contains("/nowhere/ca.pem"));
     }
 }

@@ -45,10 +45,11 @@ impl Topic {
         let (bootstrap, name) =
             address.split_once('/').ok_or_else(|| format!("the topic is missing: {FORM}"))?;
         let settings = match url.take("config") {
-            Some(file) => std::fs::read_to_string(&file).map_err(|e| format!("cannot read {file}: {e}"))?,
+            Some(file) => dibs_setting_file::read(file.as_ref()).map_err(|error| error.to_string())?,
             None => String::new(),
         };
-        let config = ClientConfig::new(Some(bootstrap), &mut Properties::parse(&settings));
+        let config =
+            Properties::parse(&settings).and_then(|mut own| ClientConfig::new(Some(bootstrap), &mut own));
         let name = name.to_owned();
         let key = url.key()?;
         let zone = url.zone()?;

@@ -200,7 +200,7 @@ fn order(i: usize) -> String {
 }
 
 fn config() -> Result<ProducerConfig, ClientError> {
-    ProducerConfig::new(&mut Properties::parse("linger.ms=0\nbatch.size=262144"))
+    ProducerConfig::new(&mut Properties::parse("linger.ms=0\nbatch.size=262144").unwrap())
 }
 
 async fn producer(cluster: &Cluster, topic: &str) -> Result<Producer, ClientError> {

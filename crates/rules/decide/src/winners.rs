@@ -95,7 +95,7 @@ impl Win<'_> {
 }
 
 /// Fixed part of a win, 40 bytes. With its share of `by_user` (at most 9 × 16/7 bytes), a win needs at most
-/// 64 bytes plus its strings (see ARCHITECTURE).
+/// 64 bytes plus its strings.
 struct StoredWin {
     /// Start of the user id in `arena`. The idempotency key follows it.
     text: u64,

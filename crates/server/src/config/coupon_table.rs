@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::anyhow;
 use dibs_ledger::CouponTable;
 
-use super::invalid_file;
-use crate::text_file;
+use super::{invalid_file, problems::Problems};
 
 const EXAMPLE: &str = r#"A mapping looks like this. Every line below [columns] is a column, so put other settings above it:
   table = "member_coupon"
@@ -20,11 +19,16 @@ const EXAMPLE: &str = r#"A mapping looks like this. Every line below [columns] i
 
 /// Reads and validates the file of `--coupon-table`. The ledger checks it against the database.
 pub fn read_coupon_table(file: &Path) -> anyhow::Result<CouponTable> {
-    let text = text_file::read(file).map_err(|error| {
+    Problems::collect(|problems| read_known(file, problems))
+}
+
+/// Like [`read_coupon_table`], but unknown settings become `problems`.
+pub(super) fn read_known(file: &Path, problems: &mut Problems) -> anyhow::Result<CouponTable> {
+    let text = dibs_setting_file::read(file).map_err(|error| {
         anyhow!("{error:#}. --coupon-table needs a TOML file that describes your table\n{EXAMPLE}")
     })?;
-    toml::from_str(&text)
-        .map_err(|error| anyhow!("{}\n{EXAMPLE}", invalid_file(file, &error).to_string().trim_end()))
+    problems
+        .parse_toml(&text, |error| anyhow!("{}\n{EXAMPLE}", invalid_file(file, error).to_string().trim_end()))
 }
 
 /// Returns a value for `--coupon-table` that works in any directory.

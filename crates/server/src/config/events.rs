@@ -14,7 +14,6 @@ use super::{
     log::KAFKA_SCHEME,
     settings::EVENTS_TOPIC,
 };
-use crate::text_file;
 
 /// What the value of `--events` names.
 #[derive(Clone, Copy)]
@@ -156,7 +155,7 @@ pub fn webhook(url: &str, secret: Option<&Path>, authorities: Option<&Path>) -> 
              --webhook-secret-file FILE"
         )
     };
-    let secret = WebhookSecret::parse(&text_file::read_secret("--webhook-secret-file", file)?)
+    let secret = WebhookSecret::parse(&dibs_setting_file::read_secret("--webhook-secret-file", file)?)
         .map_err(anyhow::Error::msg)?;
     Ok(Target::Webhook(WebhookTarget::new(url, secret, authorities).map_err(anyhow::Error::msg)?))
 }

@@ -4,25 +4,27 @@
 use std::path::Path;
 
 use anyhow::{Context, anyhow};
+use toml::de::DeTable;
 
-use super::{settings::ServerSettings, suggest_field};
-use crate::text_file;
+use super::{problems::Problems, settings::ServerSettings, suggest_field};
 
 pub(super) fn read(path: &Path) -> anyhow::Result<ServerSettings> {
-    let text = text_file::read(path).context("the configuration file")?;
-    parse(&text).map_err(|error| {
-        let (line, column) = line_and_column(&text, error.span().map_or(0, |span| span.start));
-        let setting = first_invalid_setting(&text).map(|name| format!("{name}: ")).unwrap_or_default();
+    Problems::collect(|problems| read_known(path, problems))
+}
+
+/// Reads the settings that exist. The others become `problems`.
+pub(super) fn read_known(path: &Path, problems: &mut Problems) -> anyhow::Result<ServerSettings> {
+    let text = dibs_setting_file::read(path).context("the configuration file")?;
+    problems.parse_toml(&text, |error| {
+        let position = error.span().map_or(0, |span| span.start);
+        let (line, column) = line_and_column(&text, position);
+        let setting = setting_at(&text, position).map(|name| format!("{name}: ")).unwrap_or_default();
         anyhow!(
             "the configuration file {} is not valid at line {line}, column {column}: {setting}{}",
             path.display(),
             suggest_field(&without_value(error.message()))
         )
     })
-}
-
-fn parse(text: &str) -> Result<ServerSettings, toml::de::Error> {
-    toml::from_str(text)
 }
 
 /// Converts a byte position into a line and a column. Both start at 1.
@@ -32,13 +34,11 @@ fn line_and_column(text: &str, byte: usize) -> (usize, usize) {
     (before.matches('\n').count() + 1, before[line_start..].chars().count() + 1)
 }
 
-/// Returns the name of the first setting with an invalid value. `None` if the file is not valid TOML.
-fn first_invalid_setting(text: &str) -> Option<String> {
-    let all: toml::Table = toml::from_str(text).ok()?;
-    let is_invalid = |(name, value): &(String, toml::Value)| {
-        toml::Table::from_iter([(name.clone(), value.clone())]).try_into::<ServerSettings>().is_err()
-    };
-    all.into_iter().find(is_invalid).map(|(name, _)| name)
+/// Returns the name of the setting whose value has this byte. `None` if the file is not valid TOML.
+fn setting_at(text: &str, byte: usize) -> Option<String> {
+    let settings = DeTable::parse(text).ok()?.into_inner();
+    let (name, _) = settings.iter().find(|(_, value)| value.span().contains(&byte))?;
+    Some(name.get_ref().to_string())
 }
 
 /// Removes the value from serde's message `invalid type: string "…", expected …`.

@@ -5,8 +5,6 @@ use std::path::Path;
 use anyhow::bail;
 use dibs_client::Properties;
 
-use crate::text_file;
-
 /// The settings in Confluent Cloud's client templates that do not apply to Dibs. It sets its own session
 /// timeout, tries every address of a host, and uses no schema registry.
 const IGNORED_PROPERTIES: [&str; 5] = [
@@ -19,8 +17,8 @@ const IGNORED_PROPERTIES: [&str; 5] = [
 
 /// Reads the file of a flag. Without a file, there are no properties.
 pub fn read_properties(flag: &str, file: Option<&Path>) -> anyhow::Result<Properties> {
-    let text = file.map(|file| text_file::read_secret(flag, file)).transpose()?;
-    Ok(Properties::parse(&text.unwrap_or_default()))
+    let text = file.map(|file| dibs_setting_file::read_secret(flag, file)).transpose()?;
+    Properties::parse(&text.unwrap_or_default()).map_err(|error| anyhow::anyhow!("{flag}: {error}"))
 }
 
 /// Rejects the properties that are left after the client has taken its own.

@@ -11,10 +11,12 @@
 
 mod client;
 mod error;
+mod path;
 mod proxy;
 mod tls;
 
 pub use client::{Client, Headers, Options, Response};
 pub use error::{CallError, explain_tls, without_secrets};
+pub use path::encode_segment;
 pub use proxy::is_on_this_machine;
 pub use tls::{Identity, system_certificates, tls_client};

@@ -78,14 +78,10 @@ fn with_file(
     Ok(certificates)
 }
 
-/// Removes the byte order marks that Windows' editors write. `cat` may have joined the file from parts
-/// without a last newline.
-fn normalize_pem(read: io::Result<Vec<u8>>) -> Result<Vec<u8>, CallError> {
-    let bytes = read.map_err(|error| CallError::Config(error.to_string()))?;
-    Ok(String::from_utf8_lossy(&bytes)
-        .replace('\u{feff}', "")
-        .replace("----------BEGIN", "-----\n-----BEGIN")
-        .into())
+/// Lets each part begin its own line. `cat` may have joined the file from parts without a last newline.
+fn normalize_pem(read: io::Result<String>) -> Result<Vec<u8>, CallError> {
+    let text = read.map_err(|error| CallError::Config(error.to_string()))?;
+    Ok(text.replace("-----BEGIN", "\n-----BEGIN").into())
 }
 
 /// Trusts `system`, the file `authorities`, and Mozilla's public CAs, which an image without certificates

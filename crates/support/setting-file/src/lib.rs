@@ -1,4 +1,4 @@
-//! Reads the file that a setting names.
+//! Reads the file that a setting names, and turns bytes into text.
 //!
 //! The name `env:NAME` stands for the content of a variable, as in OpenSSL. Platforms such as ECS pass
 //! secrets only in variables.
@@ -10,6 +10,8 @@ use std::{
     path::Path,
 };
 
+use encoding_rs::UTF_8;
+
 /// Prefix of a file name that stands for a variable.
 pub const VARIABLE_PREFIX: &str = "env:";
 /// Largest file with settings. Real ones have some KB, and a parser can take long for a large one.
@@ -20,25 +22,44 @@ pub fn variable_of(file: &Path) -> Option<&str> {
     file.to_str()?.strip_prefix(VARIABLE_PREFIX)
 }
 
-/// Reads a file or its variable.
+/// Decodes UTF-8, or the encoding that a byte order mark names. `None` for other bytes.
+pub fn decode(bytes: &[u8]) -> Option<String> {
+    let (text, _, is_malformed) = UTF_8.decode(bytes);
+    (!is_malformed && !text.contains('\0')).then(|| text.into_owned())
+}
+
+/// Reads the text of a file or its variable.
 ///
 /// # Errors
 /// A complete message. It omits a name of several lines, which is the content in place of the name.
-pub fn read(file: &Path) -> io::Result<Vec<u8>> {
+pub fn read(file: &Path) -> io::Result<String> {
     let has_lines = file.as_os_str().as_encoded_bytes().contains(&b'\n');
-    load(file)
-        .map_err(|cause| explain(file, has_lines.then_some("a file whose name has several lines"), &cause))
+    let description = has_lines.then_some("a file whose name has several lines");
+    text_of(file, &load(file).map_err(|cause| explain(file, description, &cause))?)
 }
 
-/// Reads a file that can contain a secret. `setting` is its flag or variable.
+/// Like [`read`], for a file that can contain a secret. `setting` is its flag or variable.
 ///
 /// # Errors
 /// A complete message. It omits the name of a missing file, which may be the secret itself.
-pub fn read_secret(setting: &str, file: &Path) -> io::Result<Vec<u8>> {
+pub fn read_secret(setting: &str, file: &Path) -> io::Result<String> {
+    text_of(file, &read_secret_bytes(setting, file)?)
+}
+
+/// Like [`read_secret`], for a secret that can be binary.
+///
+/// # Errors
+/// As [`read_secret`].
+pub fn read_secret_bytes(setting: &str, file: &Path) -> io::Result<Vec<u8>> {
     load(file).map_err(|cause| {
         let description = (!file.exists()).then(|| format!("the file of {setting}"));
         explain(file, description.as_deref(), &cause)
     })
+}
+
+fn text_of(file: &Path, bytes: &[u8]) -> io::Result<String> {
+    decode(bytes)
+        .ok_or_else(|| io::Error::other(format!("{} is not UTF-8. Save it as UTF-8", file.display())))
 }
 
 fn load(file: &Path) -> io::Result<Vec<u8>> {
@@ -69,4 +90,27 @@ fn explain(file: &Path, description: Option<&str>, cause: &io::Error) -> io::Err
         None => format!("cannot read {}: {cause}", file.display()),
     };
     io::Error::new(cause.kind(), message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_is_read_by_its_byte_order_mark_or_as_utf8() {
+        let folder = tempfile::tempdir().unwrap();
+        let read = |bytes: &[u8]| {
+            let file = folder.path().join("client.properties");
+            std::fs::write(&file, bytes).unwrap();
+            read(&file).map_err(|error| error.to_string())
+        };
+        let utf16 = |text: &str| Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+        for bytes in ["sasl=김".as_bytes(), "\u{feff}sasl=김".as_bytes(), &utf16("\u{feff}sasl=김")] {
+            assert_eq!(read(bytes).as_deref(), Ok("sasl=김"));
+        }
+        for bytes in [&b"sasl=\xb1\xe8"[..], &utf16("sasl=kim")] {
+            assert!(read(bytes).unwrap_err().contains("Save it as UTF-8"));
+        }
+        assert!(read(&vec![b'a'; 5 << 20]).unwrap_err().contains("more than 4 MiB"));
+    }
 }

@@ -3,9 +3,7 @@
 //! writes a list for Excel. They know neither campaigns nor HTTP.
 
 mod code_file;
-mod text_file;
 mod workbook;
 
 pub use code_file::{CodeFile, CodeFileOptions, Customer, CustomerList, Damage, IdColumn, LeftOut, Unclear};
-pub use text_file::decode_text;
 pub use workbook::{Cell, NumberFormat, Workbook};

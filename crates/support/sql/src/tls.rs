@@ -110,9 +110,7 @@ fn unreadable(parameter: &str, file: &Path, why: &dyn std::fmt::Display) -> Stri
 }
 
 fn read(parameter: &str, file: &Path) -> Result<Vec<u8>, String> {
-    let bytes = std::fs::read(file).map_err(|e| unreadable(parameter, file, &e))?;
-    // A byte order mark would hide the first certificate.
-    Ok(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).to_vec())
+    dibs_setting_file::read(file).map(String::into_bytes).map_err(|error| format!("{parameter}: {error}"))
 }
 
 fn certificates(parameter: &str, file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {

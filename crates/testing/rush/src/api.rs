@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant, SystemTime};
 
 use dibs_model::CampaignId;
+use dibs_outbound::encode_segment;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::json;
 
@@ -11,7 +12,7 @@ use crate::config::RushConfig;
 use crate::reply::Reply;
 use crate::target::Target;
 use crate::terms::TermsJson;
-use crate::wire::{Share, WinJson, encode_segment};
+use crate::wire::{Share, WinJson};
 
 /// Delay before the first retry.
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(10);

@@ -218,5 +218,5 @@ impl SigningKey {
 }
 
 fn read(file: &Path) -> Result<Vec<u8>, String> {
-    dibs_setting_file::read_secret("the key", file).map_err(|error| error.to_string())
+    dibs_setting_file::read_secret_bytes("the key", file).map_err(|error| error.to_string())
 }

@@ -6,11 +6,12 @@ use std::collections::BinaryHeap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use dibs_outbound::encode_segment;
+
 use crate::client::HttpClient;
 use crate::config::RushConfig;
 use crate::state::{Rush, STOP_CHECK_INTERVAL, answer};
 use crate::tally::{Tally, lock};
-use crate::wire::encode_segment;
 
 /// What a browser loads with the page.
 pub(crate) const FILES: [&str; 10] = [

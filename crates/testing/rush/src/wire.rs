@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::fmt::{self, Write as _};
 
 use dibs_model::CampaignId;
+use dibs_outbound::encode_segment;
 use serde::Deserialize;
 
 use crate::outcome::Outcome;
@@ -11,19 +12,6 @@ use crate::reply::Reply;
 use crate::selections::Selection;
 use crate::target::{JSON, Target};
 use crate::terms::Keys;
-
-/// Percent-encodes a path segment. Keeps only the unreserved characters of RFC 3986.
-pub(crate) fn encode_segment(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            out.push(char::from(byte));
-        } else {
-            let _ = write!(out, "%{byte:02X}");
-        }
-    }
-    out
-}
 
 /// Creates the claim requests of one connection. Everything but the user number is prepared in advance.
 pub(crate) struct ClaimRequests {

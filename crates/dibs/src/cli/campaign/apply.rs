@@ -8,7 +8,6 @@ use std::{
 use anyhow::{Context, anyhow, bail, ensure};
 use dibs_api::campaigns::{Applied, ApplyResult};
 use dibs_model::Setting;
-use dibs_server::text_file;
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
 
@@ -213,7 +212,8 @@ fn read_all(files: &[PathBuf]) -> anyhow::Result<Vec<Definition<'_>>> {
     for file in files {
         let name = file.display();
         ensure!(!file.is_dir(), "{name} is a folder. Name its files, such as {}", file.join("*").display());
-        let text = text_file::read(if file.as_os_str() == "-" { Path::new("/dev/stdin") } else { file })?;
+        let text =
+            dibs_setting_file::read(if file.as_os_str() == "-" { Path::new("/dev/stdin") } else { file })?;
 
         for json in split(file, &text).with_context(|| name.to_string())? {
             // serde would also read a list as a struct.

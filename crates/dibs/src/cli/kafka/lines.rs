@@ -216,7 +216,8 @@ mod tests {
     use super::*;
 
     fn text_parser(settings: &str) -> LineParser {
-        LineParser::new(&mut Properties::parse(settings), TextFormat::String, TextFormat::String).unwrap()
+        LineParser::new(&mut Properties::parse(settings).unwrap(), TextFormat::String, TextFormat::String)
+            .unwrap()
     }
 
     #[test]
@@ -240,7 +241,7 @@ mod tests {
 
     #[test]
     fn key_and_value_have_their_own_formats() {
-        let mut settings = Properties::parse("parse.key=true\nkey.separator=:");
+        let mut settings = Properties::parse("parse.key=true\nkey.separator=:").unwrap();
         let parser = LineParser::new(&mut settings, TextFormat::Long, TextFormat::Int).unwrap();
         let parsed = parser.parse(b"7:8").unwrap();
         assert_eq!(parsed.key, Some(vec![0, 0, 0, 0, 0, 0, 0, 7]));

@@ -105,9 +105,7 @@ impl ResetOffsets {
             let duration_ms = parse_duration(duration).map_err(invalid_args)?;
             ResetTarget::Position(OffsetSpec::Time(now_ms() - duration_ms))
         } else if let Some(file) = &self.from_file {
-            let text = std::fs::read_to_string(file)
-                .with_context(|| format!("cannot read {}", file.display()))
-                .context(InvalidConfig)?;
+            let text = dibs_setting_file::read(file).context(InvalidConfig)?;
             ResetTarget::File(parse_csv(&text).map_err(invalid_args)?)
         } else {
             ResetTarget::Current

@@ -95,7 +95,7 @@ fn an_event_with_a_known_id_and_another_value_is_dead_lettered() {
 
 #[test]
 fn documented_definitions_get_no_warning() {
-    for page in ["saga.md", "saga.ko.md", "from-redis-and-kafka.md", "from-redis-and-kafka.ko.md"] {
+    for page in ["saga.md", "saga.ko.md"] {
         assert_eq!(warnings(&documented_definition(page)), "", "{page}");
     }
     for file in ["interop/sagas/sagas.toml", "examples/whole-shop/sagas.toml"] {

@@ -319,7 +319,7 @@ impl Node {
             // The deciders commit what was appended.
             if let Stop::Failed(error) = copier.run(|_| {}).await {
                 return flow.fail(format!(
-                    "{error}. The replica of the log in the data directory cannot go on; see docs/failure-model.md"
+                    "{error}. The replica of the log in the data directory cannot go on; see docs/cluster.md#kafka-has-lost-records"
                 ));
             }
             // An erasure has replaced the log, so no verdict will arrive on this replica.

@@ -122,7 +122,7 @@ async fn send_records(
     from: Offset,
 ) -> Result<(), ClusterError> {
     let topic = cluster.topic(log.topic(), false).await?;
-    let config = ProducerConfig::new(&mut Properties::parse(SETTINGS))?;
+    let config = ProducerConfig::new(&mut Properties::parse(SETTINGS)?)?;
     let mut producer = Producer::new(cluster.clone(), &topic, config);
     let mut reader = RecordReader::of_all_records(log.clone(), from);
     let mut next = from;

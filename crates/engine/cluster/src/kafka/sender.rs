@@ -29,7 +29,7 @@ pub(crate) async fn send(
     task: Task,
 ) -> Result<(), ClusterError> {
     let config =
-        ProducerConfig { holds_back: true, ..ProducerConfig::new(&mut Properties::parse(SETTINGS))? };
+        ProducerConfig { holds_back: true, ..ProducerConfig::new(&mut Properties::parse(SETTINGS)?)? };
     let mut producer = Producer::new(cluster.clone(), topic, config.clone());
     let _running = task.running();
 

@@ -8,6 +8,7 @@
 use std::fmt;
 
 use percent_encoding::percent_decode_str;
+use url::{Host, ParseError, Url};
 
 use crate::GateUrlError;
 
@@ -47,32 +48,29 @@ impl RedisUrl {
     /// Parses a URL. Errors never quote it, because any part of it may belong to a password that was not
     /// encoded.
     pub(super) fn parse(text: &str) -> Result<RedisUrl, GateUrlError> {
-        let (scheme, rest) = text.trim().split_once("://").unwrap_or_default();
-        let scheme = scheme.to_ascii_lowercase().replace("valkey", "redis");
+        let url = Url::parse(text.trim()).map_err(|error| match error {
+            ParseError::RelativeUrlWithoutBase => GateUrlError::Scheme,
+            _ => GateUrlError::Address,
+        })?;
+        let scheme = url.scheme().replace("valkey", "redis");
         let (scheme, kind) = scheme.split_once('-').unwrap_or((&scheme, ""));
         if !["redis", "rediss"].contains(&scheme) || !["", "cluster", "sentinel"].contains(&kind) {
             return Err(GateUrlError::Scheme);
         }
         let default_port = if kind == "sentinel" { 26379 } else { 6379 };
 
-        // The rest is USER:PASSWORD@ADDRESS/PATH?QUERY#FRAGMENT.
-        let rest = rest.split('#').next().unwrap_or_default();
-        let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
-        let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
-        let (login, address) = authority.rsplit_once('@').unwrap_or(("", authority));
-        let (user, password) = login.split_once(':').unwrap_or((login, ""));
-        let login = Login::new(decode(user)?, decode(password)?);
-
-        let mut servers = vec![Server::parse(address, default_port)?];
+        let login = Login::new(decode(url.username())?, decode(url.password().unwrap_or_default())?);
+        let mut servers = vec![Server::of(&url, default_port)?];
         let mut master = None;
         let mut sentinel_user = String::new();
         let mut sentinel_password = None;
-        for parameter in query.split('&') {
-            let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-            let value = value.replace('+', " ");
-            let value = percent_decode_str(&value).decode_utf8_lossy().into_owned();
-            match name {
-                "node" if !kind.is_empty() => servers.push(Server::parse(&value, default_port)?),
+        for (name, value) in url.query_pairs() {
+            let value = value.into_owned();
+            match &*name {
+                "node" if !kind.is_empty() => {
+                    let node = Url::parse(&format!("redis://{value}")).or(Err(GateUrlError::Address))?;
+                    servers.push(Server::of(&node, default_port)?);
+                }
                 "sentinelServiceName" if kind == "sentinel" && master.is_none() => master = Some(value),
                 "sentinelUsername" => sentinel_user = value,
                 "sentinelPassword" => sentinel_password = Some(value),
@@ -89,6 +87,7 @@ impl RedisUrl {
         };
 
         // A cluster has only one database.
+        let path = url.path().trim_start_matches('/');
         let database = if path.is_empty() || kind == "cluster" {
             None
         } else {
@@ -99,18 +98,13 @@ impl RedisUrl {
 }
 
 impl Server {
-    /// Parses `HOST:PORT`. IPv6 addresses need brackets.
-    fn parse(text: &str, default_port: u16) -> Result<Server, GateUrlError> {
-        let (host, port) = match text.rsplit_once(':') {
-            Some((host, port)) if !port.ends_with(']') => (host, port),
-            _ => (text, ""),
+    fn of(url: &Url, default_port: u16) -> Result<Server, GateUrlError> {
+        let host = match url.host().ok_or(GateUrlError::Address)? {
+            // Without its brackets.
+            Host::Ipv6(address) => address.to_string(),
+            host => host.to_string(),
         };
-        let port = if port.is_empty() { Ok(default_port) } else { port.parse() };
-        let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
-        match port {
-            Ok(port) if !host.is_empty() => Ok(Server { host, port }),
-            _ => Err(GateUrlError::Address),
-        }
+        Ok(Server { host, port: url.port().unwrap_or(default_port) })
     }
 }
 

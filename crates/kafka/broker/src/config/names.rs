@@ -350,21 +350,6 @@ pub(crate) fn suggest(name: &str) -> Option<String> {
         return setting.broker.map(str::to_owned);
     }
     let names: BTreeSet<&str> = own.chain(topics).chain(CONVERTED_TO_MS.iter().map(|c| c.0)).collect();
-    let (distance, best) = names.into_iter().map(|n| (distance(name, n), n)).min()?;
+    let (distance, best) = names.into_iter().map(|n| (strsim::levenshtein(name, n), n)).min()?;
     (distance <= 2 + name.len() / 6).then(|| best.to_owned())
-}
-
-/// Number of characters to replace, insert or delete to get from `a` to `b` (Levenshtein distance).
-fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut diagonal = std::mem::replace(&mut row[0], i + 1);
-        for (j, y) in b.iter().enumerate() {
-            let replaced = diagonal + usize::from(x != *y);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
 }

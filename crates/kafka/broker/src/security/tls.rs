@@ -1,7 +1,7 @@
 //! Builds the TLS configuration of a listener from Kafka's `ssl.*` settings. Keys and certificates must be in
 //! PEM format (`ssl.keystore.type=PEM`, KIP-651).
 
-use std::{fs, sync::Arc};
+use std::sync::Arc;
 
 use dibs_certificate::Certificate;
 use rustls::{
@@ -95,11 +95,7 @@ fn read_pem_file<'s>(
     name: &str,
 ) -> Option<Result<String, String>> {
     let path = setting(name)?;
-    Some(match fs::read_to_string(path) {
-        // A byte order mark would hide the first key or certificate.
-        Ok(pem) => Ok(pem.trim_start_matches('\u{feff}').to_owned()),
-        Err(e) => Err(format!("{name}: cannot read {path}: {e}")),
-    })
+    Some(dibs_setting_file::read(path.as_ref()).map_err(|error| format!("{name}: {error}")))
 }
 
 /// Decodes PEM that is the value of a setting, where `\n` stands for a line break.
@@ -132,7 +128,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let key = include_str!("../../../../dibs/tests/data/p256.pem");
         let certificate = include_str!("../../../../dibs/tests/data/p256.crt.pem");
-        fs::write(&file, format!("\u{feff}{key}{certificate}").replace('\n', "\r\n")).unwrap();
+        std::fs::write(&file, format!("\u{feff}{key}{certificate}").replace('\n', "\r\n")).unwrap();
         server_config(|name| match name {
             "ssl.keystore.type" => Some("PEM"),
             "ssl.keystore.location" => file.path().to_str(),

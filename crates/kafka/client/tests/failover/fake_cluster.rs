@@ -107,7 +107,7 @@ impl FakeCluster {
     /// Connects a client. `settings` are lines of a properties file.
     pub(crate) async fn connect(&self, settings: &str) -> Cluster {
         let addresses: Vec<&str> = self.brokers.iter().map(|(address, _)| address.as_str()).collect();
-        let config = ClientConfig::new(Some(&addresses.join(",")), &mut Properties::parse(settings));
+        let config = ClientConfig::new(Some(&addresses.join(",")), &mut Properties::parse(settings).unwrap());
         Cluster::connect(config.unwrap()).await.unwrap()
     }
 

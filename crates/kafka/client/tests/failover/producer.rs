@@ -10,7 +10,7 @@ use crate::{
 async fn producer(fake: &FakeCluster, client: &str, settings: &str) -> Producer {
     let cluster = fake.connect(client).await;
     let topic = cluster.topic(TOPIC, false).await.unwrap();
-    Producer::new(cluster, &topic, ProducerConfig::new(&mut Properties::parse(settings)).unwrap())
+    Producer::new(cluster, &topic, ProducerConfig::new(&mut Properties::parse(settings).unwrap()).unwrap())
 }
 
 fn push(producer: &mut Producer, partition: i32, value: &str) {

@@ -125,7 +125,7 @@ impl World {
     fn new_relay(&self) -> Relay {
         let target = KafkaTarget::new(
             self.kafka.clone(),
-            &mut Properties::parse(self.settings),
+            &mut Properties::parse(self.settings).unwrap(),
             self.topic,
             RecordKey::Aggregate,
         );

@@ -76,7 +76,7 @@ pub(crate) fn log_writer(
 
 /// Settings of all producers of the sagas.
 pub(crate) fn producer_config() -> Result<ProducerConfig, ClientError> {
-    let mut properties = Properties::parse("linger.ms=0\ndelivery.timeout.ms=10000");
+    let mut properties = Properties::parse("linger.ms=0\ndelivery.timeout.ms=10000")?;
     Ok(ProducerConfig { batch_size: BATCH_BYTES, ..ProducerConfig::new(&mut properties)? })
 }
 

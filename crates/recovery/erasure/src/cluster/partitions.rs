@@ -60,7 +60,7 @@ impl ClusterErasure {
     ) -> Result<(), ClusterError> {
         let cluster = self.cluster();
         let topic = cluster.topic(&partition.topic, false).await?;
-        let config = ProducerConfig::new(&mut Properties::parse(PRODUCER))?;
+        let config = ProducerConfig::new(&mut Properties::parse(PRODUCER)?)?;
         let producer = Producer::new(cluster.with_own_connections(), &topic, config);
         let kept = bounds(cluster, partition).await?;
         let mut mover = Mover { cluster, partition, producer, first_kept: kept.start, first_copy: None };

@@ -102,7 +102,7 @@ impl CustomerList {
     /// If a table lacks the option or the column, or no row follows the header.
     pub fn id_column(&self, is_contact: fn(&str) -> bool) -> Result<IdColumn, Unclear> {
         let index = match &self.options.column {
-            Some(name) => find_column(&self.rows, name, self.width)?,
+            Some(name) => find_column(&self.rows, name, self.width)?.0,
             None if self.width == 1 => 0,
             None => {
                 let why = "choose the column that tells customers apart, with --column";
@@ -275,7 +275,7 @@ mod tests {
 
     #[test]
     fn a_csv_file_comes_back_with_the_rows_and_cells_that_a_spreadsheet_shows() {
-        let csv = "id,\"메모\n(선택)\"\n\n1,\"우유, \"\"두유\"\"\n빵, \"\"떡\"\"\"\n2, \"a, b\"\n";
+        let csv = "id,\"메모\n(선택)\"\n\n1,\"우유, \"\"두유\"\"\n빵, \"\"떡\"\"\"\n2,\"a, b\"\n";
         let options = CodeFileOptions { column: Some("1".into()), skip_lines: Some(2), ..Default::default() };
         let list = CustomerList::read(csv.as_bytes(), &options).unwrap();
         let ids = list.id_column(is_phone).unwrap();

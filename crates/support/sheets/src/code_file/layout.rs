@@ -43,11 +43,11 @@ impl Layout {
         skip_lines: Option<usize>,
     ) -> Result<Layout, Unclear> {
         let width = rows.iter().map(|row| row.cells.len()).max().unwrap_or(1);
-        let column = match column {
+        let (column, title_line) = match column {
             Some(name) => find_column(rows, name, width)?,
-            None => only_filled_column(rows, width)?,
+            None => (only_filled_column(rows, width)?, None),
         };
-        let header_end = match skip_lines {
+        let header_end = match skip_lines.or(title_line) {
             Some(lines) => lines,
             None => rows[..header_rows(rows, column)?].last().map_or(0, |row| row.line),
         };
@@ -75,18 +75,19 @@ fn names_codes(cell: &str) -> bool {
     !has_digit(&cell) && CODE_WORDS.iter().any(|word| cell.contains(word))
 }
 
-/// Finds a column by its name or number.
-pub(super) fn find_column(rows: &[Row], name: &str, width: usize) -> Result<usize, Unclear> {
+/// Finds a column by its name or number. Also returns the line that has the name.
+pub(super) fn find_column(rows: &[Row], name: &str, width: usize) -> Result<(usize, Option<usize>), Unclear> {
     // The number comes first, because a column that counts the rows has it as a text.
     if let Some(number) = name.trim().parse::<usize>().ok().filter(|number| (1..=width).contains(number)) {
-        return Ok(number - 1);
+        return Ok((number - 1, None));
     }
 
     let named = |row: &Row| -> Vec<usize> {
         (0..row.cells.len()).filter(|i| row.cells[*i].to_lowercase() == name.trim().to_lowercase()).collect()
     };
-    match rows.iter().take(10).map(named).find(|columns| !columns.is_empty()).as_deref() {
-        Some([column]) => Ok(*column),
+    let titles = rows.iter().take(10).find(|row| !named(row).is_empty());
+    match titles.map(named).as_deref() {
+        Some([column]) => Ok((*column, titles.map(|row| row.line))),
         Some(columns) => {
             let numbers: Vec<String> = columns.iter().map(|column| (column + 1).to_string()).collect();
             let detail = format!(

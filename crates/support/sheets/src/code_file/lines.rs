@@ -1,29 +1,25 @@
-//! The lines of a text in any usual encoding, one at a time.
+//! The lines of a text file, one at a time.
 
-use encoding_rs::{Decoder, DecoderResult, EUC_KR, Encoding};
+use encoding_rs::{Decoder, DecoderResult, EUC_KR, Encoding, UTF_8};
 
 use super::{bounds, unclear::Unclear};
-use crate::text_file::{encoding_of, whole_units};
 
 /// Bytes that are decoded at once.
 const CHUNK_BYTES: usize = 64 * 1024;
 
-/// Korean Excel saves CSV in CP949. Codes are ASCII, so other code pages only change the other characters.
-pub(super) fn encoding_of_table(bytes: &[u8]) -> &'static Encoding {
-    let is_other =
-        Encoding::for_bom(bytes).is_none() && !bytes.contains(&0) && str::from_utf8(bytes).is_err();
-    if is_other && is_korean(bytes) { EUC_KR } else { encoding_of(bytes) }
+/// The encoding that a byte order mark names, else UTF-8, else the CP949 in which Korean Excel saves CSV.
+pub(super) fn encoding_of(bytes: &[u8]) -> &'static Encoding {
+    match Encoding::for_bom(bytes) {
+        Some((marked, _)) => marked,
+        None if str::from_utf8(bytes).is_ok() => UTF_8,
+        None => EUC_KR,
+    }
 }
 
-fn is_korean(mut rest: &[u8]) -> bool {
-    let mut decoder = EUC_KR.new_decoder_without_bom_handling();
-    let mut text = vec![0; CHUNK_BYTES];
-    loop {
-        match decoder.decode_to_utf8_without_replacement(rest, &mut text, true) {
-            (DecoderResult::OutputFull, read, _) => rest = &rest[read..],
-            (result, ..) => return result == DecoderResult::InputEmpty,
-        }
-    }
+pub(super) fn not_a_text() -> Unclear {
+    let why = "the file is neither an Excel workbook nor a whole text in UTF-8, CP949, or UTF-16 with a byte order \
+               mark. Save it as UTF-8";
+    Unclear::new("unreadable", why)
 }
 
 pub(super) struct Lines<'a> {
@@ -43,7 +39,7 @@ pub(super) struct Lines<'a> {
 impl<'a> Lines<'a> {
     pub(super) fn new(bytes: &'a [u8], encoding: &'static Encoding) -> Lines<'a> {
         Lines {
-            rest: Some(whole_units(bytes, encoding)),
+            rest: Some(bytes),
             decoder: encoding.new_decoder_with_bom_removal(),
             decoded: String::new(),
             start: 0,
@@ -69,7 +65,7 @@ impl<'a> Lines<'a> {
                 None if unread.len() > bounds::PIECE_BYTES => return Err(too_long_row()),
                 None => searched = unread.len(),
             }
-            if !self.decode_more() {
+            if !self.decode_more()? {
                 if searched == 0 {
                     return Ok(None);
                 }
@@ -87,14 +83,20 @@ impl<'a> Lines<'a> {
         Ok(Some(&self.decoded[start..end]))
     }
 
-    fn decode_more(&mut self) -> bool {
-        let Some(rest) = self.rest else { return false };
+    /// Returns false at the end of the text.
+    fn decode_more(&mut self) -> Result<bool, Unclear> {
+        let Some(rest) = self.rest else { return Ok(false) };
         let (chunk, rest) = rest.split_at(rest.len().min(CHUNK_BYTES));
         self.decoded.drain(..std::mem::take(&mut self.start));
         self.decoded.reserve(self.decoder.max_utf8_buffer_length(chunk.len()).expect("a chunk is small"));
-        _ = self.decoder.decode_to_string(chunk, &mut self.decoded, rest.is_empty());
+        let before = self.decoded.len();
+        let (result, _) =
+            self.decoder.decode_to_string_without_replacement(chunk, &mut self.decoded, rest.is_empty());
+        if result != DecoderResult::InputEmpty || self.decoded[before..].contains('\0') {
+            return Err(not_a_text());
+        }
         self.rest = Some(rest).filter(|rest| !rest.is_empty());
-        true
+        Ok(true)
     }
 }
 

@@ -83,7 +83,7 @@ pub(super) fn has_digit(text: &str) -> bool {
 
 /// Removes spaces of all kinds, and the form `="0012"` that keeps zeros in a spreadsheet. Cuts a long text.
 pub(super) fn clean(cell: &str) -> String {
-    let around = |char: char| char.is_whitespace() || ['\u{feff}', '\u{200b}', '\0'].contains(&char);
+    let around = |char: char| char.is_whitespace() || ['\u{feff}', '\u{200b}'].contains(&char);
     let cell = cell.trim_matches(around);
     let formula = cell.strip_prefix("=\"").and_then(|cell| cell.strip_suffix('"'));
     let cell = formula.unwrap_or(cell).trim_matches(around);

@@ -28,15 +28,34 @@ fn a_list_may_have_a_header_and_any_encoding() {
         format!("\u{feff}{text}").into(),
         text.replace("\r\n", "\r").into(),
         text.replace("\r\n", "\n").into(),
-        "\"coupon_code\"\n\"GIFT-0001\"\n \"GIFT-0002\" ".into(),
+        "\"coupon_code\"\n\"GIFT-0001\"\n\"GIFT-0002\" ".into(),
         [&[0xff, 0xfe], &utf16(u16::to_le_bytes)[..]].concat(),
         [&[0xfe, 0xff], &utf16(u16::to_be_bytes)[..]].concat(),
-        utf16(u16::to_le_bytes),
         // "쿠폰번호" in CP949.
         [&[0xc4, 0xed, 0xc6, 0xf9, 0xb9, 0xf8, 0xc8, 0xa3][..], b"\nGIFT-0001\nGIFT-0002\n"].concat(),
     ] {
         assert_eq!(read(&file).as_deref(), Ok(expected), "{}", String::from_utf8_lossy(&file));
     }
+
+    let cut_off = [&[0xff, 0xfe], &utf16(u16::to_le_bytes)[..], b"\n"].concat();
+    for file in
+        [utf16(u16::to_le_bytes), cut_off, b"c\xf3d\xff\nGIFT-0001\n".to_vec(), b"GIFT-0001\0\n".to_vec()]
+    {
+        assert!(read(&file).unwrap_err().contains("Save it as UTF-8"), "{file:?}");
+    }
+}
+
+#[test]
+fn a_space_before_a_quote_is_rejected_and_shifts_no_column() {
+    let error = read_column("name,code\nkim, \"A1,B2\"\n", "code").unwrap_err();
+    assert!(error.contains("line 2") && error.contains("follows a space"), "{error}");
+    assert!(read_column("name,code\n\" \"\"kim\"\"\",A1\n", "code").unwrap().starts_with("A1 |"));
+}
+
+#[test]
+fn the_title_that_names_the_column_ends_the_header() {
+    assert!(read_column("no,word\n1,apple\n2,melon\n", "word").unwrap().starts_with("apple melon |"));
+    assert!(read_column("no,code\n1,품절\n2,A2\n3,A3\n", "code").unwrap_err().contains("line 2"));
 }
 
 #[test]
@@ -64,7 +83,7 @@ fn nothing_is_read_from_a_file_that_is_not_clear() {
         ("A-1\r\r\rA 2\r", "line 4"),
         (r#"{"codes":["A-1","A-2","A-3"]}"#, "is JSON"),
         (" [\n\"A-1\",\n\"A-2\"]\n", "is JSON"),
-        ("\u{89}PNG\r\n\u{1a}\n\0\0\0\rIHDR\0\0\u{1},\0\0\u{1},", "neither a text nor"),
+        ("\u{89}PNG\r\n\u{1a}\n\0\0\0\rIHDR\0\0\u{1},\0\0\u{1},", "neither an Excel workbook nor"),
         ("code\n1.23457E+15\n1.23458E+15\n", "a spreadsheet has shortened"),
     ] {
         let error = read(text).unwrap_err();
@@ -81,8 +100,8 @@ fn a_column_is_found_by_its_korean_name_in_cp949() {
 }
 
 #[test]
-fn a_quoted_cell_keeps_its_separators_also_after_a_space() {
-    let table = "name, code\n\"Kim,\nJ.\", A-1\n \"Lee, \"\"B\"\"\", \"A-2\"\nPark,=\"0012\"\n";
+fn a_quoted_cell_keeps_its_separators() {
+    let table = "name, code\n\"Kim,\nJ.\", A-1\n\"Lee, \"\"B\"\"\",\"A-2\"\nPark,=\"0012\"\n";
     assert!(read_column(table, "code").unwrap().starts_with("A-1 A-2 0012 |"));
 }
 
@@ -144,7 +163,7 @@ fn codes_that_look_like_a_mistake_need_a_confirmation() {
         CodeFile::read(text.as_bytes(), &CodeFileOptions { as_is: true, ..choose(column) }).unwrap();
     }
     assert!(read_column("code,note\nA-1,x y\nA-2,x y\nA-3\n", "code").is_ok());
-    assert!(read(b"\xff\xfeA\x001\x002").unwrap_err().contains("middle of a character"));
+    assert!(read(b"\xff\xfeA\x001\x002").unwrap_err().contains("a whole text"));
 }
 
 #[test]

@@ -1,15 +1,12 @@
 //! Reads a list or a table from a text, such as CSV.
 
-use std::borrow::Cow;
-
 use csv_core::{ReadRecordResult, Reader, ReaderBuilder};
 use encoding_rs::Encoding;
-use regex::{Captures, Regex};
 
 use super::{
     bounds,
     joined::Joined,
-    lines::{Lines, encoding_of_table, too_long_row},
+    lines::{Lines, encoding_of, not_a_text, too_long_row},
     original::{Keep, Original},
     row::{Row, clean},
     unclear::Unclear,
@@ -30,12 +27,9 @@ pub(super) fn read(
     keep: Keep,
     each: &mut dyn FnMut(Row) -> Result<(), Unclear>,
 ) -> Result<(), Unclear> {
-    let encoding = encoding_of_table(bytes);
+    let encoding = encoding_of(bytes);
     check_kind(bytes, encoding)?;
     let separator = separator(Lines::new(bytes, encoding))?.unwrap_or(NO_SEPARATOR);
-    // People type `a, "b, c"`. In RFC 4180, a quote only counts at the beginning of its cell.
-    let spaced_quote = format!(r#"(^|\x{separator:02x})[\s--[\x{separator:02x}]]+""#);
-    let spaced_quote = Regex::new(&spaced_quote).expect("the pattern is valid");
 
     // A row may have several lines, because a cell in quotes may have line breaks.
     let mut lines = Lines::new(bytes, encoding);
@@ -48,7 +42,6 @@ pub(super) fn read(
             continue;
         }
 
-        let line = trim_before_quotes(&spaced_quote, line, is_inside_cell);
         let is_whole = (!line.is_empty() && record.add(line.as_bytes())?) || record.add(b"\n")?;
         record.line.get_or_insert(lines.number);
         if is_whole && let Some(row) = record.take(keep)? {
@@ -68,20 +61,6 @@ pub(super) fn read(
     }
 }
 
-/// Removes the spaces before each opening quote. `is_quoted`: the line starts inside a quoted cell.
-fn trim_before_quotes<'a>(spaced_quote: &Regex, line: &'a str, mut is_quoted: bool) -> Cow<'a, str> {
-    if !line.contains('"') {
-        return line.into();
-    }
-    let mut counted = 0;
-    spaced_quote.replace_all(line, |found: &Captures<'_>| {
-        let quote = found.get_match().end() - 1;
-        is_quoted ^= line[counted..quote].matches('"').count() % 2 == 1;
-        counted = quote;
-        if is_quoted { found[0].to_owned() } else { format!("{}\"", &found[1]) }
-    })
-}
-
 fn check_kind(bytes: &[u8], encoding: &'static Encoding) -> Result<(), Unclear> {
     let (head, _) = encoding.decode_with_bom_removal(&bytes[..bytes.len().min(HEAD_BYTES)]);
     // Its commas would pass for separators, and the codes between two of them for a column.
@@ -90,17 +69,13 @@ fn check_kind(bytes: &[u8], encoding: &'static Encoding) -> Result<(), Unclear> 
         head.trim_start().starts_with(['{', '['])
             && parsed.err().is_none_or(|error| error.is_eof() && bytes.len() > HEAD_BYTES)
     };
-    let is_utf16 = matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
-    let why = if is_utf16 && bytes.len() % 2 == 1 && !bytes.ends_with(b"\n") {
-        "the file ends in the middle of a character. Get the whole file"
-    } else if head.chars().take(1_000).any(|char| ('\u{1}'..='\u{8}').contains(&char)) {
-        "the file is neither a text nor an Excel workbook"
+    if head.chars().take(1_000).any(|char| ('\u{1}'..='\u{8}').contains(&char)) {
+        Err(not_a_text())
     } else if is_json() {
-        "the file is JSON. Send a text with one code on each line"
+        Err(Unclear::new("unreadable", "the file is JSON. Send a text with one code on each line"))
     } else {
-        return Ok(());
-    };
-    Err(Unclear::new("unreadable", why))
+        Ok(())
+    }
 }
 
 /// The separator that most lines have. `None` if the file has a single column.
@@ -173,6 +148,21 @@ impl Record {
         let ends = &self.ends[..std::mem::take(&mut self.cells)];
         let ranges = std::iter::once(&0).chain(ends).zip(ends);
         let texts = ranges.map(|(start, end)| String::from_utf8_lossy(&self.text[*start..*end]));
+        // A quote counts only at the beginning of its cell (RFC 4180), so `a, "b, c"` would shift the
+        // columns. In a quoted cell, the file has the quote twice.
+        let has_spaced_quote = |text: &str| {
+            text.starts_with(' ')
+                && text.trim_start().starts_with('"')
+                && String::from_utf8_lossy(&self.written).contains(text)
+        };
+        if let Some(line) = self.line
+            && let Some(text) = texts.clone().find(|text| has_spaced_quote(text))
+        {
+            let why =
+                "a quotation mark follows a space. Remove the space, or save the file from a spreadsheet";
+            return Err(Unclear::at("open_quote", line, text.trim(), why));
+        }
+
         let mut cells = texts.clone().map(|text| clean(&text));
         let kept: Vec<String> = cells.by_ref().take(bounds::COLUMNS).collect();
         if cells.any(|cell| !cell.is_empty()) {

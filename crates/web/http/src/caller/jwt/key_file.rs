@@ -12,7 +12,7 @@ pub(super) const MAX_BYTES: u64 = 1024 * 1024;
 
 /// Reads a file of at most [`MAX_BYTES`].
 pub(super) fn read(path: &Path) -> Result<Vec<u8>, String> {
-    let bytes = dibs_setting_file::read_secret("--jwt-key or --jwt-hmac-secret-file", path)
+    let bytes = dibs_setting_file::read_secret_bytes("--jwt-key or --jwt-hmac-secret-file", path)
         .map_err(|error| error.to_string())?;
     if bytes.len() as u64 > MAX_BYTES {
         return Err(format!("cannot read {}: it is larger than {MAX_BYTES} bytes", path.display()));
@@ -22,7 +22,7 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, String> {
 
 /// Reads the keys of a JWKS, or the one public key of a PEM file.
 pub(super) fn public(file: &[u8]) -> anyhow::Result<Vec<Key>> {
-    let file = without_byte_order_mark(file);
+    let file = &content_of(file);
     match Form::of(file) {
         Form::Json => jwks::parse(file),
         Form::Pem if contains(file, b"PRIVATE KEY-----") => {
@@ -37,17 +37,11 @@ pub(super) fn public(file: &[u8]) -> anyhow::Result<Vec<Key>> {
     }
 }
 
-/// Reads an HMAC secret. A UTF-8 file is trimmed of white space, and a binary file is used as it is.
+/// Reads an HMAC secret.
 pub(super) fn secret(file: &[u8]) -> anyhow::Result<Vec<Key>> {
-    refuse_other_forms(file)?;
-    let key = |file| Key::of_secret(std::str::from_utf8(file).map_or(file, |text| text.trim().as_bytes()));
-    let mut keys = vec![key(file)?];
-    // Editors add a byte order mark unnoticed. The login server may sign with or without that mark, so accept
-    // both secrets.
-    if without_byte_order_mark(file) != file {
-        keys.extend(key(without_byte_order_mark(file)).ok());
-    }
-    Ok(keys)
+    let secret = content_of(file);
+    refuse_other_forms(&secret)?;
+    Ok(vec![Key::of_secret(&secret)?])
 }
 
 /// Decodes an HMAC secret in base64 or base64url, with or without padding and line breaks.
@@ -55,8 +49,8 @@ pub(super) fn secret(file: &[u8]) -> anyhow::Result<Vec<Key>> {
 /// Java's jjwt takes any text of this alphabet, and ignores the bits that fill no byte. Many secrets are such
 /// strings.
 pub(super) fn base64_secret(file: &[u8]) -> anyhow::Result<Vec<Key>> {
-    refuse_other_forms(file)?;
-    let mut text = without_byte_order_mark(file).to_vec();
+    let mut text = content_of(file);
+    refuse_other_forms(&text)?;
     text.retain(|byte| !byte.is_ascii_whitespace());
     while text.pop_if(|last| *last == b'=').is_some() {}
     if text.len() % 4 == 1 {
@@ -77,7 +71,7 @@ pub(super) fn base64_secret(file: &[u8]) -> anyhow::Result<Vec<Key>> {
 }
 
 fn refuse_other_forms(secret: &[u8]) -> anyhow::Result<()> {
-    match Form::of(without_byte_order_mark(secret)) {
+    match Form::of(secret) {
         Form::Json => bail!("it is JSON, not a secret. A JWKS is given by --jwt-key"),
         Form::Pem => bail!("it is PEM, not a secret. A public key or certificate is given by --jwt-key"),
         Form::Known(what) => bail!("it is {what}, not a secret"),
@@ -101,10 +95,6 @@ impl Form {
         let text = file.trim_ascii();
         if text.is_empty() {
             return Form::Known("an empty file");
-        }
-        // The byte order marks of UTF-16.
-        if file.starts_with(&[0xff, 0xfe]) || file.starts_with(&[0xfe, 0xff]) {
-            return Form::Known("UTF-16 text (save it as UTF-8)");
         }
         if pem::is_der(file) {
             return Form::Known("a public key in DER: convert it to PEM with openssl");
@@ -142,6 +132,7 @@ fn contains(text: &[u8], part: &[u8]) -> bool {
     text.windows(part.len()).any(|window| window == part)
 }
 
-fn without_byte_order_mark(file: &[u8]) -> &[u8] {
-    file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file)
+/// A text as UTF-8, without the white space around it. A binary file stays as it is.
+fn content_of(file: &[u8]) -> Vec<u8> {
+    dibs_setting_file::decode(file).map_or_else(|| file.to_vec(), |text| text.trim().into())
 }

@@ -228,8 +228,9 @@ fn a_configured_issuer_and_audience_may_be_in_a_list() {
         (json!({"iss": "Login", "aud": "shop"}), false),
     ] {
         assert_eq!(accepts(&strict, &claims), accepted, "{claims}");
-        assert!(accepts(&secret(), &claims), "{claims}");
     }
+    assert!(accepts(&secret(), &json!({"iss": "login"})));
+    assert!(!accepts(&secret(), &json!({"aud": "shop"})));
 }
 
 /// Google, for example, gives an audience to each app of a shop, and writes its own name in two ways.
@@ -291,14 +292,14 @@ fn a_pasted_pem_key_may_have_any_white_space() {
 }
 
 #[test]
-fn a_secret_may_start_with_a_byte_order_mark() {
+fn a_byte_order_mark_is_no_part_of_a_secret() {
     let text = "0123456789-0123456789-0123456789";
     let marked = format!("\u{feff}{text}");
     let keys = trusted(key_file::secret(format!("{marked}\r\n").as_bytes()).unwrap());
-    for secret in [text, &marked] {
+    for (secret, is_valid) in [(text, true), (&marked, false)] {
         let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
         let signed = token(&json!({"alg": "HS256"}), &valid(), |m| hmac::sign(&key, m).as_ref().to_vec());
-        assert_eq!(keys.user(&signed), Ok("kim".into()), "{secret:?}");
+        assert_eq!(keys.user(&signed).is_ok(), is_valid, "{secret:?}");
     }
 }
 
