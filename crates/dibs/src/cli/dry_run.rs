@@ -1,7 +1,7 @@
-//! `--dry-run` for writes that have no preview of their own.
+//! `--dry-run`: announces it, and adds it to the writes that have no preview of their own.
 //!
-//! The API client then marks each write as a dry run, and the command prints the server's `trial` instead of
-//! its result.
+//! For those, the API client marks each write as a dry run, and the command prints the server's `trial`
+//! instead of its result.
 
 use clap::{Arg, ArgAction, ArgMatches};
 
@@ -45,10 +45,16 @@ fn add_flag(command: clap::Command) -> clap::Command {
     })
 }
 
-/// Passes the flag to the command's API client.
+/// Announces a dry run, and passes the flag to the command's API client.
 pub(super) fn apply(matches: &ArgMatches, command: &mut Command) {
-    let mut levels = std::iter::successors(Some(matches), |given| Some(given.subcommand()?.1));
-    if !levels.any(|given| matches!(given.try_get_one(ID), Ok(Some(&true)))) {
+    let is_set = |id| {
+        let mut levels = std::iter::successors(Some(matches), |given| Some(given.subcommand()?.1));
+        levels.any(|given| matches!(given.try_get_one(id), Ok(Some(&true))))
+    };
+    if is_set(ID) || is_set("dry_run") {
+        eprintln!("This is a dry run, which changes nothing.");
+    }
+    if !is_set(ID) {
         return;
     }
     match command {

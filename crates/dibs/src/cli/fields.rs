@@ -49,7 +49,8 @@ fn format_nested(body: &Value, prefix: &str) -> String {
 /// Formats the value of the field with this name.
 pub(super) fn format_value(name: &str, value: &Value) -> String {
     let is_time =
-        ["_at", "until", "valid_from", "confirm_by"].iter().any(|end| name.ends_with(end)) || name == "at";
+        ["_at", "until", "valid_from", "confirm_by", "timestamp"].iter().any(|end| name.ends_with(end))
+            || name == "at";
     match value {
         // The API represents a missing opening time as the Unix epoch.
         Value::String(time) if name == "opens_at" && time.starts_with("1970-01-01T00:00:00") => {

@@ -85,6 +85,10 @@ fn format_groups(command: &Command, groups: &[(String, String)]) -> String {
     let width = grouped.iter().map(|name| name.len()).max().unwrap_or(0);
     let mut text = String::new();
     for (title, names) in groups {
+        if names.is_empty() {
+            text += &format!("{title}\n\n");
+            continue;
+        }
         let entries = names.split(' ').map(|name| {
             let about = command
                 .find_subcommand(name)

@@ -1,6 +1,6 @@
 //! The plan in the response to a dry run.
 
-use dibs_api::{Time, campaigns::Campaign, plan::CampaignPlan};
+use dibs_api::{campaigns::Campaign, plan::CampaignPlan};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -12,14 +12,7 @@ use crate::cli::{
 /// The sentences of its terms and of its findings, with local times. A response without a plan has none.
 fn sentences(plan: &Value) -> (Vec<String>, Vec<String>) {
     let CampaignPlan { terms, mistakes } = CampaignPlan::deserialize(plan).unwrap_or_default();
-    let localise = |text: String, at: Option<Time>| match at.map(|at| at.to_string()) {
-        Some(at) => text.replace(&at, &local_time(&at)),
-        None => text,
-    };
-    (
-        terms.into_iter().map(|term| localise(term.text, term.value.at)).collect(),
-        mistakes.iter().map(|finding| localise(finding.to_string(), finding.value.at)).collect(),
-    )
+    (terms.iter().map(|term| local_time(&term.text)).collect(), mistakes.iter().map(local_time).collect())
 }
 
 /// The whole plan as indented lines.

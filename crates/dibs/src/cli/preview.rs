@@ -8,6 +8,8 @@ use super::{local_time::local_time, table::format_table};
 
 /// Most rounds, and most values, that are printed.
 const PRINTED_ROWS: usize = 14;
+/// Stands between the old and the new value of a cell.
+const ARROW: &str = " -> ";
 
 /// The printed part of a [`ChangePreview`](dibs_api::quantities::ChangePreview).
 #[derive(Default, Deserialize)]
@@ -37,20 +39,22 @@ impl Preview {
     /// Prints the warnings to standard error.
     pub(super) fn warn(&self, id: &str) {
         for warning in &self.warnings {
-            eprintln!("warning: {id}: {}", warning.text);
+            eprintln!("warning: {id}: {}", local_time(&warning.text));
         }
     }
 
     /// The rows and the warnings, for a question.
     pub(super) fn format_for_prompt(&self) -> String {
         let mut text = self.format_rows();
-        text.extend(self.warnings.iter().map(|warning| format!("{}\n", warning.text)));
+        text.extend(self.warnings.iter().map(|warning| local_time(&warning.text) + "\n"));
         text
     }
 
     pub(super) fn format_rows(&self) -> String {
         let Some(total) = &self.total else { return String::new() };
-        if self.rounds.is_empty() && self.values.is_empty() && total.before == total.after {
+        let cells = cells_of(total);
+        if self.rounds.is_empty() && self.values.is_empty() && !cells.iter().any(|cell| cell.contains(ARROW))
+        {
             return String::new();
         }
 
@@ -61,7 +65,7 @@ impl Preview {
                 lines.push(vec![format!("and {} more", changes.len() - PRINTED_ROWS)]);
             }
         }
-        lines.push(cells_of(total));
+        lines.push(cells);
 
         let table = format_table(&["", "QUANTITY", "WON", "LEFT", "STATE"], &lines);
         table.lines().map(|line| format!("  {line}\n")).collect()
@@ -94,7 +98,7 @@ fn name_of(row: &QuantityRow) -> String {
 fn compare(change: &RowChange, format: fn(&QuantityRow) -> String) -> String {
     let before = change.before.as_ref().map_or("(none)".into(), format);
     let after = change.after.as_ref().map_or("(none)".into(), format);
-    if before == after { after } else { format!("{before} -> {after} ") }
+    if before == after { after } else { format!("{before}{ARROW}{after} ") }
 }
 
 pub(super) fn format_count(count: Option<u64>) -> String {

@@ -145,7 +145,7 @@ fn format_items(heading: &str, findings: &[Finding]) -> String {
     for alike in findings.chunk_by(|finding, next| finding.kind == next.kind) {
         for finding in alike.iter().take(LINES_OF_KIND) {
             let subject = finding.subject.as_ref().map(|id| format!("{id}: ")).unwrap_or_default();
-            lines.push(format!("{subject}{finding}"));
+            lines.push(subject + &local_time(finding));
         }
         if alike.len() > LINES_OF_KIND {
             lines.push(format!(

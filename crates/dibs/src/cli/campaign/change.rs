@@ -1,7 +1,7 @@
 //! `dibs campaign change`
 
 use anyhow::Context;
-use dibs_api::campaigns::Campaign;
+use dibs_api::{campaigns::Campaign, journal::Difference};
 use dibs_model::Setting;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -56,7 +56,7 @@ fn print_dry_run(api: &ApiClient, path: &str, body: &impl Serialize) -> anyhow::
     let plan = &response.json["plan"];
     let preview = Preview::of(&response.json);
 
-    let mut text = format!("{}: nothing was changed\n", response.id);
+    let mut text = format!("{}: would be {}\n", response.id, describe_result(&trial.changes));
     text += &format_changes(&trial.changes);
     text += &preview.format_rows();
     text.extend(trial.people.map(|people| format!("People affected: {people}.\n")));
@@ -76,9 +76,13 @@ fn send(api: &ApiClient, path: &str, body: &impl Serialize, confirm: Confirm) ->
         change.to = campaign.json.get(&change.field).unwrap_or(&change.to).clone();
     }
 
-    let result = if changes.is_empty() { "unchanged" } else { "changed" };
+    let result = describe_result(&changes);
     let rows = Preview::of(&dry_run).format_rows();
     print_body(api, &campaign.json, |_| {
         format!("{}: {result}\n{}{rows}", campaign.id, format_changes(&changes))
     })
+}
+
+fn describe_result(changes: &[Difference]) -> &'static str {
+    if changes.is_empty() { "unchanged" } else { "changed" }
 }

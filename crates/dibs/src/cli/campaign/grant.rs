@@ -85,7 +85,7 @@ pub(super) fn run(args: &GrantArgs, api: &ApiClient) -> anyhow::Result<()> {
     let GrantArgs { id, user, .. } = args;
     if args.dry_run {
         return print_body(api, &send(args, api, true)?, |body| {
-            format!("{user} can get this coupon. {} Nothing was changed.\n", describe_expiry(args, body))
+            format!("{user} can get this coupon. {}\n", describe_expiry(args, body))
         });
     }
 

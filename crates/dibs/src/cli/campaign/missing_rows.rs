@@ -59,7 +59,7 @@ pub(super) fn run(args: &MissingRowsArgs, api: &ApiClient) -> anyhow::Result<()>
         let predicted = args.decide(&api.for_dry_run(), decision)?;
         return print_body(api, &json!(predicted), |_| {
             format!(
-                "Rows to {verb}: {}.{}{} Nothing was changed.\n",
+                "Rows to {verb}: {}.{}{}\n",
                 predicted.rows,
                 describe_marked(&predicted, "to mark"),
                 describe_rejected(&predicted)

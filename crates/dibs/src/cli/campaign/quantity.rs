@@ -43,7 +43,7 @@ pub(super) fn run(args: &QuantityArgs, api: &ApiClient) -> anyhow::Result<()> {
     preview.warn(id);
     let rows = preview.format_rows();
     if *dry_run {
-        return print_body(api, &trial, |_| format!("{id}: nothing was changed\n{rows}"));
+        return print_body(api, &trial, |_| format!("{id}: would be changed\n{rows}"));
     }
 
     let campaign = api.post(&path, None, &body)?.read::<Campaign>()?;

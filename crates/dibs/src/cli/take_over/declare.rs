@@ -75,7 +75,6 @@ impl Declare {
             );
         }
         if self.dry_run {
-            println!("This was a dry run, and nothing was changed.");
             return Ok(());
         }
         if !restore.log.waits && self.moved {

@@ -88,9 +88,11 @@ impl Shell {
         assert!(output.status.success(), "dibs {line}: {output:?}");
         let is_json =
             [&b"{\""[..], b"{\n", b"[{", b"[\"", b"[]"].iter().any(|start| output.stdout.starts_with(start));
-        // Programs rely on the JSON that `receipt verify` writes to a pipe.
+        // `receipt verify` writes JSON to a pipe.
         let is_asked = line.contains("--json") || line.starts_with("receipt verify");
         assert!(!is_json || is_asked, "dibs {line} prints JSON: {output:?}");
+        let says_dry_run = String::from_utf8_lossy(&output.stderr).contains("This is a dry run");
+        assert_eq!(says_dry_run, line.contains("--dry-run"), "dibs {line}: {output:?}");
         self.succeeded.lock().unwrap().push(line.to_owned());
         String::from_utf8(output.stdout).unwrap()
     }
