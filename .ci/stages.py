@@ -202,6 +202,13 @@ STAGES = (
     Stage("last-release", ".ci/last-release", 30 * MINUTE),
     upgrade("upgrade", "failover database", "postgresql"),
     upgrade("mariadb-upgrade", "failover database --kind mariadb", "mariadb"),
+    Stage(
+        "upgrade-guides",
+        f"DIBS={DEBUG} docs-tools/commands/run interop/upgrade.md",
+        10 * MINUTE,
+        needs=("programs", "system", "last-release"),
+        packages=("jq", "curl", "mariadb"),
+    ),
     experiment("cluster-migration", "failover migration", 25, *CLUSTER),
     experiment("cluster-erasure", "failover erasure", 25, *CLUSTER),
     Stage("client-failover", xtask("failover client"), 25 * MINUTE, False, ("programs", "kafka-jars"), ("venv",)),

@@ -22,19 +22,24 @@ struct Release {
     answers: Vec<Value>,
 }
 
+fn all_folders() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases")
+}
+
+fn unpack(release: &Path) -> Release {
+    let folder = tempfile::tempdir().unwrap();
+    let mut tar = Command::new("tar");
+    tar.arg("-C").arg(folder.path()).arg("-xzf").arg(release.join("folders.tar.gz"));
+    assert!(tar.status().unwrap().success());
+    let answers = fs::read_to_string(release.join("answers.json")).unwrap();
+    Release { folder, answers: serde_json::from_str(&answers).unwrap() }
+}
+
 /// Unpacks the folders of all releases.
 fn releases() -> Vec<Release> {
-    let all = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases");
-    let releases = all.read_dir().unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_dir());
-    let unpack = |release: PathBuf| {
-        let folder = tempfile::tempdir().unwrap();
-        let mut tar = Command::new("tar");
-        tar.arg("-C").arg(folder.path()).arg("-xzf").arg(release.join("folders.tar.gz"));
-        assert!(tar.status().unwrap().success());
-        let answers = fs::read_to_string(release.join("answers.json")).unwrap();
-        Release { folder, answers: serde_json::from_str(&answers).unwrap() }
-    };
-    let releases: Vec<Release> = releases.map(unpack).collect();
+    let releases =
+        all_folders().read_dir().unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_dir());
+    let releases: Vec<Release> = releases.map(|release| unpack(&release)).collect();
     assert!(!releases.is_empty());
     releases
 }
@@ -69,6 +74,39 @@ fn a_server_gives_the_answers_of_earlier_releases() {
             assert!(out.status.success(), "{args:?}: {out:?}");
         }
     }
+}
+
+#[test]
+fn a_start_with_old_settings_names_all_lines_to_change_and_changes_no_data() {
+    let release = unpack(&all_folders().join("f2c4b55d"));
+    let file = |name: &str| release.folder.path().join(name).to_str().unwrap().to_owned();
+    let (data, table, sagas) = (file("data"), file("table.toml"), file("sagas.toml"));
+    let mapping = "has_no_version = true\ntable = 'member_coupon'\nkey = ['code']\n\
+                   [columns]\ncode = 'code'\nstatus = { issued = 'N', used = 'Y', cancelled = 'C' }";
+    fs::write(&table, mapping).unwrap();
+    fs::write(&sagas, "[saga.other]\nstep = [{ name = 'wait', command = 'nobody', compensate = false }]")
+        .unwrap();
+    let settings = format!(
+        "strict = 2\naccept = ['no_login', 'rows_exist', 'checkout_unguarded']\nlisten = '0.0.0.0:0'\n\
+         jwt_key = 'http://login.example/keys'\ndata = {data:?}\ncoupon_table = {table:?}\nsagas = {sagas:?}"
+    );
+    fs::write(file("dibs.toml"), settings).unwrap();
+    let archive = || Command::new("tar").args(["-C", &data, "-cf", "-", "."]).output().unwrap().stdout;
+    let before = archive();
+
+    for more in [None, Some("--print-config")] {
+        let output =
+            run_dibs(&Vec::from_iter(["serve", "--config", &file("dibs.toml")].into_iter().chain(more)));
+        let message = String::from_utf8_lossy(&output.stderr);
+        let lines = "`strict` --admin-key has_no_version checkout_updates_conditionally \"no_login\" \
+                     \"checkout_unguarded\" reply.success https://";
+        for line in lines.split(' ') {
+            assert!(message.contains(line), "{line}: {message}");
+        }
+        assert!(message.contains("the settings have 8 problems"), "{message}");
+        assert_eq!(output.status.code(), Some(2));
+    }
+    assert!(archive() == before, "the data directory has changed");
 }
 
 #[test]
