@@ -50,6 +50,7 @@ plugins:
             Run an event: 이벤트 진행하기
             Operate: 서버 운영하기
             Look up: 찾아보기
+            Kafka and sagas: Kafka와 사가
             Examples: 예제
             Routes: API(영어)
             Commands: 명령(영어)
@@ -62,8 +63,6 @@ nav:
       - tutorial.md
       - concepts.md
       - install.md
-      - faq.md
-      - from-redis-and-kafka.md
   - Integrate:
       - first-coupon.md
       - java.md
@@ -73,9 +72,6 @@ nav:
       - ledger.md
       - coupon-table.md
       - events.md
-      - intake.md
-      - saga.md
-      - relay.md
       - testing.md
       - Examples:
           - examples/README.md
@@ -100,21 +96,18 @@ nav:
   - Operate:
       - production.md
       - database-log.md
-      - disk-log.md
+      - second-node.md
       - deployment.md
       - deploy/README.md
       - operations.md
       - failure-model.md
       - crowd.md
-      - cluster.md
       - load-balancer.md
       - scale.md
       - backup.md
       - disaster-recovery.md
       - upgrading.md
       - privacy.md
-      - dead-letters.md
-      - reconcile.md
   - Look up:
       - reference/README.md
       - Routes:
@@ -150,14 +143,21 @@ nav:
           - reference/metrics.md
           - reference/failures.md
           - reference/recovery.md
-          - reference/data-tools.md
           - reference/personal-data.md
-          - reference/upgrade-steps.md
-          - reference/older-upgrade-steps.md
           - reference/compatibility.md
+      - benchmarks.md
+  # Part 2. The tabs above are part 1, which every shop needs.
+  - Kafka and sagas:
+      - from-redis-and-kafka.md
+      - intake.md
+      - saga.md
+      - relay.md
+      - dead-letters.md
+      - reconcile.md
+      - cluster.md
       - kafka-compatibility.md
       - kafka-tools.md
-      - benchmarks.md
+      - reference/data-tools.md
   # hooks.py adds the pages of this index to the last section.
   - Decisions:
       - decisions/README.md
