@@ -22,7 +22,7 @@ COPY LICENSE deploy/THIRD-PARTY-NOTICES.txt /usr/share/doc/dibs/
 # A new volume takes the owner of this folder.
 COPY --from=build --chown=65532:65532 /out/data /var/lib/dibs
 VOLUME /var/lib/dibs
-# The same for the volume to which a restore exports the log (docs/database-log.md).
+# The same for the volume to which a restore exports the log (docs/disaster-recovery.md).
 COPY --from=build --chown=65532:65532 /out/data /saved
 # Dibs creates the folder `data` with mode 0700. The mode of the volume itself depends on the platform.
 ENV DIBS_DATA=/var/lib/dibs/data DIBS_LISTEN=0.0.0.0:8080

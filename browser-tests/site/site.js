@@ -73,7 +73,7 @@ await test('the front page shows Dibs, and leads to the deployment guide and the
 });
 
 await test("a link to the README's limits stays on the site", async () => {
-  const page = await visit('faq/');
+  const page = await visit('install/');
   await follow(page, 'article', 'limits of this version', '#limits');
   await page.finish();
 });
@@ -93,36 +93,39 @@ for (const [path, questions, searches] of [
   [
     '',
     {
-      'what happens if the server crashes': /server crashe/,
-      'add more coupons during an event': /add more/,
-      'set up https': /set up HTTPS/i,
-      'how much memory do I need': /How much memory/,
-      'instance size': /How much memory/,
-      Fargate: /on AWS/,
+      'what happens if the server crashes': ['failure-model', /server crashed/],
+      'add more coupons during an event': ['quantities', /Add or remove coupons/],
+      'set up https': ['production', /Set up HTTPS/],
+      'how much memory do I need': ['operations', /How much memory/],
+      'instance size': ['operations', /How much memory/],
+      'how do I run a load test': ['crowd', /Run a load test/],
+      Fargate: ['deploy', /Amazon ECS/],
     },
     { idempot: /idempotency/i, '--issue-rate': /^issue$/, draw: /^draw$/i },
   ],
   [
     'ko/',
     {
-      도커로: /도커/,
-      유효기간: /유효 기간/,
-      '부하테스트는 어떻게 하나요': /부하 테스트/,
-      '처리량 조절': /처리량 조절/,
-      정합성: /정합성/,
-      '보상 트랜잭션': /보상 트랜잭션/,
-      '서버 사양': /서버 사양/,
-      '비밀번호 교체': /비밀번호 교체/,
+      도커로: ['install', /도커/],
+      유효기간: ['changes', /유효 기간/],
+      '부하테스트는 어떻게 하나요': ['crowd', /부하 테스트/],
+      '처리량 조절': ['ledger', /처리량 조절/],
+      '쿠폰 정합성': ['operations', /정합성/],
+      '보상 트랜잭션': ['saga', /보상 트랜잭션/],
+      '서버 사양': ['operations', /메모리/],
+      '비밀번호 교체': ['operations', /비밀번호 교체/],
     },
-    { 멱등: /멱등성을/, 쿠폰: /쿠폰을/, 리밸런스: /리밸런스가/ },
+    { 멱등: /멱등성을/, 쿠폰: /쿠폰을/, 리밸런: /리밸런스/ },
   ],
 ]) {
   await test(`the search answers questions, and finds the start of a word in a guide first, at /${path}`, async () => {
     const page = await visit(path);
-    for (const [question, hasText] of Object.entries(questions)) {
+    for (const [question, [answer, hasText]] of Object.entries(questions)) {
       await page.locator('.md-search__input').fill(question);
       await page.keyboard.press('End');
-      await page.locator('.md-search-result__item:first-child h2:visible', { hasText }).waitFor();
+      // The first result must be this page, with this section.
+      const links = page.locator(`.md-search-result__item:first-child a[href*="/${path}${answer}/"]`);
+      await links.locator('h2:visible', { hasText }).waitFor();
     }
     for (const [query, hasText] of Object.entries(searches)) {
       await page.locator('.md-search__input').fill(query);

@@ -209,7 +209,7 @@ def haproxy_uses_the_node_again_at_a_new_address(setup: Setup) -> None:
 
 
 def the_export_writes_to_a_new_volume(setup: Setup) -> None:
-    page = (ROOT / "docs/database-log.md").read_text()
+    page = (ROOT / "docs/disaster-recovery.md").read_text()
     arguments = re.findall(r"(?m)^ *dibs (migrate --export .* /saved/log)$", page)[0]
     arguments = re.sub(r"'mysql://\S+'", "postgres://dibs@postgres/dibs", arguments)
     setup.compose("run", "--rm", "-T", "--volume", "saved:/saved", "dibs1", *arguments.split())

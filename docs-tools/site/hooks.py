@@ -17,6 +17,7 @@ ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
 # Pages that stay beside their code. The site shows them as if their folders were in docs/.
 OUTSIDE_PAGES = {file for folder in ("deploy", "examples", "examples/*") for file in ROOT.glob(f"{folder}/README*.md")}
+OUTSIDE_PAGES.add(ROOT / "CHANGELOG.md")
 # The front page starts with the repository's README, up to this heading.
 INTRODUCTION_END = {"README.md": "\n## The demo\n", "README.ko.md": "\n## 데모\n"}
 GITHUB = MarkdownIt("commonmark").enable("table")
@@ -25,7 +26,7 @@ RESOLVED = "resolved:"
 LANGUAGE_LINK = re.compile(r" ?\(\[(한국어|English)\]\([^)]+\)\)$", re.MULTILINE)
 LINK = re.compile(r"\[([^\[\]]*)\]\(([^):\s]+)\)")
 # The weight of a page or folder in the search. A guide has 1.
-SEARCH_BOOST = {"faq": 1.5, "reference": 0.2, "decisions": 0.01}
+SEARCH_BOOST = {"kafka-tools": 0.5, "reference": 0.2, "CHANGELOG": 0.05, "decisions": 0.01}
 
 log = logging.getLogger("mkdocs.hooks")
 

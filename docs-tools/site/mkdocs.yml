@@ -133,7 +133,6 @@ nav:
           - reference/http-details.md
           - reference/size-limits.md
           - reference/campaign-rules.md
-          - reference/campaign-validation.md
           - reference/findings.md
           - reference/customer-lists.md
           - reference/browser-client.md
@@ -146,6 +145,7 @@ nav:
           - reference/personal-data.md
           - reference/compatibility.md
       - benchmarks.md
+      - CHANGELOG.md
   # Part 2. The tabs above are part 1, which every shop needs.
   - Kafka and sagas:
       - from-redis-and-kafka.md

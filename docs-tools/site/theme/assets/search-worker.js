@@ -41,6 +41,8 @@ function splitKorean(word) {
 function findPrefixes(word) {
   const parts = splitKorean(word);
   if (parts.length) return parts;
+  // The stemmer would take it for the plural of "http".
+  if (word === 'https') return [word];
   // A stem is not always a prefix: "retry" and "retries" both give "retri".
   let stem = String(stemEnglish(new lunr.Token(word))).replace(/i$/, '');
   while (!word.startsWith(stem)) stem = stem.slice(0, -1);
