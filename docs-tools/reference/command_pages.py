@@ -82,6 +82,9 @@ def read_commands(binary: Path, words: tuple[str, ...] = ()) -> Iterator[Command
     usage = re.sub(r"(?m)^ *\S+", "dibs", usage)
     command = Command(words, about.strip().split("\n\n"), usage, textwrap.dedent(examples).strip())
     for section in sections:
+        # The title of a part.
+        if section.isupper():
+            continue
         heading, separator, entries = section.partition(":\n")
         if not separator:
             raise GenerationError(f"The help of {command.name} has an unknown section. Extend command_pages.py.")
