@@ -1,7 +1,7 @@
 // Support: find a person in all events, tell the truth about them, cancel a coupon, erase a user.
 import { execFileSync, spawn } from 'node:child_process';
 import { once as nextEvent } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -246,6 +246,41 @@ await test('the previous customer leaves the screen as soon as another search be
   await (await held).continue();
   await see(page, 'lee · pair');
   await page.finish();
+});
+
+await test('the history has the time of a cancellation, and says if the customer did it', async () => {
+  const shop = await serve(['--user-header', 'X-User']);
+  await create(shop, { id: 'mug', stock: 3 });
+  const asKim = (path) =>
+    fetch(`${shop.url}/v1/campaigns/mug/${path}`, { method: 'POST', headers: { 'x-user': 'kim' } });
+  const { code } = await (await asKim('claims')).json();
+  equal((await asKim('claims/me/cancel')).status, 200);
+
+  const page = await open(`${shop.url}/console/person#find=kim`, { ignore: /status of 4/ });
+  await see(page, '고객이 직접 취소');
+  equal(await timeOf(page, '쿠폰 취소'), (await shop.api(`coupons/${code}`)).cancelled_at);
+  await page.finish();
+  await shop.stop();
+});
+
+await test('a reply promises no coupon whose row the table rejects', async () => {
+  const [ledger, table] = ['rejecting.db', 'rejecting.toml'].map((name) => join(server.folder, name));
+  const script = 'import sqlite3, sys; sqlite3.connect(sys.argv[1], timeout=60).executescript(sys.argv[2])';
+  const wallet = `CREATE TABLE wallet (code TEXT, member TEXT);
+    CREATE TRIGGER gone BEFORE INSERT ON wallet WHEN new.member = 'kim' BEGIN SELECT RAISE(ABORT, 'no member'); END`;
+  execFileSync('python3', ['-c', script, ledger, wallet]);
+  const columns = '[columns]\ncode = "code"\nmember = "user"';
+  writeFileSync(table, `table = "wallet"\nkey = ["code"]\ncheckout_in_shop = false\n${columns}`);
+  const shop = await serve(['--ledger', `sqlite:${ledger}`, '--coupon-table', table]);
+  await create(shop, { id: 'mug', stock: 3 });
+  const { code } = await claim(shop, 'mug', 'kim');
+  await until(async () => (await shop.api(`coupons/${code}`)).issuance?.refused);
+
+  const page = await open(`${shop.url}/console/person#find=kim`, { ignore: /status of 4/ });
+  await heading(page, '당첨되었지만 쿠폰이 아직 저장되지 않았습니다');
+  includes(await answerOf(page), '아직 쿠폰함에 들어가지 않았어요');
+  await page.finish();
+  await shop.stop();
 });
 
 await test('an answer names the usable coupons, and a refused cancellation shows the redemption', async () => {
