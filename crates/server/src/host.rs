@@ -16,7 +16,7 @@ use dibs_cluster::DatabaseLog;
 use dibs_flow::{BoxFuture, Flow};
 use dibs_ledger::{
     AnyLedger, Coupon, EventKind, Insertion, KeyRows, Ledger, Metered, OpenError, OwnRows, Poison,
-    TableComparison, event_id,
+    TableComparison, TableKey, event_id,
 };
 use dibs_log::folder::{LOCK_FILE, OTHER_NODES_FILE, TOPICS_FILE};
 use dibs_model::{Offset, Rank, Timestamp};
@@ -128,6 +128,10 @@ impl ShopTable for TableInLedger {
                 Err(error) => Err(Unavailable::new(error).into()),
             }
         })
+    }
+
+    fn unique_keys(&self) -> BoxFuture<'_, Result<Vec<(String, TableKey)>, Unavailable>> {
+        Box::pin(async move { self.ledger.find_unique_keys().await.map_err(Unavailable::new) })
     }
 
     fn try_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Result<(), RowError>> {

@@ -26,6 +26,7 @@ mod sequence;
 mod settings;
 mod source;
 mod uncancelled;
+mod unique;
 mod usage;
 mod written;
 
@@ -40,6 +41,7 @@ pub(crate) use reuse::WINS;
 pub(crate) use rows::{Before, Lookup, ROWS_PER_STATEMENT, Updates};
 pub use settings::{Checkout, CouponTable};
 pub use uncancelled::UncancelledRows;
+pub(crate) use unique::{read_unique_keys, unique_query};
 pub(crate) use usage::{Judged, LISTS};
 pub use usage::{Usage, Withdrawal};
 pub(crate) use written::PLACED;

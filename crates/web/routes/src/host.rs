@@ -13,7 +13,7 @@ use dibs_api::{
 use dibs_audit::{Audit, AuditError};
 use dibs_flow::{
     BoxFuture,
-    rows::{Checkout, Coupon, CouponTable, Insertion, KeyRows, Metered, OwnRows, TableComparison},
+    rows::{Checkout, Coupon, CouponTable, Insertion, KeyRows, Metered, OwnRows, TableComparison, TableKey},
 };
 use dibs_model::{CampaignSpec, Offset, Rank, Timestamp};
 use dibs_relay::RefusedEvents;
@@ -95,6 +95,9 @@ pub trait ShopTable: Send + Sync {
 
     /// Checks that the table takes a coupon through its whole life.
     fn inspect(&self, coupon: Coupon) -> BoxFuture<'_, Result<(), RowError>>;
+
+    /// The unique indexes that could be the table's key, with their names.
+    fn unique_keys(&self) -> BoxFuture<'_, Result<Vec<(String, TableKey)>, Unavailable>>;
 
     /// Writes coupons to the table, and rolls back.
     fn try_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Result<(), RowError>>;

@@ -61,6 +61,9 @@ impl ShopTable for Unused {
     fn inspect(&self, _: Coupon) -> BoxFuture<'_, Result<(), RowError>> {
         unreachable!()
     }
+    fn unique_keys(&self) -> BoxFuture<'_, Result<Vec<(String, dibs_flow::rows::TableKey)>, Unavailable>> {
+        unreachable!()
+    }
     fn try_rows(&self, _: Vec<Coupon>) -> BoxFuture<'_, Result<(), RowError>> {
         unreachable!()
     }

@@ -114,6 +114,34 @@ fn a_mistake_that_nobody_intends_cannot_be_accepted() {
 }
 
 #[test]
+fn a_unique_index_that_lacks_the_round_of_the_key_is_found_before_the_second_day() {
+    let folder = tempfile::tempdir().unwrap();
+    let [file, mapping] = ["shop.db", "table.toml"].map(|name| folder.path().join(name));
+    let shop = rusqlite::Connection::open(&file).unwrap();
+    shop.busy_timeout(crate::support::http::TIMEOUT).unwrap();
+    let table = "CREATE TABLE wallet (member TEXT, sale TEXT, day INT); CREATE UNIQUE INDEX once ON wallet (member, sale)";
+    shop.execute_batch(table).unwrap();
+    let columns = "columns = { member = 'user', sale = 'campaign', day = 'round' }";
+    let text =
+        format!("table = 'wallet'\nkey = ['member', 'sale', 'day']\ncheckout_in_shop = false\n{columns}");
+    std::fs::write(&mapping, text).unwrap();
+    let flags =
+        [format!("--ledger=sqlite:{}", file.display()), format!("--coupon-table={}", mapping.display())];
+    let server = Server::start(&[&flags[0], &flags[1]]);
+    let api = Api::new(&server.address);
+
+    let limits = json!([{"per": ["round"], "max": 9}, {"per": ["user", "round"], "max": 1}]);
+    let daily = json!({"id": "daily", "rounds": {"every_seconds": 86_400, "count": 3}, "limits": limits});
+    let finding =
+        api.post("/v1/campaigns", &daily).expect_problem(422, "invalid_request")["findings"][0].take();
+    assert!(finding["kind"] == "key_repeats" && finding.to_string().contains("index once"), "{finding}");
+    api.post("/v1/campaigns", &json!({"id": "single", "stock": 9})).expect_status(201);
+
+    shop.execute_batch("DROP INDEX once; CREATE UNIQUE INDEX once ON wallet (member, sale, day)").unwrap();
+    api.post("/v1/campaigns", &daily).expect_status(201);
+}
+
+#[test]
 fn the_server_accepts_a_hazard_for_all_campaigns() {
     let (server, _folder) = start_shop(&["--accept=stock_in_first_round"]);
     let campaign = merged(safe_campaign("c", 10), &shared_stock());

@@ -10,8 +10,8 @@ use futures_util::{FutureExt, future::BoxFuture};
 use super::{AnyLedger, Inner};
 use crate::{
     coupon_table::{
-        Insertion, KeyRows, OwnRows, PLACED, ROWS_PER_STATEMENT, TableComparison, TableLayout, catalog_query,
-        read_undecided,
+        Insertion, KeyRows, OwnRows, PLACED, ROWS_PER_STATEMENT, TableComparison, TableKey, TableLayout,
+        catalog_query, read_undecided, read_unique_keys, unique_query,
     },
     error::{LedgerError, Poison},
     ledger::{Ledger, LedgerFuture},
@@ -64,6 +64,18 @@ impl AnyLedger {
             let query = catalog_query(settings, layout.dialect());
             let catalog = self.query_as_shop(vec![query], QUERY_LIMIT).await?.result?;
             Ok(layout.missing_index(catalog.concat()))
+        })
+    }
+
+    /// The unique indexes of the shop's table that could be its key, with their names.
+    pub fn find_unique_keys(&self) -> LedgerFuture<'_, Vec<(String, TableKey)>> {
+        Box::pin(async move {
+            let Some((layout, settings)) = self.layout().await?.zip(self.table_settings()) else {
+                return Ok(Vec::new());
+            };
+            let query = unique_query(settings, layout.dialect());
+            let rows = self.query_as_shop(vec![query], QUERY_LIMIT).await?.result?;
+            Ok(read_unique_keys(settings, &rows.concat()))
         })
     }
 

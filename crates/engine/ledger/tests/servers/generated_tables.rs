@@ -335,6 +335,25 @@ async fn live(mut shop: Shop, variants: &[Variant], users: &str, checkout: &str)
     assert!(shop.ledger.inspect_table(long).await.unwrap_err().to_string().contains("the column sale"));
 }
 
+async fn check_unique_keys(server: Server) {
+    let place = server.place();
+    let indexed =
+        |definition, source, index| Variant { around: ["", index], ..variant(definition, source, [""; 3]) };
+    let variants = [
+        indexed("member varchar(9)", json!("user"), "CREATE UNIQUE INDEX {t}_narrow ON {t} (member, sale)"),
+        indexed("place int", json!("rank"), "CREATE INDEX {t}_plain ON {t} (place, sale)"),
+        indexed(
+            "shops_own int",
+            Value::Null,
+            "CREATE UNIQUE INDEX {t}_unmapped ON {t} (member, sale, shops_own)",
+        ),
+    ];
+    let shop = Shop::create(&place, place.name.to_string(), &variants).await;
+    let keys = shop.ledger.find_unique_keys().await.unwrap();
+    let [(name, key)] = &keys[..] else { panic!("{keys:?}") };
+    assert!(name.ends_with("_narrow") && key.is_per_user(), "{keys:?}");
+}
+
 async fn check_misfits(server: Server) {
     let place = server.place();
     for (number, misfit) in misfits(server).into_iter().enumerate() {
@@ -433,6 +452,7 @@ async fn the_table_and_its_triggers_are_found_in_the_current_schema_of_a_jdbc_ur
 
 on_every_server! {
     check_lives as a_coupon_lives_its_whole_life_in_every_table_that_the_start_accepts,
+    check_unique_keys as the_unique_indexes_of_mapped_columns_are_found,
     check_misfits as the_start_names_the_column_that_would_refuse_a_part_of_a_life,
     check_values_of_claims_and_campaigns as user_ids_and_data_are_judged_as_the_database_does,
     check_locked_withdrawal as a_row_that_a_checkout_has_locked_is_withdrawn_after_the_others,

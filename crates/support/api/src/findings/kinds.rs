@@ -276,7 +276,7 @@ kinds! {
             "Set it with `\"data\"` (--data). Only if such campaigns should never get rows, set skip_without_data = true in the mapping."
         KeyRepeats("key_repeats", Critical, Rejected)
             "A user can win two coupons with the same key in your coupon table, and the second gets no row."
-            "Allow one per person with `\"per_user_limit\": 1`, or add code or rank to the key. See \"Change the key\" in docs/coupon-table.md."
+            "Allow one per person with `\"per_user_limit\": 1`, or add round, code or rank to the key and to its unique index. See \"Choose the key\" in docs/coupon-table.md."
         KeyRepeatsAfterCancel("key_repeats_after_cancel", Critical, Rejected)
             "A user who wins again after a cancellation or a return gets no row in your coupon table, because the first has its key."
             "Set `\"claim_again_after_cancel\": false`, and give unused_coupons the value forfeit instead of return. Or add code or rank to \

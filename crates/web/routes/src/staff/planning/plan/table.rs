@@ -58,8 +58,25 @@ pub(crate) async fn find_in_rows(app: &RouteState, id: &str, spec: &CampaignSpec
     let Some(table) = app.host.table_of(spec).filter(|table| !table.lacks_data(&spec.data)) else {
         return Vec::new();
     };
-    let rejected = rejected_rows(app, id, spec).await;
-    [shared_key(app, table, id, spec), rejected].into_iter().flatten().collect()
+    let (rejected, narrow) = tokio::join!(rejected_rows(app, id, spec), narrow_index(app, table, id, spec));
+    [shared_key(app, table, id, spec), rejected, narrow].into_iter().flatten().collect()
+}
+
+/// Reports a unique index that rejects a user's second coupon, although the key allows it. `rejected_rows`
+/// reports a table that cannot be read.
+async fn narrow_index(
+    app: &RouteState,
+    table: &CouponTable,
+    id: &str,
+    spec: &CampaignSpec,
+) -> Option<Finding> {
+    if spec.per_user_limit == 1 || table.key.can_repeat_in(spec) {
+        return None;
+    }
+    let keys =
+        tokio::time::timeout(longest_wait(app, id), app.host.shop_table.unique_keys()).await.ok()?.ok()?;
+    let (name, _) = keys.iter().find(|(_, key)| key.can_repeat_in(spec))?;
+    Some(Kind::KeyRepeats.with(format!("the unique index {name} lacks a column of the key")))
 }
 
 fn missing_data(table: &CouponTable) -> Finding {
