@@ -217,7 +217,7 @@ fn shares_users(setup: &Setup<'_>) -> bool {
     setup.settings.jwt_issuer_users.as_deref() == Some("shared")
 }
 
-/// Fails if the default of `jwt_issuer_users` could give the stored winners other ids, and so a second coupon.
+/// Fails if the default of `jwt_issuer_users` could give stored winners other ids, and so a second coupon.
 pub(crate) fn check_issuer_users(settings: &ServerSettings, flow: &Flow) -> anyhow::Result<()> {
     let issuers = list(settings.jwt_issuer.as_deref().unwrap_or_default());
     ensure!(

@@ -48,23 +48,18 @@ fn format_nested(body: &Value, prefix: &str) -> String {
 
 /// Formats the value of the field with this name.
 pub(super) fn format_value(name: &str, value: &Value) -> String {
-    let is_time =
-        ["_at", "until", "valid_from", "confirm_by", "timestamp"].iter().any(|end| name.ends_with(end))
-            || name == "at";
+    let is_users_text =
+        ["data.", "choice.", "facts.", "title", "note", "user"].iter().any(|own| name.starts_with(own));
     match value {
         // The API represents a missing opening time as the Unix epoch.
         Value::String(time) if name == "opens_at" && time.starts_with("1970-01-01T00:00:00") => {
             "at once".into()
         }
-        Value::String(time)
-            if is_time && !["data.", "choice.", "facts."].iter().any(|own| name.starts_with(own)) =>
-        {
-            local_time(time)
-        }
         Value::String(text) if text.is_empty() => String::new(),
         Value::Array(times) if name == "rounds.at" => {
             times.iter().map(|time| format_value("at", time)).collect::<Vec<_>>().join(" ")
         }
-        other => format_plain(other),
+        other if is_users_text => format_plain(other),
+        other => local_time(format_plain(other)),
     }
 }

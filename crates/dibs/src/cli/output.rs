@@ -31,7 +31,7 @@ pub(super) fn print_body(
 fn format_dry_run(body: &Value) -> Option<String> {
     let Trial { action, campaign, subject, count, people, changes, .. } =
         Trial::deserialize(&body["trial"]).ok()?;
-    let mut text = format!("Would {}", action.replace('_', " "));
+    let mut text = format!("Action: {}", action.replace('_', " "));
     text.extend(campaign.iter().chain(&subject).map(|name| format!(" {name}")));
     text.push('\n');
     text.extend(count.map(|count| format!("  count: {count}\n")));

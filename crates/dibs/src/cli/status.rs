@@ -1,6 +1,6 @@
 //! `dibs status`: health, current campaigns, ledger backlog and problems of a running server.
 
-use std::{io::IsTerminal, time::Duration};
+use std::time::Duration;
 
 use dibs_api::{
     campaigns::{Campaign, CampaignState},
@@ -48,8 +48,7 @@ struct Status {
 
 pub(crate) fn run(api: &ApiClient) -> anyhow::Result<Outcome> {
     let mut status = fetch(api)?;
-    // A monitor that repeats this command must not keep the shop's table busy.
-    if !api.json && std::io::stdout().is_terminal() {
+    if !api.json {
         status.campaigns.iter_mut().flatten().for_each(|campaign| add_uses(api, campaign));
     }
     print_body(api, &json!(status), |_| format_status(&status))?;

@@ -50,8 +50,8 @@ fn the_status_shows_the_uses_that_only_the_shops_table_has() {
     shop.execute_batch("UPDATE wallet SET state = 'USED'").unwrap();
 
     let shows = |args, row: &str| words_on_terminal(&server, args).contains(row);
-    wait_until("the status shows the use", || shows("status", "c open 9 1 1 8").then_some(()));
-    assert!(shows("campaign list", "c open 9 1 unknown 8"));
+    wait_until("the status shows the use", || shows("status | cat", "c open 9 1 1 8").then_some(()));
+    assert!(shows("campaign list", "c open 9 1 - 8"));
 }
 
 #[test]
@@ -337,5 +337,5 @@ fn a_list_shows_no_number_for_uses_that_only_a_partner_knows() {
     api.claim("gift", "kim").expect_status(201);
 
     let list = words_on_terminal(&server, "campaign list");
-    assert!(list.contains("gift open 2 1 unknown 1"), "{list}");
+    assert!(list.contains("gift open 2 1 - 1"), "{list}");
 }

@@ -20,6 +20,7 @@ fn shorten(message: &str) -> Option<String> {
     let problem = format!("{before}unknown field `{typed}`{}", after.trim_end());
     match closest(typed, names.clone()) {
         Some(name) => Some(format!("{problem}. Did you mean `{name}`?")),
-        None => (names.count() > MAX_LISTED).then_some(problem),
+        None => (names.count() > MAX_LISTED)
+            .then(|| format!("{problem}. If an earlier release had it, CHANGELOG.md says what to do")),
     }
 }

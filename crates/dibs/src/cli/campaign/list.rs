@@ -25,7 +25,7 @@ fn row(campaign: &Campaign) -> Vec<String> {
         Some(counts) => [
             format_count(counts.quantity),
             counts.won.to_string(),
-            counts.used.map_or("unknown".into(), |used| used.to_string()),
+            format_count(counts.used),
             format_left(counts),
         ],
         // Only staff get the counts.

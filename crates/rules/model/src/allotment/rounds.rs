@@ -64,7 +64,7 @@ impl Rounds {
         let starts = match (field("every_seconds", LONGEST)?, fields.get("at")) {
             (Some(seconds), None) => Starts::Every { seconds, count: count.unwrap_or(limits::ROUNDS) },
             (None, Some(times)) => Starts::At(parse_times(times, count)?),
-            _ => return Err("set either every_seconds or at".into()),
+            _ => return Err("give the whole schedule, with one of daily, every_seconds and at".into()),
         };
 
         let shortest_ms = match &starts {
