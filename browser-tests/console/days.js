@@ -90,8 +90,8 @@ await test('the list, the page of the event, Live and Excel print the numbers of
   equal(await page.locator('#round-won, #issued, #used, #left').allInnerTexts(), ['6', '10', '2', '10'], 'Live');
   await inspectBoth(page, 'days-live');
 
-  await goTo(page, 'results#campaign=coffee');
-  equal(await printedRows(page), table, 'the address of the results');
+  await goTo(page, 'campaigns#campaign=coffee');
+  equal(await printedRows(page), table);
   equal((await figuresOf(page)).slice(1, 3), ['당첨: 10 / 28장', '사용: 2 장 · 20%']);
 
   const [titles, ...lines] = (await readInLibreOffice(page, '엑셀'))['회차'];
@@ -271,7 +271,7 @@ await test('a late cancellation leaves the time of the sell-out, and the end nam
   await create(server, { id: 'slow', stock: 60 });
   await claim(server, 'slow', 'kim');
   await write('campaigns/slow/close', {});
-  await goTo(page, 'results#campaign=slow');
+  await goTo(page, 'campaigns#campaign=slow');
   await see(page, '미수령');
   equal((await figuresOf(page)).at(-1), '미수령: 59 장');
   await page.finish();
@@ -320,7 +320,7 @@ await test('365 days of 2,000 stores are paged around today, and searched', asyn
 
   await press(page, '1999호점');
   await see(page, '오늘 9장 남음');
-  await goTo(page, 'results#campaign=year');
+  await goTo(page, 'campaigns#campaign=year');
   equal((await printedRows(page)).at(-1), '2,190,000 1 0 1,596,006');
   await page.finish();
 });

@@ -165,10 +165,9 @@ const SCREENS = {
     const hero = !isGone ? `남은 쿠폰 ${left}` : round || draw ? `모두 나갔습니다 ${won}장` : race();
     return [`live#campaign=${campaign.id}`, { '.hero': [hero], 'dd:has(#issued)': [`${won} / ${quantity}`] }];
   },
-  overview({ campaign, results: { total, values, by, quantities } }) {
+  overview({ campaign, results: { total, by, quantities } }) {
     const order = campaign.choices?.[by];
-    const allRows = order?.map((name) => values.find(({ value }) => value === name)) ?? quantities.rows;
-    const rows = allRows.length > 1 ? allRows : [];
+    const rows = quantities.rows.length > 1 ? quantities.rows : [];
     const roundName = campaign.rounds?.daily?.length === 1 ? dayOf : timeOf;
     const names = order ?? rows.map((row) => roundName(row.opens_at));
     return [
@@ -198,7 +197,7 @@ function listRow({ campaign, live, results }) {
 }
 
 async function readFacts(server, { id, choices }) {
-  const report = choices ? `/results?by=${Object.keys(choices)[0]}` : '/results';
+  const report = choices ? `/results?rows=values&by=${Object.keys(choices)[0]}` : '/results';
   const read = (path) => server.api(`campaigns/${id}${path}`);
   const [campaign, live, results, { changes }] = await Promise.all(['', '/live', report, '/changes'].map(read));
   return { campaign, live, results, changes };

@@ -70,7 +70,7 @@ for (const size of ['desk', 'phone']) {
   });
 
   await test(`winners are paged, searched and filtered, and a coupon is cancelled (${size})`, async () => {
-    const page = await signIn(`results#campaign=${size}`, { size, ignore: /409/ });
+    const page = await signIn(`campaigns#campaign=${size}`, { size, ignore: /409/ });
     await page.getByRole('button', { name: '다음 당첨자' }).click();
     await seen(page, '24건 중 11–20');
     equal(await winners(page).first().innerText(), 'member11');
@@ -108,7 +108,7 @@ for (const size of ['desk', 'phone']) {
   });
 
   await test(`LibreOffice reads Hangul, long codes and formulas in the download as they are (${size})`, async () => {
-    const page = await signIn(`results#campaign=${size}`, { size, key: viewer });
+    const page = await signIn(`campaigns#campaign=${size}`, { size, key: viewer });
     await seen(page, '24건 중 1–10');
     equal(await page.getByText(/^(쿠폰 취소|이 이벤트 복사)$/).count(), 0, 'a viewer changes nothing');
     // One size takes all winners, and the other one a filtered list, because LibreOffice starts slowly.
@@ -134,7 +134,7 @@ for (const size of ['desk', 'phone']) {
 
 await test('an event without winners, rounds or choices shows only what is known', async () => {
   await server.api('campaigns', { id: 'plain', title: 'Plain', stock: 5000 });
-  const page = await signIn('results#campaign=plain', { lang: 'en', theme: 'dark' });
+  const page = await signIn('campaigns#campaign=plain', { lang: 'en', theme: 'dark' });
   equal(await figuresOf(page), ['Tried: 0 people', 'Won: 0 of 5,000', 'Left: 5,000']);
   equal(await page.locator('#report > *').count(), 0, 'blocks without content');
   await inspect(page, 'results-empty');
@@ -169,7 +169,7 @@ await test('cancelled and replaced coupons count in no figure', async () => {
     grant_reason: 'other',
   });
   for (const { code } of [replacement.coupon, await book('lee')]) await server.api(`coupons/${code}/cancel`, {});
-  const page = await signIn('results#campaign=seats', { lang: 'en' });
+  const page = await signIn('campaigns#campaign=seats', { lang: 'en' });
   await page.getByRole('row', { name: /lee.*Cancelled/ }).waitFor();
   for (const user of ['kim', 'lee', 'park', 'choi']) {
     await server.api(`coupons/${(await book(user)).code}/redeem`, { by: 'door' });

@@ -26,8 +26,7 @@ await test('support tells a customer about a timed pause, and when it ends', asy
   await page.finish();
 });
 
-await test('the list has a timed pause among the paused events, and the API among the scheduled ones', async () => {
-  equal((await server.api('overview')).states, { scheduled: 1 });
+await test('the list has a timed pause among the paused events', async () => {
   equal((await server.api('overview')).states, { paused: 1 });
   const page = await visit('campaigns#state=paused');
   await page.getByRole('button', { name: '다시 열기' }).waitFor();

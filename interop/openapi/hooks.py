@@ -1,4 +1,4 @@
-"""Exempts the requests that a release has accepted, although their schemas do not allow them."""
+"""Exempts the requests that Dibs accepts on purpose, although their schemas do not allow them."""
 
 import jsonschema_rs
 import schemathesis
@@ -27,8 +27,8 @@ def is_exempt(case: schemathesis.Case, response: schemathesis.Response) -> bool:
         case "claim", body:
             return not is_valid("ClaimRequest", body) and is_valid("ClaimRequest", normalize_claim(body))
         # `null` counts as no body.
-        case "confirm" | "cancel", None:
-            return True
+        case _, None:
+            return not case.operation.definition.raw["requestBody"].get("required", False)
         case "confirm", {"order": int(order)} if not isinstance(order, bool):
             return is_valid("Confirm", {**case.body, "order": str(order)})
         # A batch reports an invalid claim in its result.

@@ -120,6 +120,11 @@ fn replace_suspended(
     old.signal(Signal::STOP)?;
     let copied = Command::new("cp").arg("-r").args([data, copy]).status()?;
     ensure!(copied.success(), "the data directory cannot be copied");
+    let declared = Command::new(binary)
+        .args(["take-over", "declare", "--moved", "--yes", "--data"])
+        .arg(copy)
+        .output()?;
+    ensure!(declared.status.success(), "the copy cannot be declared: {declared:?}");
     let new = Server::start_with(binary, copy, log, flags)?;
     create_everywhere(&new, "new")?;
     // From here on the new server is the issuer of every partition.

@@ -205,7 +205,10 @@ fn check(committed: &[String], events: &[String], rounds: u32) -> anyhow::Result
         {
             let number: u32 = number.parse()?;
             let before = last.insert(writer, number).unwrap_or(0);
-            out_of_order += usize::from(before > number);
+            if before > number {
+                println!("event {number} of writer {writer} follows its event {before}");
+                out_of_order += 1;
+            }
         }
     }
     let lost = ids.iter().filter(|id| !seen.contains_key(*id)).count();

@@ -1,10 +1,7 @@
 //! Tests of how requests identify their user: by the body, by a header of the gateway, or by a JWT.
 
-use std::{collections::HashMap, path::Path, sync::Arc};
+use std::collections::HashMap;
 
-use dibs_flow::SETTINGS_TOPIC;
-use dibs_keys::Secret;
-use dibs_log::{DiskStorage, Store, StoreConfig, batch::BatchBuilder};
 use ring::{rand::SystemRandom, signature};
 use serde_json::{Value, json};
 

@@ -78,14 +78,6 @@ impl Installation {
         wait_until(topic, || self.records(topic).contains(text).then_some(()));
     }
 
-    /// A new log of sagas gets a snapshot, which takes the place of the records before it.
-    fn wait_for_first_snapshots(&self) {
-        self.wait_for_record("dibs.saga-snapshots", "offset");
-        wait_until("a snapshot of each partition", || {
-            (!self.records("dibs.sagas").contains("upgrade")).then_some(())
-        });
-    }
-
     fn topics_with(&self, text: &str) -> Vec<String> {
         let topics = self.kafka.run_ok(&["topic", "list"]);
         topics
@@ -144,7 +136,6 @@ fn erase_everywhere(variable: &str) {
     let cluster = Installation::new(variable);
     let nodes = ["a", "b"].map(|name| cluster.start_node_with_sagas(name));
     let mut absent = cluster.start_node("absent", &[]);
-    cluster.wait_for_first_snapshots();
     let won = two_winners(&nodes[0]);
     assert!(absent.stop().success());
     cluster.wait_for_record("payments.commands", STAYS);
