@@ -87,7 +87,7 @@ fn a_misspelt_setting_gets_a_suggestion_instead_of_all_names() {
     for (flag, name, end) in [
         ("--config", "lisen", "Did you mean `listen`?"),
         ("--config", "admin-key", "Did you mean `admin_key`?"),
-        ("--config", "banana", "unknown field `banana`"),
+        ("--config", "banana", "CHANGELOG.md says what to do"),
         ("--event-page", "colour", "Did you mean `color`?"),
         ("--coupon-table", "tabel", "Did you mean `table`?"),
         ("--sagas", "sagas", "Did you mean `saga`?"),
