@@ -27,7 +27,7 @@ fn a_definition_that_contradicts_itself_is_refused_with_field_and_reason() {
         (json!({"rounds": {"every_seconds": 5, "open_seconds": 6}}), "rounds", "cannot overlap"),
         (json!({"rounds": {"at": [1000, 3000], "open_seconds": 3}}), "rounds", "can be 2 at most"),
         (json!({"rounds": {"at": [2, 2]}}), "rounds", "later than the one before"),
-        (json!({"rounds": {"at": [1], "every_seconds": 5}}), "rounds", "either"),
+        (json!({"rounds": {"at": [1], "every_seconds": 5}}), "rounds", "one of daily"),
         (json!({"rounds": {"every_seconds": 5, "count": 0}}), "rounds", "count must be"),
         (json!({"rounds": {"every": 5}}), "rounds", "unknown field \"every\""),
         (json!({"rounds": {"every_seconds": 5, "periods": {"week": [2]}}}), "rounds", "first round"),
