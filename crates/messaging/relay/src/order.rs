@@ -77,11 +77,12 @@ impl Rows {
     /// The order in which rows were inserted, as well as the database knows it.
     fn insertion_order(self, id: &str, time: Option<&str>) -> String {
         let time = time.map(|time| format!("{time}, ")).unwrap_or_default();
-        // PostgreSQL has the transactions in the order of their first change, and their statements. The rows
-        // of a statement can have a time each. Their places say less, because new rows fill gaps.
+        // PostgreSQL has the transactions in the order of their first change. Within one, a time says more
+        // than the statement's number, which the recovery from a crash resets for some rows. Their places say
+        // least, because new rows fill gaps.
         match self {
-            Rows { have_ctids: true, .. } => format!("age(xmin) DESC, cmin::text::bigint, {time}ctid"),
-            Rows { have_transactions: true, .. } => format!("age(xmin) DESC, cmin::text::bigint, {time}{id}"),
+            Rows { have_ctids: true, .. } => format!("age(xmin) DESC, {time}cmin::text::bigint, ctid"),
+            Rows { have_transactions: true, .. } => format!("age(xmin) DESC, {time}cmin::text::bigint, {id}"),
             Rows { have_rowids: true, .. } => "rowid".to_owned(),
             _ => time + id,
         }

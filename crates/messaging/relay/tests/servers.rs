@@ -209,7 +209,16 @@ async fn event_ids_are_unique() {
 async fn events_of_one_statement_keep_their_order() {
     let insert = "INSERT INTO TABLE_ (aggregatetype, aggregateid, type, payload) SELECT 'order', 'a', n::text, '{}' \
                   FROM generate_series(1, 10000) n";
-    checks::events_of_one_statement_keep_their_order(&postgres(), insert).await;
+    checks::events_of_one_transaction_keep_their_order(&postgres(), "statement", insert).await;
+}
+
+/// A deletion that is rolled back changes `cmin`, as the recovery from a crash does.
+#[tokio::test]
+async fn events_with_their_own_times_keep_their_order_after_a_crash() {
+    let insert = "BEGIN; INSERT INTO TABLE_ (aggregatetype, aggregateid, type, payload, created_at) SELECT 'order', 'a', \
+                  n::text, '{}', now() - (10000 - n) * interval '1 ms' FROM generate_series(1, 10000) n; COMMIT; \
+                  BEGIN; DELETE FROM TABLE_ WHERE type = '2'; DELETE FROM TABLE_ WHERE type = '1'; ROLLBACK";
+    checks::events_of_one_transaction_keep_their_order(&postgres(), "crashed", insert).await;
 }
 
 #[tokio::test]

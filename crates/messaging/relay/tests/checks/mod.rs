@@ -219,8 +219,12 @@ pub(crate) async fn every_committed_event_arrives(database: &Database) {
 
 /// Events arrive in the order of their insertion, even with the same time and random ids. One query does not
 /// return all of them.
-pub(crate) async fn events_of_one_statement_keep_their_order(database: &Database, insert: &str) {
-    let world = World::new(database, "statement").await;
+pub(crate) async fn events_of_one_transaction_keep_their_order(
+    database: &Database,
+    name: &str,
+    insert: &str,
+) {
+    let world = World::new(database, name).await;
     let mut db = world.connect().await;
     db.run(&insert.replace("TABLE_", world.outbox.table.as_deref().unwrap())).await.unwrap();
     let relay = world.relay();

@@ -35,7 +35,7 @@ async fn events_of_one_statement_keep_their_order() {
                   TABLE_ (aggregatetype, aggregateid, type, payload) SELECT 'order', 'a', n, '{}' FROM numbers";
     run(async |database| {
         let database = Database { url: database.url.clone(), create: random_ids, ..*database };
-        checks::events_of_one_statement_keep_their_order(&database, insert).await;
+        checks::events_of_one_transaction_keep_their_order(&database, "statement", insert).await;
     })
     .await;
 }
