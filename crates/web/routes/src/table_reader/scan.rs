@@ -147,14 +147,10 @@ impl RouteState {
         let start = Start::now();
         let wants_readings = scans.by_campaign().get(id).is_some_and(|own| own.readings.strong_count() > 0);
         let partition = self.flow.partition(id);
+        let ledger_end = partition.issuance.next_offset();
         let (last_rank, is_after_recall) = partition.state().campaign(id).map_or((0, false), |campaign| {
             (campaign.ranks(), campaign.recall_reason().is_some() && campaign.wins_to_recall() == 0)
         });
-        // Just after a start, the issuer has not read yet how far the ledger is.
-        if last_rank > 0 {
-            let _ = timeout(WAIT, partition.issuance.reached(1)).await;
-        }
-        let ledger_end = partition.issuance.next_offset();
 
         let mut rows = OwnRows::default();
         rows.add_campaign(id, self.keys_of(id));
