@@ -272,6 +272,7 @@ await test('a late cancellation leaves the time of the sell-out, and the end nam
   await claim(server, 'slow', 'kim');
   await write('campaigns/slow/close', {});
   await goTo(page, 'campaigns#campaign=slow');
+  await page.reload();
   await see(page, '미수령');
   equal((await figuresOf(page)).at(-1), '미수령: 59 장');
   await page.finish();
@@ -321,6 +322,7 @@ await test('365 days of 2,000 stores are paged around today, and searched', asyn
   await press(page, '1999호점');
   await see(page, '오늘 9장 남음');
   await goTo(page, 'campaigns#campaign=year');
+  await page.reload();
   equal((await printedRows(page)).at(-1), '2,190,000 1 0 1,596,006');
   await page.finish();
 });

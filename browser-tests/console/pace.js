@@ -17,6 +17,7 @@ await test('queued winners are on every screen, and a phone holds, changes and r
   await see(page, '새 신청을 받지 않습니다');
   await lacks(page, '이미 받은 쿠폰 30장');
   await page.goto(url('campaigns#campaign=sale'));
+  await page.reload();
   await see(page, '입장 대기 30명');
   await page.getByRole('combobox', { name: '상태' }).selectOption('입장 대기');
   await see(page.locator('#winners'), '입장 대기');
