@@ -124,7 +124,7 @@ fn a_unique_index_that_lacks_the_round_of_the_key_is_found_before_the_second_day
     let columns = "columns = { member = 'user', sale = 'campaign', day = 'round' }";
     let text =
         format!("table = 'wallet'\nkey = ['member', 'sale', 'day']\ncheckout_in_shop = false\n{columns}");
-    std::fs::write(&mapping, text).unwrap();
+    fs::write(&mapping, text).unwrap();
     let flags =
         [format!("--ledger=sqlite:{}", file.display()), format!("--coupon-table={}", mapping.display())];
     let server = Server::start(&[&flags[0], &flags[1]]);
