@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use dibs_sql::Connection;
+use dibs_sql::{Connection, DatabaseUrl};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
@@ -82,6 +82,28 @@ fn the_server_ends_each_wait_for_a_locked_table_and_the_count_follows_at_once() 
             (rows == json!({"campaign": "c", "coupons": 1, "rows_found": 1, "other_rows": 0})).then_some(())
         });
     }
+}
+
+#[test]
+fn a_node_whose_issuer_has_not_started_takes_no_coupon_for_another_row() {
+    let mut shop = Shop::open("DIBS_TEST_POSTGRES");
+    create(&shop.node, &campaign("c", 1));
+    claim(&shop.node, "c", "kim");
+    shop.node.wait_for_ledger();
+    shop.node.stop();
+
+    let url: DatabaseUrl = shop.database.log.parse().unwrap();
+    let progress = url.own_table("progress").quoted(url.dialect());
+    let held = hold(&shop.database, &[&format!("BEGIN; SELECT * FROM {progress} FOR UPDATE")]);
+    shop.node = shop.database.start("a", &["--coupon-table", &shop.database.path("table.toml")]);
+    let rows = shop.get("/v1/campaigns/c/results")["table_rows"].take();
+    assert!(rows["other_rows"].is_null() && rows["not_counted"].is_string(), "{rows}");
+
+    drop(held);
+    wait_until("the row is counted", || {
+        let rows = shop.get("/v1/campaigns/c/results")["table_rows"].take();
+        (rows == json!({"campaign": "c", "coupons": 1, "rows_found": 1, "other_rows": 0})).then_some(())
+    });
 }
 
 #[test]

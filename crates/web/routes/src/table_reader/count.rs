@@ -284,10 +284,25 @@ impl RouteState {
     ) -> Result<BTreeMap<Arc<str>, Arc<Scan>>, Unavailable> {
         let mut scans = BTreeMap::new();
         for id in ids {
-            self.share_scan(&id, demand, asked).await?;
+            let since = self.wait_for_issuer(&id, asked).await?;
+            self.share_scan(&id, demand, since).await?;
             scans.extend(self.table_reader.scans.latest(&id).map(|scan| (id, scan)));
         }
         Ok(scans)
+    }
+
+    /// Returns the earliest start of a scan that may answer a request. Until the issuer has read the ledger's
+    /// position, a scan takes no coupon for written, and all their rows would count as other rows.
+    async fn wait_for_issuer(&self, id: &str, asked: Instant) -> Result<Instant, Unavailable> {
+        let partition = self.flow.partition(id);
+        let has_wins = partition.state().campaign(id).is_some_and(|campaign| campaign.ranks() > 0);
+        if !has_wins || partition.issuance.has_started() {
+            return Ok(asked);
+        }
+
+        let started = timeout(LONG_WAIT, partition.issuance.reached(0)).await;
+        started.map_err(|_| Unavailable::new("the issuer has not read the ledger yet"))?;
+        Ok(Instant::now())
     }
 
     /// Counts the campaigns of all requests that wait, unless a query has followed their scans already.
