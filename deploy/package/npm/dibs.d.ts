@@ -172,6 +172,10 @@ export class Dibs extends EventTarget {
   /** Replaces the token. Another user sees nothing of the previous one. */
   set token(token: Options['token']);
   get state(): State;
+  /** Whether `state` is still `loading` because the requests fail. */
+  get isUnreachable(): boolean;
+  /** Average milliseconds between two reads of a coupon. It grows while the coupon is shown. */
+  get couponInterval(): number;
   /** The state of a win at the server's time. */
   stateOf(win: Win): State;
   /** Estimated milliseconds until the turn of a queued win. `Infinity` while the pace is 0. */
