@@ -432,7 +432,22 @@ impl Campaign {
             self.draws.is_drawing = false;
         }
         self.start_late(round, to);
+        if round == self.draw_number() {
+            self.enter_waiting_claims();
+        }
         self.reset_outlook();
+    }
+
+    /// Enters the claims that came too late for a draw which is now postponed. A claim can reach the log
+    /// before the report of the outage, and its user cannot claim again.
+    fn enter_waiting_claims(&mut self) {
+        self.forget_entered();
+        let waitlist = take(&mut self.waitlist);
+        for claim in waitlist.iter() {
+            self.enter_draw(&claim.user, claim.shape, claim.timestamp);
+            self.count_entered(claim, u32::saturating_add);
+        }
+        self.waitlist = waitlist;
     }
 
     /// Gives a round its full time for entries from `start` on, or closes it if that no longer fits. A

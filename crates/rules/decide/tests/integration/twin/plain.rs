@@ -543,6 +543,7 @@ impl Twin {
         let is_missed = from < self.draw_end() && self.draw_end() <= to && to < spec.closes_at.0;
         if self.is_upgraded && !spec.draft && is_missed && self.has_draw_to_come() {
             (self.seed, self.late_start, self.had_drawn_entries) = (None, Some(to), false);
+            self.entered.extend(self.waitlist.iter().map(|(user, ..)| user.clone()));
         }
     }
 
