@@ -194,7 +194,9 @@ impl History {
         let taken = row["won"].as_u64().unwrap();
         if !is_accepted {
             // A row cannot fall below its wins, or rise above the sum of its parts.
-            let may_exceed_parts = quantity > row["quantity"].as_u64().unwrap_or(0) && row["value"].is_null();
+            let is_divided_store = row["round"].is_null() && self.keys.iter().any(|per| per.len() > 1);
+            let has_parts = row["value"].is_null() || is_divided_store;
+            let may_exceed_parts = has_parts && quantity > row["quantity"].as_u64().unwrap_or(0);
             return assert!(row["can_change"] == false || quantity < taken || may_exceed_parts, "{row}");
         }
 
