@@ -3,9 +3,9 @@
 #
 #   docker build -f deploy/Dockerfile -t dibs .
 
-FROM rust:1.95.0-slim-trixie AS build
+FROM rust:1.100.1-slim-trixie AS build
 # Uses the image's compiler. Without this, rustup would download the components of rust-toolchain.toml.
-ENV RUSTUP_TOOLCHAIN=1.95.0
+ENV RUSTUP_TOOLCHAIN=1.100.1
 WORKDIR /src
 COPY . .
 # The caches keep compiled dependencies between builds on the same machine.

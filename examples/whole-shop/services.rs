@@ -16,7 +16,6 @@ mod statistics;
 
 use std::{
     collections::BTreeMap,
-    convert::Infallible,
     sync::{Arc, Mutex},
     thread,
     time::Duration,
@@ -96,7 +95,7 @@ impl Service {
         database: &DatabaseUrl,
         loses_writes: bool,
         handled: &Handled,
-    ) -> anyhow::Result<Infallible> {
+    ) -> anyhow::Result<!> {
         let mut db = Database::open(database)?;
         let mut consumer = Consumer::join(broker, self.name, self.topic)?;
         loop {

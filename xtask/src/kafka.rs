@@ -254,7 +254,7 @@ impl Kafka {
             .with_group_id(GroupId(text(group)))
             .with_producer_id(ProducerId(producer.id))
             .with_producer_epoch(producer.epoch)
-            .with_generation_id(-1)
+            .with_generation_id_or_member_epoch(-1)
             .with_topics(vec![topic]);
         check(self.call(&request, version)?.topics[0].partitions[0].error_code)
     }

@@ -60,7 +60,7 @@ impl ConfirmedTime {
 }
 
 fn day_of(ms: i64) -> Date {
-    Timestamp::from_millisecond(ms).unwrap_or_default().to_zoned(TimeZone::UTC).date()
+    Timestamp::from_millisecond(ms).unwrap_or_default().to_zoned_datetime(TimeZone::UTC).date()
 }
 
 /// Fails if the clock is much later than the last use of the folder, unless somebody has confirmed it.

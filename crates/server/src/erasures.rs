@@ -3,10 +3,7 @@
 //! A server with its own log stops its services first. A node of a cluster erases on a thread, and all nodes
 //! pause when it has replaced the log.
 
-use std::{
-    collections::BTreeSet, convert::Infallible, fmt, fs, os::unix::net::UnixListener, sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeSet, fmt, fs, os::unix::net::UnixListener, sync::Arc, time::Duration};
 
 use anyhow::{Context, bail, ensure};
 use dibs_decide::Summary;
@@ -252,7 +249,7 @@ impl Erasures {
     }
 
     /// Finishes the part of an erasure that another reader of the ledger has prevented.
-    async fn remove_old_pages(&self) -> Infallible {
+    async fn remove_old_pages(&self) -> ! {
         let mut reported = String::new();
         loop {
             sleep(OLD_PAGES_INTERVAL).await;

@@ -302,7 +302,7 @@ pub(crate) fn check_against_folder(Config { settings, validated, .. }: &Config) 
 
 /// Reads what the data directory remembers.
 pub(crate) fn read(store: &Store) -> io::Result<String> {
-    Ok(String::from_utf8_lossy(&store.get(PROTECTIONS_FILE)?.unwrap_or_default()).into_owned())
+    Ok(String::from_utf8_lossy_owned(store.get(PROTECTIONS_FILE)?.unwrap_or_default()))
 }
 
 /// Lets the data directory remember the protections of the setup, and no others. A full disk must not stop

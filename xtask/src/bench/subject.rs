@@ -198,7 +198,7 @@ impl Tools {
 pub(crate) fn output(command: &mut Command) -> anyhow::Result<String> {
     let Output { status, stdout, stderr } =
         command.stdin(Stdio::null()).output().with_context(|| format!("{command:?}"))?;
-    let text = String::from_utf8_lossy(&stdout).into_owned();
+    let text = String::from_utf8_lossy_owned(stdout);
     if !status.success() {
         bail!("{command:?}: {status}\n{text}{}", String::from_utf8_lossy(&stderr));
     }

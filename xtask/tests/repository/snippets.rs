@@ -20,8 +20,7 @@ fn code_blocks_are_the_same_as_in_their_files() {
         let text = fs::read_to_string(&page).unwrap();
         let mut lines = text.lines().enumerate();
         while let Some((number, line)) = lines.next() {
-            let Some(source) = line.strip_prefix("<!-- from ").and_then(|rest| rest.strip_suffix(" -->"))
-            else {
+            let Some(source) = line.strip_circumfix("<!-- from ", " -->") else {
                 continue;
             };
             let place = format!("{}:{}", page.strip_prefix(root).unwrap().display(), number + 1);

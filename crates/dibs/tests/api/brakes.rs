@@ -188,8 +188,8 @@ fn a_coupon_is_valid_from_its_first_time_to_the_end_of_its_last_local_day() {
             let [won, end] = [&win["claim"]["timestamp"], &win["valid_until"]]
                 .map(|time| time.as_str().unwrap().parse::<Timestamp>().unwrap());
             let zone: TimeZone = dibs_api::zone(zone).unwrap();
-            let after_last = won.to_zoned(zone.clone()).date() + jiff::Span::new().days(7);
-            assert_eq!(end, after_last.to_zoned(zone).unwrap().timestamp(), "won at {won}");
+            let after_last = won.to_zoned_datetime(zone.clone()).date() + jiff::Span::new().days(7);
+            assert_eq!(end, after_last.to_zoned_datetime(zone).unwrap().timestamp(), "won at {won}");
         }
         api.advance(5 * DAY + 7 * 3_600);
     }

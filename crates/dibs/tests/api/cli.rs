@@ -1,6 +1,6 @@
 //! Tests of the command line: configuration, start, shutdown, and every command that calls the API.
 
-use std::path::Path;
+use std::{assert_matches, path::Path};
 
 use rusqlite::Connection as Db;
 use rustix::process::{Signal, kill_process};
@@ -177,7 +177,7 @@ fn a_first_start_on_loopback_has_one_short_notice_until_it_gets_a_key() {
     };
 
     let first = warnings(&[]);
-    assert!(matches!(&first[..], [notice] if notice.split_whitespace().count() < 20), "{first:?}");
+    assert_matches!(&first[..], [notice] if notice.split_whitespace().count() < 20, "{first:?}");
     let with_key = warnings(&["--admin-key", ADMIN_KEY]);
     assert!(with_key.is_empty(), "{with_key:?}");
 }

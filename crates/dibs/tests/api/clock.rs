@@ -14,7 +14,7 @@ fn a_start_long_after_the_last_one_needs_the_date_of_today() {
     let (file, earlier) = (folder.join("last-seen"), now - SignedDuration::from_hours(365 * 24));
     assert!(file.is_file());
     fs::write(&file, earlier.to_string()).unwrap();
-    let [today, then] = [now, earlier].map(|time| time.to_zoned(TimeZone::UTC).date().to_string());
+    let [today, then] = [now, earlier].map(|time| time.to_zoned_datetime(TimeZone::UTC).date().to_string());
     for confirmation in [&[][..], &["--confirm-time", &then]] {
         let output = run_dibs(
             &[&["serve", "--listen", "127.0.0.1:0", "--data", folder.to_str().unwrap()], confirmation]

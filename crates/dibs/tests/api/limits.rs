@@ -265,7 +265,7 @@ fn a_device_is_in_no_file_and_its_hash_goes_with_its_user() {
     let log = files_with(folder.path(), r#""device":""#)
         .into_iter()
         .find(|file| file.extension().is_some_and(|end| end == "log"));
-    let text = String::from_utf8_lossy(&std::fs::read(log.unwrap()).unwrap()).into_owned();
+    let text = String::from_utf8_lossy_owned(std::fs::read(log.unwrap()).unwrap());
     let hash = text.split(r#""device":""#).nth(1).unwrap().split('"').next().unwrap();
     erase(folder.path(), &["--user", "kim-minji"], 0);
     for gone in ["phone-0042-of-kim", hash] {

@@ -1,6 +1,6 @@
 //! The login that a shop has already: its identity provider, its claims, its ids and its backend.
 
-use std::sync::Arc;
+use std::{assert_matches, sync::Arc};
 
 use data_encoding::BASE64;
 use dibs_flow::{CLAIMS_TOPIC, now};
@@ -301,7 +301,7 @@ fn a_new_key_gets_no_final_refusal_just_after_a_fetch() {
     wait_for_first_fetch(&api);
     let forged = signed(&json!({"alg": "RS256", "kid": "unknown"}), &valid_claims("kim"), &rsa());
     claim(&api, &forged).expect_problem(401, "user_unknown");
-    assert!(matches!(claim(&api, &new).status, 201 | 503));
+    assert_matches!(claim(&api, &new).status, 201 | 503);
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Tests of timed scripts in a simulated crowd.
 
+use std::assert_matches;
+
 use serde_json::{Value, json};
 
 use crate::support::{
@@ -39,7 +41,7 @@ fn a_draw_gives_people_a_chance_against_scripts() {
 fn a_script_with_one_identity_enters_a_draw_once() {
     let report = demo("--stock 30 --accounts 10 --draw --one-per-identity");
     assert_eq!(report["outcomes"], json!({"waitlisted": 100, "limit_reached": 90}));
-    assert!(matches!(report["scripts"]["won"].as_u64(), Some(0..=10)), "{report}");
+    assert_matches!(report["scripts"]["won"].as_u64(), Some(0..=10), "{report}");
 }
 
 #[test]

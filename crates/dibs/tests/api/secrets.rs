@@ -22,7 +22,7 @@ const MARKER: &str = "marker-0123456789";
 fn output(args: &[&str], env: &[(&str, &str)]) -> String {
     let output = dibs_command(args).envs(env.iter().copied()).output().unwrap();
     let text = [output.stdout, output.stderr].concat();
-    String::from_utf8_lossy(&text).into_owned()
+    String::from_utf8_lossy_owned(text)
 }
 
 #[test]

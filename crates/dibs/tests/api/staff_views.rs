@@ -119,7 +119,7 @@ fn a_campaign_sells_out_when_its_last_free_unit_goes() {
 fn rounds_with_a_midnight_zone_give_nothing_at_the_weekend() {
     let server = start(&[ACCEPT_SHARED_STOCK]);
     let api = Api::new(&server.address);
-    let today = jiff::Timestamp::now().to_zoned(jiff::tz::TimeZone::UTC).date();
+    let today = jiff::Timestamp::now().to_zoned_datetime(jiff::tz::TimeZone::UTC).date();
     let friday = today.nth_weekday(2, jiff::civil::Weekday::Friday).unwrap();
     let day = |days: i64| friday + jiff::Span::new().days(days);
     let rounds = json!({"daily": ["11:00", "17:00"], "zone": "Asia/Seoul", "from": friday.to_string(), "days": 6,

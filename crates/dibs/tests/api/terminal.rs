@@ -233,7 +233,7 @@ fn start_daily_event() -> (Server, jiff::civil::Date) {
     let server = Server::start(&["--test-clock"]);
     let api = Api::new(&server.address);
     let now = api.time_in(0).parse::<jiff::Timestamp>().unwrap();
-    let day = now.to_zoned(jiff::tz::TimeZone::UTC).date().tomorrow().unwrap();
+    let day = now.to_zoned_datetime(jiff::tz::TimeZone::UTC).date().tomorrow().unwrap();
     let campaign = json!({"id": "c", "stock": 9, "hold_seconds": 600, "limits": [{"per": ["round"], "max": 3}],
         "rounds": {"daily": ["10:00"], "zone": "UTC", "from": day.to_string(), "days": 3}});
     api.post("/v1/campaigns", &campaign).expect_status(201);

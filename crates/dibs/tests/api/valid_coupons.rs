@@ -69,7 +69,7 @@ fn the_salt_stays_in_the_log_through_a_change_an_erasure_and_a_restore() {
     server.wait_for_ledger();
 
     let segment = server.folder().join("dibs.claims-0/00000000000000000000.log");
-    let log = String::from_utf8_lossy(&fs::read(&segment).unwrap()).into_owned();
+    let log = String::from_utf8_lossy_owned(fs::read(&segment).unwrap());
     let salt = &log.split_once(r#""campaign_salt":""#).unwrap().1[..32];
     assert_eq!(files_with(server.folder(), salt), [segment]);
     for path in ["/v1/campaigns/c", "/v1/campaigns/c/changes", "/v1/journal"] {

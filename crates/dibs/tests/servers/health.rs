@@ -3,7 +3,7 @@
 mod cases;
 mod valve;
 
-use std::{cell::Cell, collections::BTreeSet, sync::Mutex, thread};
+use std::{assert_matches, cell::Cell, collections::BTreeSet, sync::Mutex, thread};
 
 use dibs_health::TaskKind;
 use serde_json::{Value, json};
@@ -71,7 +71,7 @@ impl Event {
         let mut campaign = campaign.clone();
         campaign["closes_at"] = "2099-01-01T00:00:00Z".into();
         let created = ready(&self.server).post("/v1/campaigns", &campaign);
-        assert!(matches!(created.status, 200 | 201), "{}", created.text());
+        assert_matches!(created.status, 200 | 201, "{}", created.text());
     }
 
     fn claim(&self, campaign: &str, user: usize) -> u16 {

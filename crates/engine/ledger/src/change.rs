@@ -321,6 +321,8 @@ pub struct Repeat {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::rows::Counts;
 
@@ -358,7 +360,7 @@ mod tests {
     fn an_issued_coupon_cannot_be_issued_again() {
         let mut coupon = issued();
         let refused = coupon.apply(&Change::Issued(issued()));
-        assert!(matches!(refused, Err(Poison::Malformed(_))), "{refused:?}");
+        assert_matches!(refused, Err(Poison::Malformed(_)));
         assert_eq!(coupon, issued());
     }
 

@@ -306,6 +306,8 @@ impl ProducerConfig {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -314,7 +316,7 @@ mod tests {
         let addresses = config("a:1, PLAINTEXT://b:2 ,[::1]:3").unwrap().bootstrap;
         assert_eq!(addresses, ["a:1", "b:2", "[::1]:3"]);
         for invalid in ["", "a", "a:b", ":1", "a:70000"] {
-            assert!(matches!(config(invalid), Err(ClientError::Config(_))), "{invalid}");
+            assert_matches!(config(invalid), Err(ClientError::Config(_)), "{invalid}");
         }
     }
 

@@ -329,6 +329,8 @@ pub(crate) fn check(configs: &BTreeMap<String, String>) -> Result<(), ConfigErro
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -364,7 +366,7 @@ mod tests {
             ("compression.type", "brotli"),
             ("preallocate", "maybe"),
         ] {
-            assert!(matches!(check(name, value), Err(ConfigError::Value { .. })), "{name}={value}");
+            assert_matches!(check(name, value), Err(ConfigError::Value { .. }), "{name}={value}");
         }
         assert_eq!(check("retention.hours", "1"), Err(ConfigError::Unknown("retention.hours".to_owned())));
     }

@@ -247,7 +247,7 @@ impl fmt::Debug for PartitionLog {
 /// Reads the topic's id from a partition's folder.
 pub(crate) fn read_topic_id(storage: &dyn crate::Storage, dir: &str) -> io::Result<Option<TopicId>> {
     let text = read_file(storage, &format!("{dir}/{METADATA}"))?.unwrap_or_default();
-    let text = String::from_utf8_lossy(&text).into_owned();
+    let text = String::from_utf8_lossy_owned(text);
     Ok(text.lines().find_map(|line| TopicId::parse(line.strip_prefix("topic_id: ")?.trim())))
 }
 

@@ -2,7 +2,6 @@
 
 use std::{
     collections::HashSet,
-    convert::Infallible,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -483,7 +482,7 @@ impl Relay {
 }
 
 /// Counts a long wait for Kafka as a failure of the target.
-async fn report_wait(failing: &mut Option<(Instant, u32)>, task: &Task) -> Infallible {
+async fn report_wait(failing: &mut Option<(Instant, u32)>, task: &Task) -> ! {
     let began = Instant::now();
     loop {
         sleep(SLOW_DELIVERY).await;
@@ -498,7 +497,7 @@ async fn report_wait(failing: &mut Option<(Instant, u32)>, task: &Task) -> Infal
 
 /// Reports a database that hangs while the relay has no work. Even a wait for events ends after about two
 /// seconds.
-async fn report_silence(task: &Task) -> Infallible {
+async fn report_silence(task: &Task) -> ! {
     sleep(STALL).await;
     task.fail("the database of the outbox does not respond");
     std::future::pending().await

@@ -71,7 +71,7 @@ fn is_future(dialect: Dialect, column: &Column, zone: &TimeZone) -> String {
         Dialect::Mysql | Dialect::MariaDb => format!("{name} > NOW() + INTERVAL {CLOCK_TOLERANCE} SECOND"),
         Dialect::Sqlite => {
             // A second offset makes a time invalid, so one with its own offset keeps it. So does a date.
-            let offset = Timestamp::now().to_zoned(zone.clone()).strftime("%:z").to_string();
+            let offset = Timestamp::now().to_zoned_datetime(zone.clone()).strftime("%:z").to_string();
             let of_text = format!(
                 "coalesce(unixepoch({name} || '{offset}'), unixepoch({name} || ' 00:00{offset}'), unixepoch({name}))"
             );

@@ -50,7 +50,7 @@ pub(crate) async fn time_zone(
 /// current offset, because MySQL often has no names of zones.
 pub(crate) fn set_zone_statement(dialect: Dialect, outbox: &Outbox) -> Option<String> {
     let zone = outbox.time_zone.clone()?;
-    let offset = jiff::Timestamp::now().to_zoned(zone).strftime("%:z").to_string();
+    let offset = jiff::Timestamp::now().to_zoned_datetime(zone).strftime("%:z").to_string();
     match dialect {
         Dialect::Postgres => Some(format!("SET LOCAL TIME ZONE INTERVAL '{offset}' HOUR TO MINUTE")),
         Dialect::Mysql | Dialect::MariaDb => Some(format!("SET SESSION time_zone = '{offset}'")),

@@ -118,7 +118,7 @@ pub(crate) fn open(path: &Path) -> Result<Option<File>, BackupError> {
 pub(crate) fn read_text(path: &Path) -> Result<String, BackupError> {
     match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
-        bytes => Ok(String::from_utf8_lossy(&bytes.map_err(BackupError::reading(path))?).into_owned()),
+        bytes => Ok(String::from_utf8_lossy_owned(bytes.map_err(BackupError::reading(path))?)),
     }
 }
 

@@ -17,13 +17,13 @@ use crate::json::write_json_string;
 pub struct Keys {
     texts: String,
     /// Where each name and its value end in `texts`.
-    ends: SmallVec<[(u32, u32); 2]>,
+    ends: SmallVec<(u32, u32), 2>,
 }
 
 impl Keys {
     /// No values.
     pub const fn new() -> Keys {
-        Keys { texts: String::new(), ends: SmallVec::new_const() }
+        Keys { texts: String::new(), ends: SmallVec::new() }
     }
 
     /// Number of names.

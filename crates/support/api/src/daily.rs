@@ -42,7 +42,8 @@ impl DailySchedule {
 
     /// The local day that contains a time, in ms.
     pub fn day_of(&self, ms: i64) -> Option<Range<i64>> {
-        let local = jiff::Timestamp::from_millisecond(ms).ok()?.to_zoned(crate::zone(&self.zone).ok()?);
+        let local =
+            jiff::Timestamp::from_millisecond(ms).ok()?.to_zoned_datetime(crate::zone(&self.zone).ok()?);
         let start = local.start_of_day().ok()?;
         let end = local.tomorrow().ok()?.start_of_day().ok()?;
         Some(start.timestamp().as_millisecond()..end.timestamp().as_millisecond())

@@ -425,6 +425,8 @@ fn grants_command(account: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use mysql_async::ServerError;
 
     use super::*;
@@ -458,11 +460,11 @@ mod tests {
             (65_000, ""),
         ] {
             let error = error(code, state);
-            assert!(matches!(error, SqlError::Transient { .. }), "{code}: {error:?}");
+            assert_matches!(error, SqlError::Transient { .. }, "{code}: {error:?}");
         }
         for (code, state) in [(1064, "42000"), (1146, "42S02")] {
-            assert!(matches!(error(code, state), SqlError::Broken(_)), "{code}");
+            assert_matches!(error(code, state), SqlError::Broken(_), "{code}");
         }
-        assert!(matches!(error(1690, "22003"), SqlError::Refused(_)));
+        assert_matches!(error(1690, "22003"), SqlError::Refused(_));
     }
 }

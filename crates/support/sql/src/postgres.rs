@@ -264,6 +264,8 @@ fn sort(code: &SqlState, detail: String, grants: &str) -> SqlError {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -272,11 +274,11 @@ mod tests {
         // Read-only, PgBouncer, a full disk, PgCat, a server that starts, a session that a failover ended,
         // and Pgpool.
         for code in ["25006", "08P01", "XX000", "58000", "57P03", "57P01", "26000", "F0000"] {
-            assert!(matches!(sort(code), SqlError::Transient { .. }), "{code}");
+            assert_matches!(sort(code), SqlError::Transient { .. }, "{code}");
         }
         for code in ["42601", "42P01", "3F000"] {
-            assert!(matches!(sort(code), SqlError::Broken(_)), "{code}");
+            assert_matches!(sort(code), SqlError::Broken(_), "{code}");
         }
-        assert!(matches!(sort("23514"), SqlError::Refused(_)));
+        assert_matches!(sort("23514"), SqlError::Refused(_));
     }
 }

@@ -31,7 +31,7 @@ impl PostgresTls {
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> MakeTlsConnect<S> for PostgresTls {
     type Stream = TlsStream<S>;
     type TlsConnect = Handshake;
-    type Error = std::convert::Infallible;
+    type Error = !;
 
     fn make_tls_connect(&mut self, host: &str) -> Result<Handshake, Self::Error> {
         Ok(Handshake { connector: self.0.clone(), host: host.to_owned() })

@@ -123,7 +123,7 @@ pub fn sqlite_error(error: Error) -> SqlError {
 
 fn is_duplicate(error: &Error) -> bool {
     use rusqlite::ffi::{SQLITE_CONSTRAINT_PRIMARYKEY, SQLITE_CONSTRAINT_ROWID, SQLITE_CONSTRAINT_UNIQUE};
-    let code = error.sqlite_error().map(|error| error.extended_code);
+    let code = error.sqlite_error().map(|error| error.extended_code.get());
     [SQLITE_CONSTRAINT_PRIMARYKEY, SQLITE_CONSTRAINT_ROWID, SQLITE_CONSTRAINT_UNIQUE]
         .iter()
         .any(|duplicate| code == Some(*duplicate))
@@ -131,6 +131,8 @@ fn is_duplicate(error: &Error) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::insert::{IfExists, Type};
 
@@ -148,8 +150,8 @@ mod tests {
         let names = file.query("SELECT name FROM users ORDER BY id", &[]).unwrap();
         assert_eq!(names, [["kim".into()], ["han".into()]]);
         let duplicate = file.insert(&insert(IfExists::Fail), &[2.into(), "park".into()]);
-        assert!(matches!(duplicate, Err(SqlError::Duplicate(_))), "{duplicate:?}");
+        assert_matches!(duplicate, Err(SqlError::Duplicate(_)));
         let refused = file.insert(&insert(IfExists::Fail), &[3.into(), Value::Null]);
-        assert!(matches!(refused, Err(SqlError::Refused(_))), "{refused:?}");
+        assert_matches!(refused, Err(SqlError::Refused(_)));
     }
 }

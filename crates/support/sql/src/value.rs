@@ -27,7 +27,7 @@ impl Value<'_> {
             Value::Null => None,
             Value::Int(number) => Some(number.to_string()),
             Value::Text(text) => Some(text.into_owned()),
-            Value::Bytes(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
+            Value::Bytes(bytes) => Some(String::from_utf8_lossy_owned(bytes)),
             Value::Time(time) => Some(time.to_string()),
         }
     }

@@ -1,6 +1,6 @@
 //! The checks. Each one starts with an empty database.
 
-use std::sync::Arc;
+use std::{assert_matches, sync::Arc};
 
 use dibs_ledger::{
     CampaignState, Change, ChangeDetails, Counts, Coupon, CouponStatus, EventKind, Identity, Lease, Ledger,
@@ -82,7 +82,7 @@ pub async fn commit_with_a_wrong_epoch_is_fenced<D: Database>(database: &D) {
     // Partition 9 was never acquired, so epoch 0 is not valid either.
     let never_acquired = Lease { partition: 9, epoch: 0, next_offset: 0 };
     let answer = ledger.commit(&batch(never_acquired, 0, 1, vec![issued("x", 1, 9, 0)])).await;
-    assert!(matches!(answer, Err(LedgerError::Fenced { .. })), "{answer:?}");
+    assert_matches!(answer, Err(LedgerError::Fenced { .. }));
     ledger.commit(&batch(new, 10, 11, vec![issued("summer", 11, 0, 10)])).await.unwrap();
     ledger.close().await;
 }
@@ -93,7 +93,7 @@ pub async fn commit_at_a_wrong_offset_is_fenced<D: Database>(database: &D) {
     let (lease, before) = issue_ten_coupons(&ledger).await;
     for from in [0, 9, 11] {
         let answer = ledger.commit(&batch(lease, from, 20, vec![issued("summer", 11, 0, 15)])).await;
-        assert!(matches!(answer, Err(LedgerError::Fenced { .. })), "from {from}: {answer:?}");
+        assert_matches!(answer, Err(LedgerError::Fenced { .. }), "from {from}: {answer:?}");
         assert_eq!(dump(&ledger, &[0]).await, before);
     }
     // A batch without changes still moves the next offset.
@@ -175,12 +175,12 @@ pub async fn invalid_change_rolls_back_the_batch<D: Database>(database: &D) {
         let changes =
             vec![issued("summer", 11, 0, if outside == 9 { 9 } else { 13 }), issued("summer", 12, 0, 12)];
         let answer = ledger.commit(&batch(lease, 10, 20, changes)).await;
-        assert!(matches!(answer, Err(LedgerError::Permanent { .. })), "{answer:?}");
+        assert_matches!(answer, Err(LedgerError::Permanent { .. }));
     }
     let answer = ledger.commit(&batch(lease, 10, 12, vec![issued("summer", 11, 0, 12)])).await;
-    assert!(matches!(answer, Err(LedgerError::Permanent { .. })), "{answer:?}");
+    assert_matches!(answer, Err(LedgerError::Permanent { .. }));
     let answer = ledger.commit(&batch(lease, 10, 9, vec![])).await;
-    assert!(matches!(answer, Err(LedgerError::Permanent { .. })), "{answer:?}");
+    assert_matches!(answer, Err(LedgerError::Permanent { .. }));
     assert_eq!(dump(&ledger, &[0]).await, before);
     // The batch succeeds without the invalid change.
     ledger.commit(&batch(lease, 10, WINDOW_OFFSETS + 1, good)).await.unwrap();
@@ -200,16 +200,12 @@ pub async fn invalid_change_in_a_large_batch_is_named<D: Database>(database: &D)
         let mut changes = good.clone();
         changes[bad as usize] = issued("summer", 1, 0, bad);
         let duplicate = ledger.commit(&batch(lease, 0, COUPONS, changes.clone())).await;
-        assert!(
-            matches!(duplicate, Err(LedgerError::Permanent { offset, reason: Poison::Duplicate(_) }) if offset == bad),
-            "{bad}: {duplicate:?}"
-        );
+        assert_matches!(duplicate, Err(LedgerError::Permanent { offset, reason: Poison::Duplicate(_) }) if offset == bad,
+            "{bad}: {duplicate:?}");
         changes[bad as usize] = (bad, Change::Issued(coupon("summer", 999, 0, bad + 1)));
         let malformed = ledger.commit(&batch(lease, 0, COUPONS, changes)).await;
-        assert!(
-            matches!(malformed, Err(LedgerError::Permanent { offset, reason: Poison::Malformed(_) }) if offset == bad),
-            "{bad}: {malformed:?}"
-        );
+        assert_matches!(malformed, Err(LedgerError::Permanent { offset, reason: Poison::Malformed(_) }) if offset == bad,
+            "{bad}: {malformed:?}");
         assert_eq!(dump(&ledger, &[0]).await.counts("summer"), Counts::default());
     }
     ledger.commit(&batch(lease, 0, COUPONS, good.clone())).await.unwrap();
@@ -401,7 +397,7 @@ pub async fn partitions_are_independent<D: Database>(database: &D) {
         ledger.commit(&batch(lease, 0, last + 1, changes)).await.unwrap();
         // Beyond the largest offset of a log.
         let answer = ledger.commit(&batch(lease, last + 1, last + 2, vec![])).await;
-        assert!(matches!(answer, Err(LedgerError::Permanent { .. })), "{answer:?}");
+        assert_matches!(answer, Err(LedgerError::Permanent { .. }));
     }
     for partition in partitions {
         assert_eq!(ledger.coupons_claimed(partition, 0, 9).await.unwrap().len(), 2);
@@ -454,7 +450,7 @@ pub async fn committed_data_survives_a_restart<D: Database>(database: &D) {
     let again = ledger.acquire(0).await.unwrap();
     assert_eq!((again.epoch, again.next_offset), (lease.epoch + 1, 10));
     let answer = ledger.commit(&batch(lease, 10, 11, vec![])).await;
-    assert!(matches!(answer, Err(LedgerError::Fenced { .. })), "{answer:?}");
+    assert_matches!(answer, Err(LedgerError::Fenced { .. }));
     ledger.close().await;
 }
 
@@ -536,7 +532,7 @@ pub async fn a_rewind_leaves_the_rows_of_an_earlier_offset<D: Database>(database
     let mut coupons = ledger.coupons_claimed(0, 0, 100).await.unwrap();
     coupons.retain(|coupon| coupon.offset >= 10 || coupon.rank == 2);
     let back = batch(lease, 14, 10, vec![issued("summer", 2, 0, 1)]);
-    assert!(matches!(ledger.commit(&back).await, Err(LedgerError::Permanent { .. })));
+    assert_matches!(ledger.commit(&back).await, Err(LedgerError::Permanent { .. }));
     let rewind = Some(Rewind { coupons, timeline: 0 });
     ledger
         .commit(&LedgerBatch { rewind, identity: Some(identity(10)), fills_outbox: false, ..back })

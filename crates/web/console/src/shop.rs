@@ -256,7 +256,7 @@ impl Shop {
     /// Answers a request for a file of the page, with or without a version in its name. `None` if there is no
     /// such file.
     pub fn file(&self, name: &str, request: &HeaderMap) -> Option<Response<Full<Bytes>>> {
-        if let Some(digits) = name.strip_prefix(COLOR_FILE).and_then(|rest| rest.strip_suffix(".css")) {
+        if let Some(digits) = name.strip_circumfix(COLOR_FILE, ".css") {
             return color_stylesheet(digits, request);
         }
 

@@ -10,7 +10,6 @@
 //! | `durable` | like `loop`, but first syncs a record for each read. Its response is as long as a win |
 
 use std::{
-    convert::Infallible,
     fs::File,
     io,
     net::SocketAddr,
@@ -98,7 +97,7 @@ async fn accept<F: Future<Output = ()> + Send + 'static>(
 async fn with_hyper(stream: TcpStream) {
     let service = service_fn(|request: Request<Incoming>| async {
         let _ = request.into_body().collect().await;
-        Ok::<_, Infallible>(Response::new(Full::new(Bytes::from_static(BODY.as_bytes()))))
+        Ok::<_, !>(Response::new(Full::new(Bytes::from_static(BODY.as_bytes()))))
     });
     let _ = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
 }

@@ -169,7 +169,7 @@ fn parameter(place: &str, name: &str, description: &str, schema: Value) -> Value
 
 /// The parameters of a route: those of its path and its query, and those that follow from its kind.
 fn parameters(route: &Route, schemas: &mut Schemas) -> Vec<Value> {
-    let variables = route.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
+    let variables = route.path.split('/').filter_map(|part| part.strip_circumfix('{', '}'));
     let mut all = Vec::from_iter(variables.map(|name| {
         let (description, schema) = variable(route, name);
         parameter("path", name, description, schema)

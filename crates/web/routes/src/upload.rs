@@ -86,7 +86,7 @@ const OPEN: &str = "the semaphores are never closed";
 
 #[cfg(test)]
 mod tests {
-    use std::{cell::Cell, convert::Infallible, pin::pin};
+    use std::{cell::Cell, pin::pin};
 
     use futures_util::{FutureExt, StreamExt, future::join_all, stream};
 
@@ -97,12 +97,12 @@ mod tests {
 
     /// A body of this many bytes, with a pause before each.
     fn slow_body(bytes: usize, pause: Duration) -> Body {
-        let byte = move |_| tokio::time::sleep(pause).map(|()| Ok::<_, Infallible>("x"));
+        let byte = move |_| tokio::time::sleep(pause).map(|()| Ok::<_, !>("x"));
         Body::from_stream(stream::iter(0..bytes).then(byte))
     }
 
     fn stalled_body(bytes: usize) -> Body {
-        Body::from_stream(stream::iter([Ok::<_, Infallible>("x".repeat(bytes))]).chain(stream::pending()))
+        Body::from_stream(stream::iter([Ok::<_, !>("x".repeat(bytes))]).chain(stream::pending()))
     }
 
     #[tokio::test]

@@ -10,7 +10,7 @@ use dibs_api::{
     settings::{IN_CHANGE, Settings},
 };
 use dibs_model::Setting;
-use jiff::{Zoned, civil::Time, tz::TimeZone};
+use jiff::{ZonedDateTime, civil::Time, tz::TimeZone};
 use serde_json::json;
 
 use crate::cli::{api_client::now, local_time::local_time};
@@ -116,8 +116,9 @@ impl DailyRounds {
     /// Today, or tomorrow if one of the times has passed. Ignores invalid times, because the server rejects
     /// them.
     fn next_whole_day(&self, zone: &str) -> anyhow::Result<String> {
-        let now: Zoned =
-            now().to_zoned(dibs_api::zone(zone).ok().context("--zone must be a name such as Asia/Seoul")?);
+        let now: ZonedDateTime = now().to_zoned_datetime(
+            dibs_api::zone(zone).ok().context("--zone must be a name such as Asia/Seoul")?,
+        );
         let has_passed =
             |text: &String| format!("{text:0>5}").parse::<Time>().is_ok_and(|time| time <= now.time());
         Ok(if self.daily.iter().any(has_passed) { now.date().tomorrow()? } else { now.date() }.to_string())

@@ -18,7 +18,7 @@ struct Shop {
 
 impl Shop {
     fn start() -> Shop {
-        let first_day = Timestamp::now().to_zoned(TimeZone::UTC).date() + 2.days();
+        let first_day = Timestamp::now().to_zoned_datetime(TimeZone::UTC).date() + 2.days();
         Shop { server: Server::start(&[ACCEPT_SHARED_STOCK, "--test-clock"]), first_day }
     }
 

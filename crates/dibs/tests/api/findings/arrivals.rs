@@ -2,6 +2,7 @@
 //! error, and expects a finding that names the cause and ends after the repair.
 
 use std::{
+    assert_matches,
     collections::BTreeMap,
     fs::{self, File},
 };
@@ -125,7 +126,7 @@ fn start(folder: &TempDir, flags: &[&str]) -> Server {
     );
     server.wait_for_ledger();
     let created = Api::new(&server.address).post("/v1/campaigns", &json!({"id": "c", "stock": 100}));
-    assert!(matches!(created.status, 200 | 201), "{}", created.text());
+    assert_matches!(created.status, 200 | 201, "{}", created.text());
     server
 }
 

@@ -123,7 +123,7 @@ fn a_load_test_names_the_flag_that_makes_its_ids_fit() {
     let url = server.url();
     let rush = ["rush", "--url", &url, "--admin-key", ADMIN_KEY, "--campaign", "c", "--users", "9"];
     let rejected = run_dibs(&rush);
-    let printed = String::from_utf8_lossy(&[rejected.stdout, rejected.stderr].concat()).into_owned();
+    let printed = String::from_utf8_lossy_owned([rejected.stdout, rejected.stderr].concat());
     assert!(!rejected.status.success() && printed.contains("--user-prefix"), "{printed}");
     let fitting = run_dibs(&[&rush[..], &["--user-prefix", ""]].concat());
     assert!(fitting.status.success(), "{fitting:?}");

@@ -3,6 +3,8 @@
 //!
 //! `SEED=17` runs one history, and `SEEDS=100` runs more.
 
+use std::assert_matches;
+
 use dibs_api::Time;
 use dibs_model::{Setting, Timestamp, campaign::Changes};
 use serde_json::{Value, json};
@@ -72,8 +74,9 @@ fn value_of(setting: Setting, step: i64) -> Option<Value> {
         Setting::Require | Setting::PacePerMinute => Value::Null,
         fixed => {
             let info = fixed.info();
-            assert!(
-                matches!(info.changes, Changes::UntilFirstWin | Changes::UntilFirstClaim),
+            assert_matches!(
+                info.changes,
+                Changes::UntilFirstWin | Changes::UntilFirstClaim,
                 "add {}",
                 info.name
             );
@@ -129,7 +132,7 @@ impl History {
     fn cancel(&mut self) {
         let (_, code) = self.pick_win();
         let status = self.shop.api().post(&format!("/v1/coupons/{code}/cancel"), &Value::Null).status;
-        assert!(matches!(status, 200 | 409), "{status} after {:?}", self.story);
+        assert_matches!(status, 200 | 409, "{status} after {:?}", self.story);
     }
 
     fn use_coupon(&mut self) {

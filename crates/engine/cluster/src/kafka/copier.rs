@@ -1,6 +1,6 @@
 //! Copies partitions from the cluster into the data directory.
 
-use std::{collections::HashMap, convert::Infallible, sync::Arc, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use dibs_client::{
     ClientError, Cluster, Fetcher, FetcherConfig, Isolation, OffsetReset, Properties, ResponseError,
@@ -91,7 +91,7 @@ impl Copier {
         }
     }
 
-    async fn copy(&self, appended: &impl Fn(&PartitionLog)) -> Result<Infallible, Interruption> {
+    async fn copy(&self, appended: &impl Fn(&PartitionLog)) -> Result<!, Interruption> {
         let mut fetcher = self.fetcher().map_err(Interruption::Fetch)?;
         loop {
             let fetched = self.task.listen(fetcher.next()).await.map_err(Interruption::Fetch)?;

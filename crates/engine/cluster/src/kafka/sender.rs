@@ -92,7 +92,7 @@ fn push(producer: &mut Producer, record: &Outgoing) {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
+    use std::{assert_matches, sync::Arc};
 
     use dibs_broker::{Broker, BrokerConfig};
     use dibs_client::ClientConfig;
@@ -126,7 +126,7 @@ mod tests {
             commands.add(record(value)).unwrap();
         }
         let abandon = || {
-            assert!(matches!(commands.add(record(b"meanwhile")), Err(AppendError::Unavailable)));
+            assert_matches!(commands.add(record(b"meanwhile")), Err(AppendError::Unavailable));
             // This caller had passed the check, and was still holding the lock of the intake.
             commands.records.send(record(b"in the queue")).unwrap();
             abandoned.notify_one();

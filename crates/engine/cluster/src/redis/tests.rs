@@ -1,6 +1,7 @@
 //! The client with small servers on loopback ports.
 
 use std::{
+    assert_matches,
     sync::{
         Arc, Mutex,
         atomic::{AtomicUsize, Ordering},
@@ -140,7 +141,7 @@ async fn a_refusal_before_the_first_command_has_its_reason() {
 #[tokio::test]
 async fn a_closed_connection_is_no_refusal() {
     let failure = first_failure(&format!("redis://{}", server(|_| Close).await)).await;
-    assert!(matches!(failure, Failure::Silent(_)), "{failure:?}");
+    assert_matches!(failure, Failure::Silent(_));
 }
 
 #[tokio::test]

@@ -167,7 +167,7 @@ impl Heartbeat {
 
 #[cfg(test)]
 mod tests {
-    use std::{future::poll_fn, pin::pin, thread};
+    use std::{assert_matches, future::poll_fn, pin::pin, thread};
 
     use dibs_ledger::SqliteLedger;
     use tokio::{join, runtime::Builder, select};
@@ -194,7 +194,7 @@ mod tests {
         after_crash(async |ledger| {
             let (live, second) = (Heartbeat::new("a", true), Heartbeat::new("b", false));
             select! {
-                found = second.find_rival(ledger) => assert!(matches!(found, Ok(Some(Mismatch::Alive(_))))),
+                found = second.find_rival(ledger) => assert_matches!(found, Ok(Some(Mismatch::Alive(_)))),
                 () = live.run(ledger) => unreachable!(),
             }
             second.end(ledger).await;
@@ -206,7 +206,7 @@ mod tests {
     fn a_crashed_process_restarts_without_waiting() {
         after_crash(async |ledger| {
             let began = Instant::now();
-            assert!(matches!(Heartbeat::new("a", false).find_rival(ledger).await, Ok(None)));
+            assert_matches!(Heartbeat::new("a", false).find_rival(ledger).await, Ok(None));
             assert_eq!(began.elapsed(), Duration::ZERO, "the clock is paused");
         });
     }
@@ -219,7 +219,7 @@ mod tests {
                 sleep(POLL / 2).await;
                 dead.beat(ledger).await.unwrap();
             };
-            assert!(matches!(join!(restarted.find_rival(ledger), last_beat), (Ok(None), ())));
+            assert_matches!(join!(restarted.find_rival(ledger), last_beat), (Ok(None), ()));
         });
     }
 
@@ -229,7 +229,7 @@ mod tests {
             after_crash(async |ledger| {
                 let (restarted, standby) = (Heartbeat::new("a", false), Heartbeat::new("b", false));
                 let restart = async {
-                    assert!(matches!(restarted.find_rival(ledger).await, Ok(None)));
+                    assert_matches!(restarted.find_rival(ledger).await, Ok(None));
                     restarted.run(ledger).await;
                 };
                 let watch = async {
@@ -237,7 +237,7 @@ mod tests {
                     standby.find_rival_of_standby(ledger).await
                 };
                 select! {
-                    found = watch => assert!(matches!(found, Ok(Some(Mismatch::Alive(_)))), "{polls}"),
+                    found = watch => assert_matches!(found, Ok(Some(Mismatch::Alive(_))), "{polls}"),
                     () = restart => unreachable!(),
                 }
             });
@@ -247,7 +247,7 @@ mod tests {
     #[test]
     fn a_standby_replaces_a_crashed_server_but_no_stopped_one() {
         after_crash(async |ledger| {
-            assert!(matches!(Heartbeat::new("b", false).find_rival_of_standby(ledger).await, Ok(None)));
+            assert_matches!(Heartbeat::new("b", false).find_rival_of_standby(ledger).await, Ok(None));
 
             let (first, standby) = (Heartbeat::new("a", true), Heartbeat::new("b", false));
             let stop = async {
@@ -255,9 +255,9 @@ mod tests {
                 first.end(ledger).await;
             };
             let (during_stop, (), ()) = join!(standby.find_rival_of_standby(ledger), first.run(ledger), stop);
-            assert!(matches!(during_stop, Ok(Some(Mismatch::Stopped))));
-            assert!(matches!(standby.find_rival_of_standby(ledger).await, Ok(Some(Mismatch::Stopped))));
-            assert!(matches!(Heartbeat::new("a", false).find_rival(ledger).await, Ok(None)));
+            assert_matches!(during_stop, Ok(Some(Mismatch::Stopped)));
+            assert_matches!(standby.find_rival_of_standby(ledger).await, Ok(Some(Mismatch::Stopped)));
+            assert_matches!(Heartbeat::new("a", false).find_rival(ledger).await, Ok(None));
         });
     }
 }

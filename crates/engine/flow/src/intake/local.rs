@@ -47,7 +47,7 @@ impl LocalTopics {
             tracing::warn!(%error, "the positions in intake topics cannot be read: reading from the start");
             None
         });
-        let text = String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
+        let text = String::from_utf8_lossy_owned(bytes.unwrap_or_default());
         let positions = Positions { next: text.lines().filter_map(parse_line).collect(), changed: false };
         LocalTopics { store: store.clone(), positions: Arc::new(Mutex::new(positions)) }
     }

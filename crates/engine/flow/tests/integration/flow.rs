@@ -1,6 +1,6 @@
 //! The whole pipeline with its threads, with a log in memory and a ledger in a file.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{assert_matches, path::Path, sync::Arc, time::Duration};
 
 use dibs_audit::audit;
 use dibs_decide::Claim;
@@ -61,7 +61,7 @@ async fn codes_that_are_imported_after_their_wins_reach_the_ledger() {
     create(&flow, "c", CodeSource::Imported).await;
     flow.import_codes(&id, ["A"].into_iter()).unwrap();
     for user in ["u1", "u2", "u3"] {
-        assert!(matches!(claim(&flow, "c", user).await.unwrap(), Verdict::Won { .. }));
+        assert_matches!(claim(&flow, "c", user).await.unwrap(), Verdict::Won { .. });
     }
     wait_until_issued(&flow).await;
     let codes = async || -> Vec<Option<String>> {
@@ -195,12 +195,12 @@ async fn after_a_failed_sync_claims_are_still_refused_but_none_can_win() {
     assert!(flow.is_ready());
     storage.fail(Call::Sync, 1, 1, EIO);
     assert_eq!(claim(&flow, "c", "u2").await.unwrap_err(), CommandError::Unknown);
-    assert!(matches!(claim(&flow, "c", "u3").await.unwrap_err(), CommandError::Unavailable(_)));
+    assert_matches!(claim(&flow, "c", "u3").await.unwrap_err(), CommandError::Unavailable(_));
     assert!(!flow.is_ready());
-    assert!(matches!(
+    assert_matches!(
         flow.partition("c").peek("c", Claim::new("u1", "")),
         Gate::Refuse(Verdict::AlreadyWon { rank: 1 })
-    ));
+    );
     flow.stop().await;
 }
 
@@ -258,7 +258,7 @@ async fn an_old_campaign_leaves_memory_and_its_coupon_can_still_be_redeemed() {
     assert_eq!(partition.find_code(flow.codes(), &won, |_, _| true), [(CampaignId::new("old").unwrap(), 2)]);
     assert_eq!(claim(&flow, "old", "bob").await.unwrap(), Verdict::AlreadyWon { rank: 2 });
     let redeem = Command::redeem(2, "till", "");
-    assert!(matches!(partition.command("old", &redeem, "").await.unwrap().verdict, Verdict::Redeemed { .. }));
+    assert_matches!(partition.command("old", &redeem, "").await.unwrap().verdict, Verdict::Redeemed { .. });
     partition.issuance.reached(partition.high_watermark()).await;
     assert!(audit(flow.store(), &*ledger, flow.codes()).await.unwrap().agrees());
     flow.stop().await;

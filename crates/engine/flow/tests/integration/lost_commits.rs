@@ -1,6 +1,6 @@
 //! The database of the ledger fails, or fails over to a standby that misses the last commits.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{assert_matches, path::Path, sync::Arc, time::Duration};
 
 use dibs_audit::audit;
 use dibs_decide::Claim;
@@ -25,7 +25,7 @@ async fn create(flow: &Flow, id: &str) {
 
 async fn claim(flow: &Flow, campaign: &str, user: &str) {
     match flow.partition(campaign).claim(campaign, Claim::new(user, ""), "").await.unwrap() {
-        ClaimOutcome::Answered(answer) => assert!(matches!(answer.verdict, Verdict::Won { .. })),
+        ClaimOutcome::Answered(answer) => assert_matches!(answer.verdict, Verdict::Won { .. }),
         ClaimOutcome::Refused(verdict) => panic!("{verdict:?}"),
     }
 }

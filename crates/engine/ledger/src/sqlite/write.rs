@@ -3,9 +3,8 @@
 use dibs_model::{Offset, Partition, Rank, Timestamp};
 use dibs_sql::Dialect;
 use rusqlite::{
-    CachedStatement, Connection, OptionalExtension, Result, Statement, ToSql, Transaction,
-    TransactionBehavior, params,
-    types::{ToSqlOutput, ValueRef},
+    CachedStatement, Connection, OptionalExtension, Result, Statement, Transaction, TransactionBehavior,
+    params, types::ValueRef,
 };
 
 use super::{
@@ -527,16 +526,8 @@ impl Encoder<'_> {
         insert.raw_bind_parameter(at, &self.id)?;
         insert.raw_bind_parameter(at + 1, &coupon.user)?;
         insert.raw_bind_parameter(at + 2, kind.name())?;
-        insert.raw_bind_parameter(at + 3, JsonText(&self.payload))?;
+        // The JSON is valid UTF-8, so no check is needed.
+        insert.raw_bind_parameter(at + 3, ValueRef::Text(&self.payload))?;
         Ok(at + 4)
-    }
-}
-
-/// JSON bytes. They are valid UTF-8, so no check is needed.
-struct JsonText<'a>(&'a [u8]);
-
-impl ToSql for JsonText<'_> {
-    fn to_sql(&self) -> Result<ToSqlOutput<'_>> {
-        Ok(ToSqlOutput::Borrowed(ValueRef::Text(self.0)))
     }
 }

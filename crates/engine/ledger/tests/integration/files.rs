@@ -1,6 +1,6 @@
 //! Problems with the database file, and access by other processes.
 
-use std::{fs, path::Path};
+use std::{assert_matches, fs, path::Path};
 
 use dibs_conformance::{dump, history::coupon};
 use dibs_ledger::{
@@ -38,7 +38,7 @@ fn a_file_that_is_something_else_is_refused_and_left_alone() {
     let db = Connection::open(&other).unwrap();
     db.execute_batch("CREATE TABLE coupons (id INTEGER)").unwrap();
     let error = SqliteLedger::open(&other).unwrap_err();
-    assert!(matches!(error, OpenError::Prepare { error: LedgerError::Broken(_), .. }), "{error}");
+    assert_matches!(error, OpenError::Prepare { error: LedgerError::Broken(_), .. }, "{error}");
     let tables: i64 = db.query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0)).unwrap();
     assert_eq!(tables, 1);
 }
@@ -48,10 +48,8 @@ fn open_rejects_a_path_that_cannot_be_written() {
     let dir = tempfile::tempdir().unwrap();
     for path in [dir.path().join("missing/ledger.db"), dir.path().into()] {
         let error = SqliteLedger::open(&path).unwrap_err();
-        assert!(
-            matches!(&error, OpenError::NotWritable { ledger, .. } if **ledger == *path.to_string_lossy()),
-            "{error}"
-        );
+        assert_matches!(&error, OpenError::NotWritable { ledger, .. } if **ledger == *path.to_string_lossy(),
+            "{error}");
     }
 }
 
@@ -71,7 +69,7 @@ async fn open_rejects_a_read_only_file() {
     if fs::write(dir.path().join("probe"), "").is_err() {
         for path in [&path, &dir.path().join("new.db")] {
             let error = SqliteLedger::open(path).unwrap_err();
-            assert!(matches!(error, OpenError::NotWritable { .. }), "{error}");
+            assert_matches!(error, OpenError::NotWritable { .. }, "{error}");
         }
     }
     allow(0o600);
@@ -107,7 +105,7 @@ async fn another_writer_makes_a_batch_wait_and_not_fail_for_good() {
     other.execute_batch("BEGIN IMMEDIATE").unwrap();
     let batch = coupons(lease.epoch, 10, 20);
     let answer = ledger.commit(&batch).await;
-    assert!(matches!(answer, Err(LedgerError::Transient { cause: TransientCause::Busy, .. })), "{answer:?}");
+    assert_matches!(answer, Err(LedgerError::Transient { cause: TransientCause::Busy, .. }));
     // Readers do not wait for the write lock.
     assert_eq!(ledger.coupons_claimed(0, 0, 100).await.unwrap().len(), 10);
     other.execute_batch("ROLLBACK").unwrap();
@@ -124,7 +122,7 @@ async fn of_two_processes_the_second_fences_the_first() {
     let new = two.acquire(0).await.unwrap();
     assert_eq!(new.next_offset, 10);
     let answer = one.commit(&coupons(old.epoch, 10, 20)).await;
-    assert!(matches!(answer, Err(LedgerError::Fenced { .. })), "{answer:?}");
+    assert_matches!(answer, Err(LedgerError::Fenced { .. }));
     two.commit(&coupons(new.epoch, 10, 20)).await.unwrap();
     assert_eq!(one.coupons_claimed(0, 0, 100).await.unwrap().len(), 20);
 }
@@ -140,10 +138,7 @@ async fn a_full_disk_is_transient_and_nothing_of_the_batch_stays() {
     ledger.limit_bytes(200_000).await.unwrap();
     let batch = coupons(lease.epoch, 10, 5_000);
     let answer = ledger.commit(&batch).await;
-    assert!(
-        matches!(answer, Err(LedgerError::Transient { cause: TransientCause::DiskFull, .. })),
-        "{answer:?}"
-    );
+    assert_matches!(answer, Err(LedgerError::Transient { cause: TransientCause::DiskFull, .. }));
     assert_eq!(dump(&ledger, &[0]).await, before);
     ledger.limit_bytes(u64::MAX).await.unwrap();
     ledger.commit(&batch).await.unwrap();
@@ -170,10 +165,7 @@ async fn a_full_disk_is_transient_for_a_single_row_too() {
         ..LedgerBatch::default()
     };
     let answer = ledger.commit(&batch).await;
-    assert!(
-        matches!(answer, Err(LedgerError::Transient { cause: TransientCause::DiskFull, .. })),
-        "{answer:?}"
-    );
+    assert_matches!(answer, Err(LedgerError::Transient { cause: TransientCause::DiskFull, .. }));
     ledger.limit_bytes(u64::MAX).await.unwrap();
     ledger.commit(&batch).await.unwrap();
 }
@@ -207,10 +199,7 @@ async fn a_value_that_the_database_cannot_hold_is_permanent() {
         ..LedgerBatch::default()
     };
     let answer = ledger.commit(&batch).await;
-    assert!(
-        matches!(answer, Err(LedgerError::Permanent { offset: 7, reason: Poison::Refused(_) })),
-        "{answer:?}"
-    );
+    assert_matches!(answer, Err(LedgerError::Permanent { offset: 7, reason: Poison::Refused(_) }));
 }
 
 #[tokio::test]

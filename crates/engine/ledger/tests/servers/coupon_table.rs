@@ -1,5 +1,7 @@
 //! The shop's own coupon table, with the types that Hibernate creates.
 
+use std::assert_matches;
+
 use dibs_conformance::history::coupon;
 use dibs_ledger::{
     AnyLedger, Change, ChangeDetails, Coupon, Ledger, LedgerBatch, LedgerError, ServerOptions,
@@ -70,7 +72,7 @@ async fn check_coupon_table(server: Server) {
         ledger.commit(&batch(0, 4, changes[..3].to_vec())).await.unwrap();
         ledger.commit(&batch(4, 7, changes[3..].to_vec())).await.unwrap();
         let no_number = ledger.commit(&batch(7, 8, vec![(7, Change::Issued(coupon("c", 4, 0, 7)))])).await;
-        assert!(matches!(no_number, Err(LedgerError::Permanent { offset: 7, .. })), "{no_number:?}");
+        assert_matches!(no_number, Err(LedgerError::Permanent { offset: 7, .. }));
         let coupons = ledger.coupons_claimed(0, 0, 10).await.unwrap();
         assert_eq!(ledger.compare_table(coupons).await.unwrap().differences, [""; 0]);
         assert_eq!(ledger.compare_table(vec![won(1), won(3), won(9)]).await.unwrap().differences.len(), 3);

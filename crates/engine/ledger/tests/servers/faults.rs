@@ -1,6 +1,6 @@
 //! Faults of the server and of other applications. No coupon may get lost or appear twice.
 
-use std::sync::atomic::Ordering;
+use std::{assert_matches, sync::atomic::Ordering};
 
 use dibs_conformance::{Database, dump, history::coupon};
 use dibs_ledger::{Change, Ledger, LedgerBatch, LedgerError, Position, ServerOptions, TransientCause};
@@ -38,10 +38,10 @@ async fn check_lost_response(server: Server) {
     let batch = batch(lease.epoch, 0, 1_000);
     proxy.lose_next_commit.store(true, Ordering::Release);
     let answer = ledger.commit(&batch).await;
-    assert!(matches!(answer, Err(LedgerError::Transient { cause: TransientCause::Io, .. })), "{answer:?}");
+    assert_matches!(answer, Err(LedgerError::Transient { cause: TransientCause::Io, .. }));
     let answer = ledger.commit(&batch).await;
     let end = Position { epoch: lease.epoch, next_offset: 1_000 };
-    assert!(matches!(answer, Err(LedgerError::Fenced { found, .. }) if found == end), "{answer:?}");
+    assert_matches!(answer, Err(LedgerError::Fenced { found, .. }) if found == end);
     expect_coupons(&place, &ledger, 1_000).await;
 }
 
@@ -54,7 +54,7 @@ async fn check_killed_sessions(server: Server) {
         admin.end_sessions(&place.name).await;
         let batch = batch(lease.epoch, from, from + 100);
         while let Err(error) = ledger.commit(&batch).await {
-            assert!(matches!(error, LedgerError::Transient { .. }), "{error:?}");
+            assert_matches!(error, LedgerError::Transient { .. });
         }
     }
     expect_coupons(&place, &ledger, 500).await;
@@ -78,7 +78,7 @@ async fn check_lost_commits(server: Server) {
     let nothing = LedgerBatch { changes: Vec::new(), ..batch(lease.epoch, 20, 20) };
     let answer = ledger.commit(&nothing).await;
     let end = Position { epoch: lease.epoch, next_offset: 10 };
-    assert!(matches!(answer, Err(LedgerError::Fenced { found, .. }) if found == end), "{answer:?}");
+    assert_matches!(answer, Err(LedgerError::Fenced { found, .. }) if found == end);
     let lease = ledger.acquire(0).await.unwrap();
     ledger.commit(&batch(lease.epoch, lease.next_offset, 20)).await.unwrap();
     expect_coupons(&place, &ledger, 20).await;
@@ -93,7 +93,7 @@ async fn check_locked_rows(server: Server) {
     let mut other = Admin::connect(server).await;
     other.run(&format!("BEGIN; UPDATE {} SET epoch = epoch", place.table("progress"))).await;
     let answer = ledger.commit(&batch(lease.epoch, 10, 20)).await;
-    assert!(matches!(answer, Err(LedgerError::Transient { cause: TransientCause::Busy, .. })), "{answer:?}");
+    assert_matches!(answer, Err(LedgerError::Transient { cause: TransientCause::Busy, .. }));
     // Readers do not wait.
     assert_eq!(ledger.coupons_claimed(0, 0, 100).await.unwrap().len(), 10);
     other.run("ROLLBACK").await;
@@ -163,7 +163,7 @@ async fn check_unknown_error(server: Server) {
         }
     };
     let answer = ledger.commit(&batch(lease.epoch, 0, 10)).await;
-    assert!(matches!(answer, Err(LedgerError::Transient { cause: TransientCause::Io, .. })), "{answer:?}");
+    assert_matches!(answer, Err(LedgerError::Transient { cause: TransientCause::Io, .. }));
     admin.run(&repair).await;
     ledger.commit(&batch(lease.epoch, 0, 10)).await.unwrap();
     expect_coupons(&place, &ledger, 10).await;
@@ -180,7 +180,7 @@ async fn a_read_only_server_is_transient() {
     admin.end_sessions(role).await;
     for _ in 0..3 {
         let answer = ledger.commit(&batch(lease.epoch, 0, 10)).await;
-        assert!(matches!(answer, Err(LedgerError::Transient { .. })), "{answer:?}");
+        assert_matches!(answer, Err(LedgerError::Transient { .. }));
     }
     admin.run(&format!("ALTER ROLE {role} RESET default_transaction_read_only")).await;
     ledger.commit(&batch(lease.epoch, 0, 10)).await.unwrap();

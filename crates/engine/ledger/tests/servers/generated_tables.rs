@@ -1,6 +1,8 @@
 //! Tables that are put together from the columns that shops have. The start rejects a table with its faulty
 //! column, or a coupon's whole life is right in it. Another client reads the rows back.
 
+use std::assert_matches;
+
 use dibs_conformance::history::coupon;
 use dibs_ledger::{
     AnyLedger, Change, ChangeDetails, Coupon, CouponStatus, Ledger, LedgerBatch, OpenError, ServerOptions,
@@ -360,10 +362,8 @@ async fn check_misfits(server: Server) {
         let variants = [members(server).remove(0).0, misfit];
         let mut shop = Shop::create(&place, format!("{}_{number}", place.name), &variants).await;
         let refusal = shop.ledger.ready().await.expect_err(variants[1].definition);
-        assert!(
-            matches!(&refusal, OpenError::CouponTable { problem, .. } if problem.contains("odd")),
-            "{refusal}"
-        );
+        assert_matches!(&refusal, OpenError::CouponTable { problem, .. } if problem.contains("odd"),
+            "{refusal}");
         assert_eq!(shop.admin.number(&format!("SELECT count(*) FROM {}", shop.table)).await, 0);
     }
 }

@@ -3,6 +3,8 @@
 //!
 //! Another client reads the rows back.
 
+use std::assert_matches;
+
 use dibs_conformance::history::coupon;
 use dibs_ledger::{
     AnyLedger, Change, ChangeDetails, Coupon, CouponStatus, Ledger, LedgerBatch, LedgerError, ServerOptions,
@@ -230,7 +232,7 @@ async fn check_state_of_shop(server: Server) {
     assert_eq!((shop.count("status = 'USED'").await, shop.count("status = 'CANCELLED'").await), (1, 4));
     let stored = shop.ledger.coupons_claimed(0, 0, 10).await.unwrap();
     let differences = shop.ledger.compare_table(stored).await.unwrap().differences;
-    assert!(matches!(&differences[..], [only] if only.contains("status is USED")), "{differences:?}");
+    assert_matches!(&differences[..], [only] if only.contains("status is USED"), "{differences:?}");
 }
 
 async fn check_missing_table(server: Server) {
@@ -245,7 +247,7 @@ async fn check_missing_table(server: Server) {
         ..LedgerBatch::default()
     };
     let error = shop.ledger.commit(&batch).await.unwrap_err();
-    assert!(matches!(error, LedgerError::Broken(_)), "{error}");
+    assert_matches!(error, LedgerError::Broken(_), "{error}");
 }
 
 /// An update of the shop also changes the time of the claim. PostgreSQL's table has an id, and MySQL's has

@@ -1,5 +1,7 @@
 //! Creating the tables, and errors of the configuration.
 
+use std::assert_matches;
+
 use dibs_conformance::Database;
 use dibs_ledger::{Ledger, LedgerError, OpenError, ServerOptions};
 
@@ -26,7 +28,7 @@ async fn check_newer_tables(server: Server) {
     let mut admin = Admin::connect(server).await;
     admin.run(&format!("UPDATE {} SET version = version + 1", place.table("schema_version"))).await;
     let error = place.open().await.ready().await.unwrap_err();
-    assert!(matches!(error, OpenError::TooNew { found, known, .. } if found == known + 1), "{error}");
+    assert_matches!(error, OpenError::TooNew { found, known, .. } if found == known + 1, "{error}");
     assert!(!error.is_transient());
 }
 
@@ -97,7 +99,7 @@ async fn check_wrong_login(server: Server) {
     let ledger = open(&down, &options);
     assert!(ledger.ready().await.unwrap_err().is_transient());
     let answer = ledger.acquire(0).await;
-    assert!(matches!(answer, Err(LedgerError::Transient { .. })), "{answer:?}");
+    assert_matches!(answer, Err(LedgerError::Transient { .. }));
 }
 
 macro_rules! on_every_server {

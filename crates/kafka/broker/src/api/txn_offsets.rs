@@ -98,7 +98,13 @@ async fn append_offsets(
     let append = || {
         groups.append_pending_offsets(group, producer, offsets, |shard, now| {
             let instance = request.group_instance_id.as_deref();
-            shard.check_transactional_commit(now, group, &request.member_id, instance, request.generation_id)
+            shard.check_transactional_commit(
+                now,
+                group,
+                &request.member_id,
+                instance,
+                request.generation_id_or_member_epoch,
+            )
         })
     };
 

@@ -107,7 +107,7 @@ impl PlainProducer {
                     let base = answer.base_offset as u64;
                     workload.record(Event::Acked { batch: *batch, base });
                 }
-                None => self.retry = Some(*batch).filter(|_| workload.random.u8(..8) > 0),
+                None => self.retry = (workload.random.u8(..8) > 0).then_some(*batch),
             }
             self.pending = None;
         }

@@ -147,7 +147,7 @@ pub(crate) fn scram_user(text: &str, salt: Vec<u8>) -> Result<(String, Scram, Cr
     let (mechanism, rest) = text.split_once('=').ok_or(example)?;
     let scram =
         Scram::from_name(mechanism.trim()).ok_or("the mechanism must be SCRAM-SHA-256 or SCRAM-SHA-512")?;
-    let fields = rest.trim().strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).ok_or(example)?;
+    let fields = rest.trim().strip_circumfix('[', ']').ok_or(example)?;
 
     let mut name = None;
     let mut password = None;

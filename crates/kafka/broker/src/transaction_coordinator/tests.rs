@@ -186,8 +186,8 @@ async fn run_seed(seed: u64) -> usize {
     }
     storage.heal();
     client.init().await;
-    for p in 0..PARTITIONS as usize {
-        let found = read_committed(&client.partitions[p]);
+    for (p, partition) in client.partitions.iter().enumerate() {
+        let found = read_committed(partition);
         for (transaction, outcome) in outcomes.iter_mut().enumerate() {
             let expected = written.get(&(p, transaction)).cloned().unwrap_or_default();
             let is_in = |value: &&u64| (**value / 100) as usize == transaction;

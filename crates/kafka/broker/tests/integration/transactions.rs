@@ -112,7 +112,7 @@ impl Running {
             .with_group_id(group())
             .with_producer_id(ProducerId(producer.0))
             .with_producer_epoch(producer.1)
-            .with_generation_id(-1)
+            .with_generation_id_or_member_epoch(-1)
             .with_topics(vec![topic]);
         self.call(&request, version).await.topics[0].partitions[0].error_code
     }

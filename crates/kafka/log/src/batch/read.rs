@@ -275,6 +275,8 @@ impl<'a> Reader<'a> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::batch::{BatchBuilder, set_crc};
 
@@ -313,7 +315,7 @@ mod tests {
             }
         }
         for cut in 0..good.len() {
-            assert!(matches!(Batch::parse(&good[..cut]), Err(BatchError::Truncated { .. })));
+            assert_matches!(Batch::parse(&good[..cut]), Err(BatchError::Truncated { .. }));
         }
     }
 

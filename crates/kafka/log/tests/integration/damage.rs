@@ -1,6 +1,9 @@
 //! Tests of damaged data directories: which damage a start detects, and which is found later.
 
-use std::sync::{Arc, mpsc};
+use std::{
+    assert_matches,
+    sync::{Arc, mpsc},
+};
 
 use dibs_log::{
     Damage, MemoryStorage, OpenError, PartitionLog, ReadError, Storage, Store, StoreConfig, batch::Batches,
@@ -197,5 +200,5 @@ fn a_read_detects_missing_records_at_the_end_of_a_segment() {
     // Another program truncates the file while the store is open.
     storage.open(LOG, false).unwrap().set_len(4 * BATCH).unwrap();
     let read = read_all(&log, 1 << 20, false);
-    assert!(matches!(read, (4, Err(ReadError::Damaged(_)))), "{read:?}");
+    assert_matches!(read, (4, Err(ReadError::Damaged(_))));
 }

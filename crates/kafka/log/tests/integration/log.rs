@@ -1,6 +1,6 @@
 //! Tests of a single partition: appends, commits, reads, failures and recovery.
 
-use std::sync::Arc;
+use std::{assert_matches, sync::Arc};
 
 use dibs_log::{
     AppendError, Call, CommitError, Damage, DiskStorage, GROUP_BYTES, MemoryStorage, OpenError, PartitionLog,
@@ -120,16 +120,16 @@ fn a_producers_batch_keeps_its_records_and_base_timestamp() {
 
     let mut bad = batch.clone();
     bad[65] ^= 1;
-    assert!(matches!(log.append_batch(&bad), Err(AppendError::Invalid(BatchError::Crc { .. }))));
+    assert_matches!(log.append_batch(&bad), Err(AppendError::Invalid(BatchError::Crc { .. })));
     let two = [batch.clone(), batch].concat();
-    assert!(matches!(log.append_batch(&two), Err(AppendError::Invalid(BatchError::Truncated { .. }))));
+    assert_matches!(log.append_batch(&two), Err(AppendError::Invalid(BatchError::Truncated { .. })));
 }
 
 #[test]
 fn appends_fail_when_too_many_bytes_are_pending() {
     let config = StoreConfig { max_batch_bytes: 500, max_pending_bytes: 1000, ..StoreConfig::default() };
     let (_store, log) = open(&MemoryStorage::new(0), config);
-    assert!(matches!(log.append(None, Some(&[0; 600])), Err(AppendError::TooLarge { max: 500, .. })));
+    assert_matches!(log.append(None, Some(&[0; 600])), Err(AppendError::TooLarge { max: 500, .. }));
     while log.append(None, Some(&[0; 90])).is_ok() {}
     assert_eq!(log.append(None, Some(&[0; 90])), Err(AppendError::Full));
     assert!((900..=1000).contains(&log.pending_bytes()));
@@ -153,11 +153,11 @@ fn a_failed_sync_keeps_the_durable_parts_of_a_large_group() {
     // The third sync fails. The first two are those of the metadata and of the first part, so this part is
     // durable.
     storage.fail(Call::Sync, 3, 1, 5);
-    assert!(matches!(twin.commit(1), Err(CommitError::Broken(_))));
+    assert_matches!(twin.commit(1), Err(CommitError::Broken(_)));
     let durable = twin.high_watermark();
     assert!(durable > 0 && durable < log.log_end_offset());
     assert!(twin.segments()[0].bytes <= GROUP_BYTES as u64);
-    assert!(matches!(twin.reset(), Err(CommitError::Broken(_))));
+    assert_matches!(twin.reset(), Err(CommitError::Broken(_)));
     assert_eq!(log.commit(1).unwrap().unwrap().to, log.log_end_offset());
 }
 
@@ -171,13 +171,13 @@ fn a_full_disk_loses_no_committed_record_and_writing_resumes() {
     for _ in 0..3 {
         log.append(None, Some(&[1; 100])).unwrap();
     }
-    assert!(matches!(log.commit(5000), Err(CommitError::NoSpace(_))));
+    assert_matches!(log.commit(5000), Err(CommitError::NoSpace(_)));
     assert_eq!((log.high_watermark(), log.failures()), (20, failures + 1));
     assert_eq!(log.append(None, None), Err(AppendError::Unavailable));
-    assert!(matches!(log.commit(5000), Err(CommitError::Unavailable)));
+    assert_matches!(log.commit(5000), Err(CommitError::Unavailable));
     log.reset().unwrap();
     log.append(None, Some(&[1; 400])).unwrap();
-    assert!(matches!(log.commit(5000), Err(CommitError::NoSpace(_))));
+    assert_matches!(log.commit(5000), Err(CommitError::NoSpace(_)));
     storage.set_capacity(None);
     log.reset().unwrap();
     assert_eq!(log.append(None, Some(b"after")), Ok(20));
@@ -232,7 +232,7 @@ fn a_store_opens_after_a_crash_on_a_full_disk() {
     let (_store, log) = open(&storage, StoreConfig::default());
     assert_eq!(log.high_watermark(), 20);
     log.append(None, Some(&[1; 100])).unwrap();
-    assert!(matches!(log.commit(5000), Err(CommitError::NoSpace(_))));
+    assert_matches!(log.commit(5000), Err(CommitError::NoSpace(_)));
     storage.set_capacity(None);
     log.reset().unwrap();
     assert_eq!(log.append(None, Some(b"after")), Ok(20));
@@ -246,9 +246,9 @@ fn a_failed_sync_breaks_the_partition_until_the_store_is_reopened() {
     let (store, log) = open(&storage, StoreConfig::default());
     log.append(None, Some(b"doubtful")).unwrap();
     storage.fail(Call::Sync, 1, 1, 5);
-    assert!(matches!(log.commit(900), Err(CommitError::Broken(_))));
-    assert!(matches!(log.reset(), Err(CommitError::Broken(_))));
-    assert!(matches!(log.commit(900), Err(CommitError::Broken(_))));
+    assert_matches!(log.commit(900), Err(CommitError::Broken(_)));
+    assert_matches!(log.reset(), Err(CommitError::Broken(_)));
+    assert_matches!(log.commit(900), Err(CommitError::Broken(_)));
     assert!(store.close().is_err());
     drop((store, log));
     // The operating system returns the bytes, but never writes them to the disk. Opening the store must write
@@ -571,12 +571,12 @@ fn reads_respect_max_bytes_and_reject_offsets_out_of_range() {
         let time = from as i64 * 100 + 1;
         assert_eq!(log.offset_for_timestamp(time).unwrap(), Some((from, (from as i64 + 1) * 100)));
     }
-    assert!(matches!(log.read(51, 10, &mut Vec::new()), Err(ReadError::OutOfRange { start: 0, end: 50 })));
+    assert_matches!(log.read(51, 10, &mut Vec::new()), Err(ReadError::OutOfRange { start: 0, end: 50 }));
     log.maintenance().delete_before(30).unwrap();
-    assert!(matches!(log.read(29, 10, &mut Vec::new()), Err(ReadError::OutOfRange { start: 30, end: 50 })));
+    assert_matches!(log.read(29, 10, &mut Vec::new()), Err(ReadError::OutOfRange { start: 30, end: 50 }));
     assert_eq!(log.offset_for_timestamp(0).unwrap(), Some((30, 3100)));
     assert!(log.segments()[0].base <= 30 && log.segments()[0].base > 10);
-    assert!(matches!(log.maintenance().delete_before(51), Err(ReadError::OutOfRange { .. })));
+    assert_matches!(log.maintenance().delete_before(51), Err(ReadError::OutOfRange { .. }));
     drop((store, log));
     storage.crash();
     let (_store, log) = open(&storage, StoreConfig::default());
@@ -593,18 +593,18 @@ fn a_data_folder_can_be_opened_only_once() {
     log.append(None, Some(b"v")).unwrap();
     log.commit(1).unwrap();
     let error = Store::open(disk(), StoreConfig::default()).unwrap_err();
-    assert!(matches!(error, OpenError::Locked { .. }));
+    assert_matches!(error, OpenError::Locked { .. });
     assert!(error.to_string().contains(&folder.path().display().to_string()), "{error}");
     // The folder stays locked until the last partition is dropped, because it could still write.
     drop(store);
-    assert!(matches!(Store::open(disk(), StoreConfig::default()), Err(OpenError::Locked { .. })));
+    assert_matches!(Store::open(disk(), StoreConfig::default()), Err(OpenError::Locked { .. }));
     drop(log);
     let store = Store::open(disk(), StoreConfig::default()).unwrap();
     assert_eq!(store.partition("t", 1).unwrap().high_watermark(), 1);
     let log = store.partition("t", 0).unwrap();
     store.close().unwrap();
     assert_eq!(log.append(None, None), Err(AppendError::Closed));
-    assert!(matches!(log.commit(1), Err(CommitError::Closed)));
+    assert_matches!(log.commit(1), Err(CommitError::Closed));
     assert!(Store::open(disk(), StoreConfig::default()).is_ok());
 }
 
@@ -613,15 +613,15 @@ fn topics_can_be_created_extended_and_deleted() {
     let storage = MemoryStorage::new(0);
     let (store, log) = open(&storage, StoreConfig::default());
     for bad in ["", ".", "..", "a b", "a/b", "여름", &"x".repeat(250)] {
-        assert!(matches!(store.create_topic(bad, 1), Err(TopicError::Name { .. })), "{bad}");
+        assert_matches!(store.create_topic(bad, 1), Err(TopicError::Name { .. }), "{bad}");
     }
     store.create_topic("a-1", 3).unwrap();
     store.create_topic("a-1", 3).unwrap();
-    assert!(matches!(store.create_topic("a-1", 2), Err(TopicError::Exists { partitions: 3, .. })));
-    assert!(matches!(store.create_topic("b", 0), Err(TopicError::Partitions(0))));
+    assert_matches!(store.create_topic("a-1", 2), Err(TopicError::Exists { partitions: 3, .. }));
+    assert_matches!(store.create_topic("b", 0), Err(TopicError::Partitions(0)));
     store.add_partitions("a-1", 5).unwrap();
     (0..5).for_each(|i| assert_eq!(store.partition("a-1", i).unwrap().partition(), i));
-    assert!(matches!(store.add_partitions("no", 5), Err(TopicError::Unknown(_))));
+    assert_matches!(store.add_partitions("no", 5), Err(TopicError::Unknown(_)));
     assert!(store.partition("a-1", 5).is_none() && store.partition("x", 0).is_none());
     log.append(None, Some(b"v")).unwrap();
     log.commit(1).unwrap();

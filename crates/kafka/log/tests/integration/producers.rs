@@ -1,6 +1,7 @@
 //! Tests of idempotent and transactional producers, and of readers of committed transactions.
 
 use std::{
+    assert_matches,
     collections::{BTreeMap, HashMap},
     sync::Arc,
 };
@@ -240,7 +241,7 @@ fn producers_and_open_transactions_survive_restarts_and_crashes() {
             assert_eq!(send(&log, 7, 0, 78), Ok((78, true)));
             assert!(log.has_open_transaction(9));
             assert_eq!(log.last_stable_offset(), 80);
-            assert!(matches!(send(&log, 7, 0, 90), Err(AppendError::Producer(_))));
+            assert_matches!(send(&log, 7, 0, 90), Err(AppendError::Producer(_)));
             drop((store, log));
             storage.crash();
         }
@@ -280,7 +281,7 @@ fn markers_of_clients_and_old_coordinators_are_rejected() {
     assert_eq!(old, Err(AppendError::Producer(ProducerError::InvalidEpoch { id: 7, found: 1, current: 2 })));
     // Only coordinators may send batches without sequence numbers.
     let offsets = batch(7, 2, -1, 1, true);
-    assert!(matches!(log.produce(&offsets, None, Origin::Client), Err(AppendError::Producer(_))));
+    assert_matches!(log.produce(&offsets, None, Origin::Client), Err(AppendError::Producer(_)));
     assert!(log.produce(&offsets, None, Origin::Coordinator).is_ok());
     assert!(log.produce(&offsets, None, Origin::Coordinator).is_ok());
     let outside = log.append_batch(&batch(7, 2, 0, 1, false));

@@ -1,6 +1,6 @@
 //! Tests of topics: settings, timestamps, crashes during changes, and files from Kafka.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{assert_matches, collections::BTreeMap, sync::Arc};
 
 use dibs_log::{
     AppendError, ConfigError, DiskStorage, MemoryStorage, Origin, PartitionLog, Storage, Store, StoreConfig,
@@ -127,7 +127,7 @@ fn the_topic_settings_for_size_codec_and_compaction_apply_to_appends() {
     let mut builder = BatchBuilder::new();
     (0..50).for_each(|_| builder.push(Some(b"key"), Some(b"value value")));
     let big = builder.finish(1);
-    assert!(matches!(log.append_batch(&big), Err(AppendError::TooLarge { max: 200, .. })));
+    assert_matches!(log.append_batch(&big), Err(AppendError::TooLarge { max: 200, .. }));
     store.alter_configs("t", |c| drop(c.insert("max.message.bytes".into(), "100000".into()))).unwrap();
     log.append_batch(&big).unwrap();
     log.commit(1).unwrap();
@@ -172,14 +172,11 @@ fn topic_ids_and_settings_survive_a_restart() {
     let storage = MemoryStorage::new(1);
     let first = store(&storage);
     let made = first.create_topic_with("a", 2, map(&[("retention.ms", "5")])).unwrap();
-    assert!(matches!(
-        first.create_topic_with("a", 2, map(&[])),
-        Err(TopicError::Exists { partitions: 2, .. })
-    ));
+    assert_matches!(first.create_topic_with("a", 2, map(&[])), Err(TopicError::Exists { partitions: 2, .. }));
     let wrong = first.create_topic_with("b", 1, map(&[("retention.ms", "x")]));
-    assert!(matches!(wrong, Err(TopicError::Config(ConfigError::Value { name: "retention.ms", .. }))));
+    assert_matches!(wrong, Err(TopicError::Config(ConfigError::Value { name: "retention.ms", .. })));
     let wrong = first.alter_configs("a", |c| drop(c.insert("no.such".into(), "1".into())));
-    assert!(matches!(wrong, Err(TopicError::Config(ConfigError::Unknown(_)))));
+    assert_matches!(wrong, Err(TopicError::Config(ConfigError::Unknown(_))));
     assert_eq!(first.topic("a").unwrap().configs(), &map(&[("retention.ms", "5")]));
     first.alter_configs("a", |c| drop(c.insert("cleanup.policy".into(), "compact".into()))).unwrap();
     first.add_partitions("a", 3).unwrap();

@@ -1,7 +1,7 @@
 //! Compares the log with a simple model, a vector of records, while random operations, disk errors and power
 //! cuts happen.
 
-use std::sync::Arc;
+use std::{assert_matches, sync::Arc};
 
 use dibs_log::{
     AppendError, Call, CommitError, MemoryStorage, OpenError, PartitionLog, ReadError, Store, StoreConfig,
@@ -135,7 +135,7 @@ impl World {
                 self.close_by_crash();
                 self.storage.cut_power_at(at);
                 if let Err(e) = Store::open(Arc::new(self.storage.clone()), config()) {
-                    assert!(matches!(e, OpenError::Io { .. }), "{e}");
+                    assert_matches!(e, OpenError::Io { .. }, "{e}");
                 }
                 self.crash();
             }

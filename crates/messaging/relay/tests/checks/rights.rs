@@ -1,6 +1,6 @@
 //! A relay that may read its outbox, and may not write.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use dibs_health::{Health, TaskKind};
 use dibs_relay::{Doubt, Errors};
@@ -47,7 +47,7 @@ pub(crate) async fn doubt_a_list_that_the_user_cannot_write(admin: &Database) {
     assert_eq!(doubt().await, None);
 
     db.run(&world.event("a", "1", "{}")).await.unwrap();
-    assert!(matches!(doubt().await, Some(Doubt::CannotList(_))));
+    assert_matches!(doubt().await, Some(Doubt::CannotList(_)));
     db.run(&format!("GRANT INSERT, UPDATE ON dibs.* TO {user}")).await.unwrap();
     assert_eq!(doubt().await, Some(Doubt::EventsWait));
 }

@@ -1,6 +1,6 @@
 //! Starts sagas for the events of other topics.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use dibs_client::{
     ClientError, Cluster, FetchedBatches, Fetcher, FetcherConfig, Isolation, OffsetReset, OffsetSpec,
@@ -75,7 +75,7 @@ async fn run(
     partitions: &[(TopicPartition, Result<i64, OffsetSpec>)],
     positions: &Positions,
     task: &Task,
-) -> Result<Infallible, ClientError> {
+) -> Result<!, ClientError> {
     let mut starts = Vec::new();
     for (partition, start) in partitions {
         let offset = match start {
@@ -129,7 +129,7 @@ async fn read_events(
     mut fetcher: Fetcher,
     written: mpsc::Sender<Pending>,
     task: &Task,
-) -> Result<Infallible, ClientError> {
+) -> Result<!, ClientError> {
     loop {
         let fetched = task.listen(fetcher.next()).await?;
         let Starts { records, dead_letters } = rules.apply(node, &fetched, task).await?;
@@ -155,7 +155,7 @@ async fn confirm(
     mut pending: mpsc::Receiver<Pending>,
     positions: &Positions,
     task: &Task,
-) -> Result<Infallible, ClientError> {
+) -> Result<!, ClientError> {
     loop {
         let Pending { fetched, started, appended } = pending.recv().await.expect("the sender lives as long");
         for (partition, offset) in appended {

@@ -1,6 +1,6 @@
 //! Damage in the source is an error, and never a shorter copy.
 
-use std::{fs, os::unix::fs::FileExt, path::Path};
+use std::{assert_matches, fs, os::unix::fs::FileExt, path::Path};
 
 use dibs_backup::{BackupError, Known, Source, Step};
 
@@ -48,7 +48,7 @@ fn each_kind_of_damage_ends_the_round_without_a_point() {
             assert!(!matches!(step, Step::RestorePoint(_)), "{name}");
             Ok(())
         });
-        assert!(matches!(result, Err(BackupError::DamagedLog { .. })), "{name}: {result:?}");
+        assert_matches!(result, Err(BackupError::DamagedLog { .. }), "{name}: {result:?}");
     }
 }
 

@@ -1,6 +1,9 @@
 //! The parser of streams.
 
-use std::io::{self, BufRead, BufReader, Read};
+use std::{
+    assert_matches,
+    io::{self, BufRead, BufReader, Read},
+};
 
 use dibs_backup::{BackupError, Reader, RestorePoint, Round, Step, Target, Writer};
 
@@ -66,7 +69,7 @@ fn an_endless_line_or_step_is_refused() {
     let too_long = stream([Step::Write { file: FILE, at: 0, bytes: vec![0; (4 << 20) + 1].leak() }]);
     for beginning in [&b""[..], &every_step(), first_format, &too_long] {
         let endless = BufReader::new(beginning.chain(io::repeat(b'x')));
-        assert!(matches!(read(endless), Err(BackupError::Damaged(_))));
+        assert_matches!(read(endless), Err(BackupError::Damaged(_)));
     }
 }
 
@@ -75,7 +78,7 @@ fn a_name_outside_the_data_is_refused() {
     for file in
         ["../x", "/x", "t-0/../../x", "copy.state", "copy.restored", "copy.ready/copy.plan", ".lock", ""]
     {
-        assert!(matches!(read(&stream([Step::Remove { file }])[..]), Err(BackupError::Damaged(_))), "{file}");
+        assert_matches!(read(&stream([Step::Remove { file }])[..]), Err(BackupError::Damaged(_)), "{file}");
     }
 }
 

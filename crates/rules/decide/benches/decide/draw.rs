@@ -1,7 +1,10 @@
 //! Measures the longest record of a draw, for which claims of other campaigns wait:
 //! `cargo bench -p dibs-decide -- draw`.
 
-use std::time::{Duration, Instant};
+use std::{
+    assert_matches,
+    time::{Duration, Instant},
+};
 
 use dibs_decide::{Record, State};
 use dibs_model::{ClaimParams, Command, Keys, Timestamp, Verdict};
@@ -46,6 +49,6 @@ pub(crate) fn run() {
 fn apply(state: &mut State, now: Timestamp, command: &[u8]) -> Duration {
     let start = Instant::now();
     let verdict = state.apply_record(Record::new(state.next_offset(), now, b"c", command), &mut Vec::new());
-    assert!(matches!(verdict, Verdict::Created | Verdict::Waitlisted { .. } | Verdict::Done), "{verdict:?}");
+    assert_matches!(verdict, Verdict::Created | Verdict::Waitlisted { .. } | Verdict::Done);
     start.elapsed()
 }

@@ -1,7 +1,7 @@
 //! A year of daily rounds in 2,000 stores with 10 items, next to a plain campaign:
 //! `cargo bench -p dibs-decide -- limits [WINNERS]`.
 
-use std::{process::Command, time::Instant};
+use std::{assert_matches, process::Command, time::Instant};
 
 use dibs_decide::{CampaignIndex, Event, Record, State};
 use dibs_model::{Timestamp, Verdict};
@@ -116,7 +116,7 @@ fn measure_wins(subject: &str, winners: u64) {
             let start = Instant::now();
             for (day, claim) in &claims {
                 let verdict = log.apply(*day, claim);
-                assert!(matches!(verdict, Verdict::Won { .. }), "{claim}: {verdict:?}");
+                assert_matches!(verdict, Verdict::Won { .. }, "{claim}: {verdict:?}");
             }
             seconds += start.elapsed().as_secs_f64();
         }
@@ -145,7 +145,7 @@ fn measure_releases(waiting_choices: u64, releases: u64) {
     let start = Instant::now();
     for cancel in &cancels {
         let verdict = log.apply(0, cancel);
-        assert!(matches!(verdict, Verdict::Cancelled), "{cancel}: {verdict:?}");
+        assert_matches!(verdict, Verdict::Cancelled, "{cancel}: {verdict:?}");
     }
     let each = start.elapsed().div_f64(releases as f64);
     assert_eq!(waiting(&log), (waiting_choices * 2).saturating_sub(releases));

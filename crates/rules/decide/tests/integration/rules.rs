@@ -1,5 +1,7 @@
 //! Rules at their exact limits, and queries on a campaign.
 
+use std::assert_matches;
+
 use dibs_decide::{Campaign, CampaignChange, ChangeKind, LatestClaim, Phase, Record, State, Status};
 use dibs_model::{
     Timestamp, Verdict,
@@ -304,7 +306,7 @@ fn a_hall_with_a_closed_row_sells_out_with_its_last_open_seat() {
     for number in SIDE..SIDE * SIDE {
         let choice = format!(r#"{{"row":"{}","seat":"{}"}}"#, number / SIDE, number % SIDE);
         let claim = format!(r#"{{"type":"claim","user":"{number}","claim_wish":{{"choice":{choice}}}}}"#);
-        assert!(matches!(log.apply(number as i64, &claim), Verdict::Won { .. }));
+        assert_matches!(log.apply(number as i64, &claim), Verdict::Won { .. });
     }
     let last = (SIDE * SIDE - 1) as i64;
     assert_eq!(log.apply(last + 1, &format!(r#"{{"type":"cancel","user":"{SIDE}"}}"#)), Verdict::Cancelled);

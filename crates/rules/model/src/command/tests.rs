@@ -1,3 +1,5 @@
+use core::assert_matches;
+
 use alloc::{
     boxed::Box,
     string::{String, ToString},
@@ -242,7 +244,7 @@ fn params_and_allotments_have_their_format_and_other_commands_stay_small() {
     let padded = |fields: &str| alloc::format!(r#"{{{fields}{}}}"#, " ".repeat(limits::COMMAND_BYTES));
     assert!(Command::decode(padded(r#""type":"change","max_quantity":1"#).as_bytes()).is_ok());
     for fields in [r#""type":"change","title":"t""#, r#""type":"pause","max_quantity":1"#] {
-        assert!(matches!(Command::decode(padded(fields).as_bytes()), Err(Malformed::TooLarge(_))));
+        assert_matches!(Command::decode(padded(fields).as_bytes()), Err(Malformed::TooLarge(_)));
     }
 }
 

@@ -85,7 +85,7 @@ pub(super) fn has_digit(text: &str) -> bool {
 pub(super) fn clean(cell: &str) -> String {
     let around = |char: char| char.is_whitespace() || ['\u{feff}', '\u{200b}'].contains(&char);
     let cell = cell.trim_matches(around);
-    let formula = cell.strip_prefix("=\"").and_then(|cell| cell.strip_suffix('"'));
+    let formula = cell.strip_circumfix("=\"", '"');
     let cell = formula.unwrap_or(cell).trim_matches(around);
     if cell.len() > CELL_BYTES {
         format!("{}…", &cell[..cell.floor_char_boundary(CELL_BYTES - '…'.len_utf8())])

@@ -3,6 +3,8 @@
 mod fake;
 mod limits;
 
+use std::assert_matches;
+
 use clap::Parser;
 use dibs_rush::{
     DemoArgs, Report, Row, RushArgs, RushConfig, RushError, ServerHandle, Silent, demo, run, table,
@@ -211,7 +213,7 @@ async fn a_missing_campaign_or_server_is_an_error() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let nobody = format!("http://{}", listener.local_addr().unwrap());
     drop(listener);
-    assert!(matches!(rush_at(&nobody, "").await.unwrap_err(), RushError::NoServer { .. }));
+    assert_matches!(rush_at(&nobody, "").await.unwrap_err(), RushError::NoServer { .. });
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,7 +5,6 @@
 
 use std::{
     collections::HashMap,
-    convert::Infallible,
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
@@ -105,7 +104,7 @@ struct EventStream {
 
 impl EventStream {
     /// Waits for a change. Ends when the server stops.
-    async fn next(mut self) -> Option<(Result<Event, Infallible>, EventStream)> {
+    async fn next(mut self) -> Option<(Result<Event, !>, EventStream)> {
         loop {
             if self.last.is_some() {
                 tokio::select! {

@@ -2,7 +2,6 @@
 //! is a stream.
 
 use std::{
-    convert::Infallible,
     future::poll_fn,
     pin::{Pin, pin},
     sync::{
@@ -59,7 +58,7 @@ pub(super) async fn serve(
                 Some(response) => *response,
                 None => answer(&busy.0, request).await,
             };
-            Ok::<_, Infallible>(finish(response, busy))
+            Ok::<_, !>(finish(response, busy))
         }
     });
 

@@ -230,7 +230,7 @@ impl ShortPath {
 /// The campaign id in `POST /v1/campaigns/{id}/claims`. `None` if the path is percent-encoded: the router
 /// handles that, and valid ids never need it.
 pub(super) fn claim_path<B>(request: &Request<B>) -> Option<&str> {
-    let id = request.uri().path().strip_prefix("/v1/campaigns/")?.strip_suffix("/claims")?;
+    let id = request.uri().path().strip_circumfix("/v1/campaigns/", "/claims")?;
     (request.method() == Method::POST && !id.contains(['/', '%'])).then_some(id)
 }
 
@@ -316,7 +316,7 @@ fn append_date(out: &mut Vec<u8>) {
 
 #[cfg(test)]
 mod tests {
-    use std::{convert::Infallible, sync::Mutex};
+    use std::sync::Mutex;
 
     use http_body_util::BodyExt;
     use hyper::{Response, body::Incoming, server::conn::http1, service::service_fn};
@@ -336,7 +336,7 @@ mod tests {
             let (parts, body) = request.into_parts();
             let body = body.collect().await.unwrap().to_bytes();
             requests.lock().unwrap().push(Request::from_parts(parts, body));
-            Ok::<_, Infallible>(Response::new(String::new()))
+            Ok::<_, !>(Response::new(String::new()))
         });
         let stream = TokioIo::new(tokio::io::join(bytes, tokio::io::sink()));
         http1::Builder::new().half_close(true).serve_connection(stream, service).await.unwrap();

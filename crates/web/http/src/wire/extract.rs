@@ -80,7 +80,7 @@ pub fn idempotency_key(headers: &HeaderMap) -> Result<&str, Problem> {
     let Some(value) = headers.get(&IDEMPOTENCY_KEY) else { return Ok("") };
     let key = std::str::from_utf8(value.as_bytes());
     let key = key.map_err(|_| Problem::invalid("the Idempotency-Key is not UTF-8"))?;
-    let key = key.strip_prefix('"').and_then(|key| key.strip_suffix('"')).unwrap_or(key);
+    let key = key.strip_circumfix('"', '"').unwrap_or(key);
     IdempotencyKey::check(key).map_err(Problem::invalid)?;
     Ok(key)
 }

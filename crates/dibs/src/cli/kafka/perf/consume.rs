@@ -298,6 +298,6 @@ impl Totals {
 /// Formats milliseconds since 1970 like Kafka's tool, but in UTC.
 fn format_time(ms: i64) -> String {
     let time = jiff::Timestamp::from_millisecond(ms).unwrap_or_default();
-    let time = time.to_zoned(jiff::tz::TimeZone::UTC);
+    let time = time.to_zoned_datetime(jiff::tz::TimeZone::UTC);
     format!("{}:{:03}", time.strftime("%Y-%m-%d %H:%M:%S"), time.millisecond())
 }

@@ -81,7 +81,7 @@ impl Script {
                 self.shard.tick(self.now, &mut fx);
             }
             ["join", member, wants @ ..] => {
-                let regex = wants.iter().find_map(|w| w.strip_prefix('/')?.strip_suffix('/'));
+                let regex = wants.iter().find_map(|w| w.strip_circumfix('/', '/'));
                 let instance = wants.iter().find_map(|w| w.strip_prefix("static="));
                 let is_name = |w: &&&str| !w.starts_with('/') && !w.contains('=');
                 let beat = Heartbeat {

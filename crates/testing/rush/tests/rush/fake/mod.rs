@@ -3,7 +3,6 @@
 mod event;
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
@@ -140,7 +139,7 @@ async fn serve(state: Arc<State>, request: Request<Incoming>) -> Result<Response
     };
     let response = Response::builder().status(status).header("content-type", "application/json");
     let response = if status == 429 { response.header("retry-after", "0") } else { response };
-    Ok::<_, Infallible>(response.body(Full::from(json.to_string())).unwrap()).map_err(|never| match never {})
+    Ok::<_, !>(response.body(Full::from(json.to_string())).unwrap()).map_err(|never| match never {})
 }
 
 fn problem(status: u16, verdict: &str) -> Answer {

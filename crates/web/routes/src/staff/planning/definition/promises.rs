@@ -1,7 +1,7 @@
 //! After an accepted change of a running campaign, what it promised is possible. Real claims tell what is
 //! possible.
 
-use std::cell::LazyCell;
+use std::{assert_matches, cell::LazyCell};
 
 use dibs_decide::{Record, State};
 use dibs_model::{ClaimParams, Command, Keys, Verdict, campaign::Changes};
@@ -66,15 +66,13 @@ fn values_of(setting: Setting) -> Option<BoxedStrategy<Json>> {
         | Setting::OfferSeconds
         | Setting::PacePerMinute => None,
         _ => {
-            assert!(
-                matches!(
-                    setting.info().changes,
-                    Changes::DownToTaken
-                        | Changes::OnlyOn
-                        | Changes::OnlyHigher
-                        | Changes::UntilFirstClaim
-                        | Changes::UntilFirstWin
-                ),
+            assert_matches!(
+                setting.info().changes,
+                Changes::DownToTaken
+                    | Changes::OnlyOn
+                    | Changes::OnlyHigher
+                    | Changes::UntilFirstClaim
+                    | Changes::UntilFirstWin,
                 "{setting:?} needs values"
             );
             None

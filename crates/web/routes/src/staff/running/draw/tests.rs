@@ -1,6 +1,6 @@
 //! The rules of a draw against the check that anybody can make from its public list.
 
-use std::collections::BTreeSet;
+use std::{assert_matches, collections::BTreeSet};
 
 use dibs_audit::draw::OrderCheck;
 use dibs_decide::{Record, State};
@@ -157,7 +157,7 @@ fn a_long_list_is_drawn_in_steps_through_restarts_and_late_claims() {
     let mut steps = 0;
     while event.campaign().is_due_to_sweep(0) {
         assert_eq!((event.campaign().win_count(), event.cancel("u1")), (0, Verdict::DrawPending));
-        assert!(matches!(event.claim("twin", params(0, 1, "1", 0)), Verdict::LimitReached(_)));
+        assert_matches!(event.claim("twin", params(0, 1, "1", 0)), Verdict::LimitReached(_));
         event.claim(&format!("late{steps}"), params(0, 1, &format!("late{steps}"), 0));
         event.restart();
         event.apply(&Command::Sweep);
