@@ -26,7 +26,7 @@ def read_version() -> str | None:
         commit = git("rev-parse", "--short", "HEAD").decode().strip()
         new_files = git("ls-files", "-z", "--others", "--exclude-standard").decode().split("\0")[:-1]
         changes = git("diff", "--binary", "HEAD") + git("hash-object", "--", *new_files) + "".join(new_files).encode()
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return None
     return f"{commit}+{hashlib.sha256(changes).hexdigest()[:6]}" if changes else commit
 
@@ -42,7 +42,7 @@ class Passes:
         try:
             saved = json.loads(self.file_of(stage).read_text())
             return Pass(saved["version"], Counts(**saved["counts"]))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
 
     def current(self, stage: str) -> Pass | None:

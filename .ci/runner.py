@@ -52,7 +52,7 @@ class Stage:
     # The stage whose tests include all of this one. Such a part runs only if that stage does not.
     part_of: str | None = None
 
-    def waits_for(self, earlier: "Stage") -> bool:
+    def waits_for(self, earlier: Stage) -> bool:
         return earlier.name in self.needs or not earlier.is_background
 
 

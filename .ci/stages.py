@@ -22,8 +22,8 @@ SHORT_GO = "GOGC=400 GOFLAGS=\"${GOFLAGS:-} '-gcflags=all=-N -l -dwarf=false'\""
 DATABASES = ("postgresql", "mariadb")
 CLUSTER = ("java", "maven", "postgresql", "redis")
 BROWSER = ("chromium-headless-shell", "korean-fonts", "npm", "decoders", "libreoffice")
-EXAMPLES = ("java", "maven", "npm", "go", "venv", "curl", "mariadb", "nginx")
-CLIENTS = ("java", "maven", "npm", "go", "c++", "venv", "kcat", "postgresql")
+EXAMPLES = ("java", "maven", "npm", "go", "curl", "mariadb", "nginx")
+CLIENTS = ("java", "maven", "npm", "go", "c++", "kcat", "postgresql")
 # Podman's network, the commands of deploy/README.md, and the programs in the stand-in images.
 CONTAINERS = ("aardvark-dns", "iproute2", "iptables", "curl", "openssl", "haproxy", "promtool", *CLUSTER)
 
@@ -62,7 +62,7 @@ STAGES = (
         ".ci/install linters",
         15 * MINUTE,
         needs=("system",),
-        packages=("npm", "venv"),
+        packages=("npm",),
         is_background=True,
     ),
     Stage(
@@ -103,7 +103,7 @@ STAGES = (
         packages=("promtool",),
         is_background=True,
     ),
-    Stage("site", "browser-tests/site/run", 15 * MINUTE, True, ("system",), (*BROWSER, "venv"), is_background=True),
+    Stage("site", "browser-tests/site/run", 15 * MINUTE, True, ("system",), BROWSER, is_background=True),
     Stage("format", "cargo fmt --all --check", 5 * MINUTE, is_gate=True),
     # The first command of the README. A shell of macOS allows so few open files.
     Stage("demo", "ulimit -Sn 256; cargo run --locked -- demo", 30 * MINUTE, is_gate=True),
@@ -164,7 +164,7 @@ STAGES = (
     ),
     debug_suite("java", f"{SHORT_JVM} clients/java/check", 20, "java", "maven", *DATABASES),
     debug_suite("examples", f"{SHORT_JVM} {SHORT_GO} examples/check", 40, *EXAMPLES, is_background=True),
-    debug_suite("openapi", "interop/run openapi", 20, "venv"),
+    debug_suite("openapi", "interop/run openapi", 20),
     experiment("crash", "crash --rounds 10", 10, is_gate=True),
     experiment("broker-crash", "kill-broker --rounds 3", 10, is_gate=True),
     experiment("database-failover", "failover database --quick", 10, "postgresql", is_gate=True),
@@ -179,15 +179,14 @@ STAGES = (
     ),
     # The gate ends here.
     Stage("advisories", ".ci/advisories", 15 * MINUTE, needs=("cargo-deny",)),
-    Stage("macos", ".ci/install macos && .ci/macos", 30 * MINUTE, needs=("system",), packages=("venv",)),
+    Stage("macos", ".ci/install macos && .ci/macos", 30 * MINUTE),
     Stage("all-cases", "CASES=full cargo test --workspace --locked --no-fail-fast", 60 * MINUTE, needs=("build",)),
     Stage("fresh-seeds", ".ci/fresh_seeds.py", 120 * MINUTE, needs=("build",)),
     Stage(
         "openapi-all-cases",
         f"CASES=full DIBS={DEBUG} interop/run openapi",
         20 * MINUTE,
-        needs=("programs", "system"),
-        packages=("venv",),
+        needs=("programs",),
     ),
     experiment("crash-long", "crash --rounds 30", 25),
     experiment("broker-crash-long", "kill-broker --rounds 15", 25),
@@ -211,7 +210,7 @@ STAGES = (
     ),
     experiment("cluster-migration", "failover migration", 25, *CLUSTER),
     experiment("cluster-erasure", "failover erasure", 25, *CLUSTER),
-    Stage("client-failover", xtask("failover client"), 25 * MINUTE, False, ("programs", "kafka-jars"), ("venv",)),
+    Stage("client-failover", xtask("failover client"), 25 * MINUTE, needs=("programs", "kafka-jars")),
     Stage("truncation", xtask("failover truncation"), 15 * MINUTE, needs=("programs", "kafka-jars")),
     Stage("release", "cargo build --locked --release --bin dibs", 60 * MINUTE),
     release_suite("pictures", "docs-tools/pictures/run", 20, *BROWSER),

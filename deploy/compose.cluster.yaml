@@ -3,7 +3,7 @@
 name: dibs-cluster
 
 x-kafka: &kafka
-  image: apache/kafka:4.3.1
+  image: apache/kafka:4.4.0
   restart: always
   stop_grace_period: 60s
 
@@ -68,7 +68,7 @@ services:
 
   # Creates the topics, then exits. It retries until all three Kafka nodes are up.
   topics:
-    image: apache/kafka:4.3.1
+    image: apache/kafka:4.4.0
     depends_on: [kafka1, kafka2, kafka3]
     volumes:
       - ./create-topics:/create-topics:ro

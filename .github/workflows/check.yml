@@ -26,7 +26,7 @@ jobs:
     runs-on: ubuntu-24.04
     # The stages install packages of Debian 12.
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       # Namespaces and loop devices need privileges, killed servers an init process, and PostgreSQL more than 64 MB of shared memory.
       options: --privileged --init --shm-size 1g
     timeout-minutes: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 360 || 120 }}

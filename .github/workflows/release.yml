@@ -36,8 +36,8 @@ jobs:
       # A program needs the glibc of the system that has built it, so this is the oldest supported Debian.
       - name: Build the packages
         run: >-
-          docker run --rm --volume "$PWD:/src" --workdir /src --env RUSTUP_TOOLCHAIN=1.95.0
-          rust:1.95.0-bookworm cargo xtask package
+          docker run --rm --volume "$PWD:/src" --workdir /src --env RUSTUP_TOOLCHAIN=1.100.1
+          rust:1.100.1-bookworm cargo xtask package
       - name: Install and use the packages
         run: |
           target/release/dibs demo
@@ -66,8 +66,9 @@ jobs:
     strategy:
       matrix:
         include:
-          - { boot: 3.3.13, flag: -Dtestcontainers.version=1.21.4 }
-          - { boot: 4.2.0, flag: '' }
+          # The oldest application that the library supports, and the newest.
+          - { java: 17, boot: 3.3.13, flag: -Dtestcontainers.version=1.21.4 }
+          - { java: 25, boot: 4.2.1, flag: '' }
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     services:
@@ -88,16 +89,17 @@ jobs:
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: 17
+          java-version: ${{ matrix.java }}
       - name: Test the Java sample against the image
         env:
+          JAVA: ${{ matrix.java }}
           BOOT: ${{ matrix.boot }}
           FLAG: ${{ matrix.flag }}
         run: |
           docker load --input image.tar
           mvn --batch-mode --file clients/java install -Dmaven.test.skip -Ddibs.image=dibs:amd64
           sed -i "/<parent>/s|<version>.*</version>|<version>$BOOT</version>|" clients/java/sample/pom.xml
-          mvn --batch-mode --file clients/java/sample test -Dtest=CouponTest,TableTest ${FLAG:+"$FLAG"} \
+          mvn --batch-mode --file clients/java/sample test -Dtest=CouponTest,TableTest "-Djava.version=$JAVA" ${FLAG:+"$FLAG"} \
             -Dspring.datasource.url=jdbc:postgresql://127.0.0.1:5432/dibs \
             -Dspring.datasource.username=dibs -Dspring.datasource.password=sample
 
@@ -136,7 +138,7 @@ jobs:
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
       - name: Name this repository in the POMs
         run: clients/java/set-publisher io.dibs "$GITHUB_REPOSITORY"
       - name: Publish the Java library
@@ -167,7 +169,7 @@ jobs:
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
           server-id: central
           server-username: MAVEN_CENTRAL_USERNAME
           server-password: MAVEN_CENTRAL_PASSWORD
@@ -227,7 +229,7 @@ jobs:
       # Trusted publishing needs npm 11.5.1, and a package that names this repository.
       - uses: actions/setup-node@v7
         with:
-          node-version: 24
+          node-version: 26
       - name: Publish the browser client
         run: |
           tar -xzf target/package/dibs-client-*.tgz

@@ -23,6 +23,9 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - uses: actions/configure-pages@v6
         id: pages
       - name: Build the site

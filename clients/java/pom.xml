@@ -20,19 +20,20 @@
     <module>starter-test</module>
   </modules>
   <properties>
+    <!-- The jars run inside a shop's application. Spring Boot 3 starts at Java 17, and its early versions cannot read classes of Java 25. -->
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- The image of the test server. A release names the published one. -->
     <dibs.image>dibs:latest</dibs.image>
-    <httpcore.version>5.4.4</httpcore.version>
+    <httpcore.version>5.5.1</httpcore.version>
   </properties>
   <dependencyManagement>
     <dependencies>
       <!-- The client's jar contains these, so a shop cannot upgrade them. Spring Boot's versions lag behind security fixes. -->
-      <dependency><groupId>org.apache.httpcomponents.client5</groupId><artifactId>httpclient5</artifactId><version>5.6.5</version></dependency>
+      <dependency><groupId>org.apache.httpcomponents.client5</groupId><artifactId>httpclient5</artifactId><version>5.7</version></dependency>
       <dependency><groupId>org.apache.httpcomponents.core5</groupId><artifactId>httpcore5</artifactId><version>${httpcore.version}</version></dependency>
       <dependency><groupId>org.apache.httpcomponents.core5</groupId><artifactId>httpcore5-h2</artifactId><version>${httpcore.version}</version></dependency>
-      <dependency><groupId>com.google.code.gson</groupId><artifactId>gson</artifactId><version>2.13.2</version></dependency>
+      <dependency><groupId>com.google.code.gson</groupId><artifactId>gson</artifactId><version>2.15.0</version></dependency>
       <!-- The older of the two supported lines. `check` runs a project on each. -->
       <dependency>
         <groupId>org.springframework.boot</groupId><artifactId>spring-boot-dependencies</artifactId><version>3.5.16</version>
@@ -42,7 +43,7 @@
   </dependencyManagement>
   <dependencies>
     <!-- Tells Kotlin what can be null. -->
-    <dependency><groupId>org.jspecify</groupId><artifactId>jspecify</artifactId><version>1.0.0</version></dependency>
+    <dependency><groupId>org.jspecify</groupId><artifactId>jspecify</artifactId><version>1.0.1</version></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-test</artifactId><scope>test</scope></dependency>
   </dependencies>
   <build>
@@ -55,15 +56,15 @@
         </configuration>
       </plugin>
       <plugin><artifactId>maven-resources-plugin</artifactId><version>3.5.0</version></plugin>
-      <plugin><artifactId>maven-surefire-plugin</artifactId><version>3.6.1</version></plugin>
+      <plugin><artifactId>maven-surefire-plugin</artifactId><version>3.7.0</version></plugin>
       <plugin>
         <artifactId>maven-jar-plugin</artifactId><version>3.5.1</version>
         <!-- Otherwise a second build would shade the shaded jar. -->
         <configuration><forceCreation>true</forceCreation></configuration>
       </plugin>
-      <plugin><artifactId>maven-deploy-plugin</artifactId><version>3.1.4</version></plugin>
+      <plugin><artifactId>maven-deploy-plugin</artifactId><version>3.2.0</version></plugin>
       <plugin>
-        <artifactId>maven-source-plugin</artifactId><version>3.4.0</version>
+        <artifactId>maven-source-plugin</artifactId><version>3.5.0</version>
         <executions><execution><goals><goal>jar-no-fork</goal></goals></execution></executions>
       </plugin>
     </plugins>
@@ -78,7 +79,7 @@
             <artifactId>maven-checkstyle-plugin</artifactId><version>3.6.0</version>
             <inherited>false</inherited>
             <dependencies>
-              <dependency><groupId>com.puppycrawl.tools</groupId><artifactId>checkstyle</artifactId><version>12.3.1</version></dependency>
+              <dependency><groupId>com.puppycrawl.tools</groupId><artifactId>checkstyle</artifactId><version>14.6.0</version></dependency>
             </dependencies>
             <configuration>
               <configLocation>checkstyle.xml</configLocation>
@@ -91,7 +92,7 @@
       </build>
     </profile>
     <profile>
-      <!-- `verify` adds Javadoc and signatures, and `deploy` publishes at Maven Central. That needs Maven 3.9.2. -->
+      <!-- `verify` adds Javadoc and signatures, and `deploy` publishes at Maven Central. -->
       <id>central</id>
       <build>
         <plugins>

@@ -1,11 +1,11 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <parent><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-parent</artifactId><version>4.2.0</version></parent>
+  <parent><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-parent</artifactId><version>4.2.1</version></parent>
   <groupId>com.example</groupId>
   <artifactId>shop</artifactId>
   <version>1</version>
   <properties>
-    <java.version>17</java.version>
+    <java.version>25</java.version>
     <argLine>-XX:TieredStopAtLevel=1</argLine>
     <jjwt.version>0.13.0</jjwt.version>
   </properties>

@@ -9,7 +9,7 @@ topics() { kafka org.apache.kafka.tools.TopicCommand --bootstrap-server "$b" "$@
 groups() { kafka org.apache.kafka.tools.consumer.group.ConsumerGroupCommand --bootstrap-server "$b" "$@"; }
 transactions() { kafka org.apache.kafka.tools.TransactionsCommand --bootstrap-server "$b" "$@"; }
 acls() { kafka org.apache.kafka.tools.AclCommand --bootstrap-server "$b" "$@"; }
-configs() { kafka kafka.admin.ConfigCommand --bootstrap-server "$b" "$@"; }
+configs() { kafka org.apache.kafka.tools.ConfigCommand --bootstrap-server "$b" "$@"; }
 check() { # NAME PATTERN COMMAND…: fails if the output does not match
   local out
   out=$("${@:3}")

@@ -1,9 +1,10 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <parent><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-parent</artifactId><version>4.2.0</version><relativePath/></parent>
+  <parent><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-parent</artifactId><version>4.2.1</version><relativePath/></parent>
   <groupId>com.example</groupId>
   <artifactId>sample</artifactId>
   <version>1</version>
+  <properties><java.version>25</java.version></properties>
   <dependencies>
     <dependency><groupId>io.dibs</groupId><artifactId>dibs-spring-boot-starter</artifactId><version>0.8.0</version></dependency>
     <dependency><groupId>io.dibs</groupId><artifactId>dibs-spring-boot-starter-test</artifactId><version>0.8.0</version><scope>test</scope></dependency>

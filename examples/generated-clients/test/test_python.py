@@ -4,7 +4,7 @@ import io
 import json
 import unittest
 from datetime import datetime
-from typing import Any, TypeVar
+from typing import Any
 
 from dibs_client import AuthenticatedClient
 from dibs_client.api.campaigns import create_campaign, draw, show_campaign
@@ -28,10 +28,8 @@ from dibs_client.types import File, Response
 from recipes import Json, Recipe, read_recipes
 from servers import ADMIN_KEY, NEW_PROBLEM, serve_dibs, serve_newer_dibs
 
-Model = TypeVar("Model")
 
-
-def expect(model: type[Model], response: Response[Any]) -> Model:
+def expect[Model](model: type[Model], response: Response[Any]) -> Model:
     assert isinstance(response.parsed, model), f"expected {model.__name__}, got {response.content.decode()}"
     return response.parsed
 
