@@ -29,7 +29,6 @@ mod produce;
 mod sasl;
 mod scram_credentials;
 mod stale_consumers;
-mod topic_ids;
 mod topic_partitions;
 mod txn;
 mod txn_admin;
@@ -47,7 +46,7 @@ use bytes::{Bytes, BytesMut};
 use kafka_protocol::{
     ResponseError,
     messages::{ProduceRequest, TopicName},
-    protocol::StrBytes,
+    protocol::{Decodable, StrBytes},
 };
 
 use crate::{
@@ -55,7 +54,7 @@ use crate::{
     clock,
     quota::Quota,
     shared::Shared,
-    wire::{Reply, Request, RequestHeader, Response, Versions, next_frame, schema},
+    wire::{Reply, RequestHeader, Response, Versions, next_frame, schema},
 };
 
 /// A request whose response is being computed.
@@ -262,12 +261,12 @@ fn accepted_versions(key: i16) -> Option<Versions> {
     SUPPORTED_APIS.iter().find(|(k, _)| *k == key).map(|(_, versions)| *versions)
 }
 
-fn decode<R: Request>(body: &mut Bytes, version: i16) -> Result<R, Hangup> {
-    R::read(body, version).map_err(Hangup::Refused)
+fn decode<R: Decodable>(body: &mut Bytes, version: i16) -> Result<R, Hangup> {
+    R::decode(body, version).map_err(|e| Hangup::Refused(e.to_string()))
 }
 
 /// Decodes a body as the request type of a handler.
-fn decode_for<Req: Request, F>(
+fn decode_for<Req: Decodable, F>(
     _: impl FnOnce(Context, Req) -> F,
     body: &mut Bytes,
     version: i16,
@@ -276,7 +275,7 @@ fn decode_for<Req: Request, F>(
 }
 
 impl UndecodedRequest {
-    fn decode<R: Request>(&mut self) -> Result<R, Hangup> {
+    fn decode<R: Decodable>(&mut self) -> Result<R, Hangup> {
         decode(&mut self.body, self.cx.version)
     }
 
@@ -286,7 +285,7 @@ impl UndecodedRequest {
         is_long_poll: bool,
     ) -> Result<PendingResponse, Hangup>
     where
-        Req: Request + Send + 'static,
+        Req: Decodable + Send + 'static,
         Res: Response + Send,
         F: Future<Output = Res> + Send,
     {

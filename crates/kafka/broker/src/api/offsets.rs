@@ -4,18 +4,16 @@ use kafka_protocol::{
     ResponseError,
     messages::{
         OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse,
-        OffsetFetchRequest, OffsetFetchResponse, TopicName,
-        offset_commit_request::OffsetCommitRequestPartition, offset_commit_response::*,
-        offset_delete_response::*, offset_fetch_request::OffsetFetchRequestTopics, offset_fetch_response::*,
+        OffsetFetchRequest, OffsetFetchResponse,
+        offset_commit_request::OffsetCommitRequestPartition,
+        offset_commit_response::*,
+        offset_delete_response::*,
+        offset_fetch_request::{OffsetFetchRequestTopic, OffsetFetchRequestTopics},
+        offset_fetch_response::*,
     },
 };
-use uuid::Uuid;
 
-use super::{
-    Context, error_code, text,
-    topic_ids::{FIRST_WITH_IDS, WithTopicIds},
-    topic_name,
-};
+use super::{Context, error_code, text, topic_name};
 use crate::{
     clock,
     group::{GroupShard, messages::Now, offsets::Offsets, record::CommittedOffset},
@@ -23,27 +21,26 @@ use crate::{
     topics::Topic,
 };
 
+/// The first version of OffsetCommit and OffsetFetch that identifies topics by id, and not by name (KIP-848).
+const FIRST_WITH_IDS: i16 = 10;
+
 /// OffsetCommit: stores a group's offsets, and responds when they are durable. Each partition has its own
 /// result.
-pub(crate) async fn commit(
-    cx: Context,
-    request: WithTopicIds<OffsetCommitRequest>,
-) -> WithTopicIds<OffsetCommitResponse> {
-    let WithTopicIds { message: request, ids } = request;
+pub(crate) async fn commit(cx: Context, request: OffsetCommitRequest) -> OffsetCommitResponse {
     let group = &*request.group_id;
     let answer = |topics| OffsetCommitResponse::default().with_topics(topics);
     if let Err(e) = cx.authorize_group(Operation::Read, group) {
-        return WithTopicIds { message: answer(refuse_all(&request, e)), ids };
+        return answer(refuse_all(&request, e));
     }
 
     // Offsets expire by their commit time. Old clients can ask for another retention, which shifts that time.
     let retention_ms = cx.shared.config().offsets_retention_ms;
     let committed_at_ms = committed_at(clock::wall_ms(), request.retention_time_ms, retention_ms);
+    let by_id = cx.version >= FIRST_WITH_IDS;
     let found_topics: Vec<_> = request
         .topics
         .iter()
-        .enumerate()
-        .map(|(index, topic)| cx.find_topic(Operation::Read, &topic.name, ids.get(index).copied()))
+        .map(|topic| cx.find_topic(Operation::Read, &topic.name, by_id.then_some(topic.topic_id)))
         .collect();
 
     let committed = cx.shared.groups.with(group, |shard, now, fx| {
@@ -66,14 +63,15 @@ pub(crate) async fn commit(
                 );
             }
 
-            let response = OffsetCommitResponseTopic::default().with_name(topic.name.clone());
+            let response = OffsetCommitResponseTopic::default()
+                .with_name(topic.name.clone())
+                .with_topic_id(topic.topic_id);
             responses.push(response.with_partitions(partitions));
         }
         responses
     });
 
-    let topics = committed.await.unwrap_or_else(|e| refuse_all(&request, e));
-    WithTopicIds { message: answer(topics), ids }
+    answer(committed.await.unwrap_or_else(|e| refuse_all(&request, e)))
 }
 
 /// Returns the topic's name if the topic was found and has this partition.
@@ -132,56 +130,39 @@ fn refuse_all(request: &OffsetCommitRequest, error: ResponseError) -> Vec<Offset
         });
         OffsetCommitResponseTopic::default()
             .with_name(topic.name.clone())
+            .with_topic_id(topic.topic_id)
             .with_partitions(partitions.collect())
     });
     topics.collect()
 }
 
 /// OffsetFetch: returns the committed offsets of one group or, from version 8 on, of several.
-pub(crate) async fn fetch(
-    cx: Context,
-    request: WithTopicIds<OffsetFetchRequest>,
-) -> WithTopicIds<OffsetFetchResponse> {
-    let WithTopicIds { message: request, ids: requested_ids } = request;
+pub(crate) async fn fetch(cx: Context, request: OffsetFetchRequest) -> OffsetFetchResponse {
     if cx.version < 8 {
-        return WithTopicIds { message: fetch_single_group(&cx, request).await, ids: Vec::new() };
+        return fetch_single_group(&cx, request).await;
     }
 
-    // From version 10 on, topics have ids instead of names. The ids travel beside the message, in one flat
-    // list for all groups, in the order of the topics. Each group takes its share of the request's list, and
-    // adds to the response's list.
-    let mut requested_ids = requested_ids.into_iter();
-    let mut response_ids = Vec::new();
     let mut groups = Vec::new();
-
     for group in request.groups {
         let member = match group.member_id {
             Some(id) if cx.version >= 9 => Some((id.to_string(), group.member_epoch)),
             _ => None,
         };
-        let wants_all = group.topics.is_none();
-        let topic_count = group.topics.as_ref().map_or(0, Vec::len);
-        let topic_ids: Vec<Uuid> = requested_ids.by_ref().take(topic_count).collect();
-        let wanted = group.topics.map(|topics| resolve_names(&cx, topics, &topic_ids));
-
         let response = OffsetFetchResponseGroup::default().with_group_id(group.group_id.clone());
-        groups.push(match fetch_group(&cx, &group.group_id, member, wanted, request.require_stable).await {
-            Ok(mut topics) => {
-                response_ids.extend(if wants_all { ids_of(&cx, &mut topics) } else { topic_ids });
-                response.with_topics(topics)
-            }
-            Err(e) => response.with_error_code(e.code()),
-        });
+        groups.push(
+            match fetch_group(&cx, &group.group_id, member, group.topics, request.require_stable).await {
+                Ok(topics) => response.with_topics(topics),
+                Err(e) => response.with_error_code(e.code()),
+            },
+        );
     }
 
-    WithTopicIds { message: OffsetFetchResponse::default().with_groups(groups), ids: response_ids }
+    OffsetFetchResponse::default().with_groups(groups)
 }
 
 /// OffsetFetch before version 8, which asks for only one group.
 async fn fetch_single_group(cx: &Context, request: OffsetFetchRequest) -> OffsetFetchResponse {
-    let wanted: Option<Vec<RequestedTopic>> = request
-        .topics
-        .map(|topics| topics.into_iter().map(|topic| (Ok(topic.name), topic.partition_indexes)).collect());
+    let wanted = request.topics.map(|topics| topics.into_iter().map(from_old_format).collect());
 
     match fetch_group(cx, &request.group_id, None, wanted, request.require_stable).await {
         Ok(topics) => {
@@ -191,35 +172,9 @@ async fn fetch_single_group(cx: &Context, request: OffsetFetchRequest) -> Offset
     }
 }
 
-/// A topic's name, or the error if its id is unknown, and the requested partitions.
-type RequestedTopic = (Result<TopicName, ResponseError>, Vec<i32>);
-
-/// Resolves the requested topics to names.
-fn resolve_names(cx: &Context, topics: Vec<OffsetFetchRequestTopics>, ids: &[Uuid]) -> Vec<RequestedTopic> {
-    let mut resolved = Vec::with_capacity(topics.len());
-    for (index, topic) in topics.into_iter().enumerate() {
-        let name = match ids.get(index) {
-            Some(id) => match cx.shared.topics.by_id(*id) {
-                Some(found) => Ok(topic_name(found.name())),
-                None => Err(ResponseError::UnknownTopicId),
-            },
-            None => Ok(topic.name),
-        };
-        resolved.push((name, topic.partition_indexes));
-    }
-    resolved
-}
-
-/// Returns the topics' ids if this version identifies topics by id. Removes deleted topics, which have no id.
-fn ids_of(cx: &Context, topics: &mut Vec<OffsetFetchResponseTopics>) -> Vec<Uuid> {
-    if cx.version < FIRST_WITH_IDS {
-        return Vec::new();
-    }
-    let id = |t: &OffsetFetchResponseTopics| cx.shared.topics.get(&t.name).map(|topic| topic.id());
-    let ids: Vec<_> = topics.iter().map(id).collect();
-    let mut each = ids.iter();
-    topics.retain(|_| each.next().is_some_and(Option::is_some));
-    ids.into_iter().flatten().collect()
+/// Converts a requested topic from the format before version 8.
+fn from_old_format(topic: OffsetFetchRequestTopic) -> OffsetFetchRequestTopics {
+    OffsetFetchRequestTopics::default().with_name(topic.name).with_partition_indexes(topic.partition_indexes)
 }
 
 /// Converts a topic's offsets to the response format before version 8.
@@ -250,7 +205,7 @@ async fn fetch_group(
     cx: &Context,
     id: &str,
     member: Option<(String, i32)>,
-    wanted: Option<Vec<RequestedTopic>>,
+    wanted: Option<Vec<OffsetFetchRequestTopics>>,
     require_stable: bool,
 ) -> Result<Vec<OffsetFetchResponseTopics>, ResponseError> {
     cx.authorize_group(Operation::Describe, id)?;
@@ -296,11 +251,15 @@ impl OffsetReader<'_> {
 
         let mut topics = Vec::new();
         for (name, committed) in offsets.iter() {
-            if self.cx.authorize_topic(Operation::Describe, name).is_ok() {
+            let id = self.cx.shared.topics.get(name).map(|topic| topic.id());
+            // A deleted topic has no id.
+            let is_nameable = id.is_some() || self.cx.version < FIRST_WITH_IDS;
+            if is_nameable && self.cx.authorize_topic(Operation::Describe, name).is_ok() {
                 let partitions = committed.keys().map(|index| self.read_partition(name, *index)).collect();
                 topics.push(
                     OffsetFetchResponseTopics::default()
                         .with_name(topic_name(name))
+                        .with_topic_id(id.unwrap_or_default())
                         .with_partitions(partitions),
                 );
             }
@@ -308,15 +267,25 @@ impl OffsetReader<'_> {
         topics
     }
 
-    fn read_topic(&self, (name, indexes): RequestedTopic) -> OffsetFetchResponseTopics {
-        let partitions = indexes
+    fn read_topic(&self, wanted: OffsetFetchRequestTopics) -> OffsetFetchResponseTopics {
+        let name = match self.cx.version {
+            FIRST_WITH_IDS.. => {
+                self.cx.shared.topics.by_id(wanted.topic_id).map(|topic| topic_name(topic.name()))
+            }
+            _ => Some(wanted.name),
+        };
+        let partitions = wanted
+            .partition_indexes
             .into_iter()
             .map(|index| match &name {
-                Ok(name) => self.read_partition(name, index),
-                Err(e) => failed(index, *e),
+                Some(name) => self.read_partition(name, index),
+                None => failed(index, ResponseError::UnknownTopicId),
             })
             .collect();
-        OffsetFetchResponseTopics::default().with_name(name.unwrap_or_default()).with_partitions(partitions)
+        OffsetFetchResponseTopics::default()
+            .with_name(name.unwrap_or_default())
+            .with_topic_id(wanted.topic_id)
+            .with_partitions(partitions)
     }
 
     fn read_partition(&self, topic: &str, index: i32) -> OffsetFetchResponsePartitions {

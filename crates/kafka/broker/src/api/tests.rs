@@ -24,10 +24,7 @@ use tokio::{
 
 use uuid::Uuid;
 
-use super::{
-    Context, SUPPORTED_APIS, begin, create_topics, metadata, offsets, produce, text, topic_ids::WithTopicIds,
-    topic_name,
-};
+use super::{Context, SUPPORTED_APIS, begin, create_topics, metadata, offsets, produce, text, topic_name};
 use crate::{
     BrokerConfig, OwnedTopic,
     client::{Client, Hangup},
@@ -71,6 +68,13 @@ fn client(broker: &Broker, principal: Option<&str>) -> Arc<Client> {
 fn api_versions() -> impl Iterator<Item = (i16, i16)> {
     let all = std::iter::once((produce::KEY, produce::VERSIONS)).chain(SUPPORTED_APIS.iter().copied());
     all.flat_map(|(key, Versions(min, max))| (min..=max).map(move |version| (key, version)))
+}
+
+#[test]
+fn each_accepted_version_has_a_schema() {
+    for (key, version) in api_versions() {
+        assert!(schema(key).unwrap().versions.has(version), "API {key} version {version}");
+    }
 }
 
 fn frame(rng: &mut fastrand::Rng, key: i16, version: i16) -> Vec<u8> {
@@ -252,27 +256,29 @@ async fn offsets_are_committed_and_fetched_by_topic_id() {
             .with_committed_offset(40 + i64::from(i))
     };
     let topic = OffsetCommitRequestTopic::default().with_partitions(vec![partition(0), partition(1)]);
-    let message = OffsetCommitRequest::default()
+    let ids = [kept.id(), Uuid::from_u128(1), gone.id()];
+    let request = OffsetCommitRequest::default()
         .with_group_id(text("g").into())
         .with_generation_id_or_member_epoch(-1)
-        .with_topics(vec![topic; 3]);
-    let ids = vec![kept.id(), Uuid::from_u128(1), gone.id()];
-    let answer = offsets::commit(cx.clone(), WithTopicIds { message, ids: ids.clone() }).await;
+        .with_topics(ids.map(|id| topic.clone().with_topic_id(id)).to_vec());
+    let answer = offsets::commit(cx.clone(), request).await;
     let codes: Vec<i16> =
-        answer.message.topics.iter().flat_map(|t| t.partitions.iter().map(|p| p.error_code)).collect();
-    assert_eq!((&codes[..], answer.ids), (&[0, 3, 100, 100, 0, 3][..], ids));
+        answer.topics.iter().flat_map(|t| t.partitions.iter().map(|p| p.error_code)).collect();
+    assert_eq!(codes, [0, 3, 100, 100, 0, 3]);
+    assert_eq!(answer.topics.iter().map(|t| t.topic_id).collect::<Vec<_>>(), ids);
 
     shared.topics.delete("gone").unwrap();
     let group =
         |topics| OffsetFetchRequestGroup::default().with_group_id(text("g").into()).with_topics(topics);
-    let some = vec![OffsetFetchRequestTopics::default().with_partition_indexes(vec![0]); 2];
-    let message = OffsetFetchRequest::default().with_groups(vec![group(None), group(Some(some))]);
-    let ids = vec![Uuid::from_u128(1), kept.id()];
-    let answer = offsets::fetch(cx, WithTopicIds { message, ids }).await;
-    let partitions_of = |i: usize| answer.message.groups[i].topics.iter().flat_map(|t| &t.partitions);
+    let topic = |id| OffsetFetchRequestTopics::default().with_topic_id(id).with_partition_indexes(vec![0]);
+    let some = vec![topic(Uuid::from_u128(1)), topic(kept.id())];
+    let request = OffsetFetchRequest::default().with_groups(vec![group(None), group(Some(some))]);
+    let answer = offsets::fetch(cx, request).await;
+    let partitions_of = |i: usize| answer.groups[i].topics.iter().flat_map(|t| &t.partitions);
     let codes = |i| partitions_of(i).map(|p| (p.committed_offset, p.error_code)).collect::<Vec<_>>();
     assert_eq!((codes(0), codes(1)), (vec![(40, 0)], vec![(-1, 100), (40, 0)]));
-    assert_eq!(answer.ids, [kept.id(), Uuid::from_u128(1), kept.id()]);
+    let ids: Vec<_> = answer.groups.iter().flat_map(|g| &g.topics).map(|t| t.topic_id).collect();
+    assert_eq!(ids, [kept.id(), Uuid::from_u128(1), kept.id()]);
     broker.stop().await;
 }
 

@@ -5,7 +5,6 @@ mod reply;
 mod schema;
 
 use bytes::{Buf, Bytes, BytesMut};
-use kafka_protocol::protocol::Decodable;
 
 pub(crate) use primitives::{
     Reader, put_bytes, put_compact, put_compact_nullable, put_nullable, put_text, put_varint, varint,
@@ -25,19 +24,6 @@ pub(crate) struct RequestHeader {
     pub(crate) version: i16,
     pub(crate) correlation: i32,
     pub(crate) client_id: Option<String>,
-}
-
-/// A request message, decoded by the codec or by hand.
-pub(crate) trait Request: Sized {
-    /// Decodes a body that was already checked against the schema of its version. The error is a message for
-    /// the log.
-    fn read(body: &mut Bytes, version: i16) -> Result<Self, String>;
-}
-
-impl<R: Decodable> Request for R {
-    fn read(body: &mut Bytes, version: i16) -> Result<Self, String> {
-        R::decode(body, version).map_err(|e| e.to_string())
-    }
 }
 
 /// Removes the first frame from the buffer and returns its content. If the frame is incomplete, reserves

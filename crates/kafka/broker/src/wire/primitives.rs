@@ -1,7 +1,6 @@
 //! Encoding of Kafka's primitive types, used in requests, responses and the records of internal topics.
 
 use bytes::{BufMut, Bytes};
-use uuid::Uuid;
 
 /// Reads an unsigned varint. Returns its value and its length in bytes.
 pub(crate) fn varint(bytes: &[u8]) -> Option<(u32, usize)> {
@@ -78,10 +77,6 @@ impl<'a> Reader<'a> {
         Some(i64::from_be_bytes(self.take(8)?.try_into().ok()?))
     }
 
-    pub(crate) fn uuid(&mut self) -> Option<Uuid> {
-        Uuid::from_slice(self.take(16)?).ok()
-    }
-
     pub(crate) fn text(&mut self) -> Option<String> {
         self.nullable()?
     }
@@ -90,15 +85,6 @@ impl<'a> Reader<'a> {
         let (value, size) = varint(self.0)?;
         self.take(size)?;
         Some(value)
-    }
-
-    /// Returns whether the next compact value is null. Consumes the byte if it is.
-    pub(crate) fn take_null(&mut self) -> Option<bool> {
-        let null = *self.0.first()? == 0;
-        if null {
-            self.take(1)?;
-        }
-        Some(null)
     }
 
     /// Reads the length of a compact string, byte string or array that must not be null.

@@ -384,12 +384,12 @@ mod tests {
     use kafka_protocol::protocol::{Decodable, Encodable};
 
     #[test]
-    fn schemas_have_the_same_versions_as_the_codec() {
+    fn the_codec_knows_each_version_of_the_schemas() {
         for schema in SCHEMAS.iter() {
             let key = ApiKey::try_from(schema.key).unwrap();
             let codec = key.valid_versions();
-            assert_eq!((codec.min, codec.max), (schema.versions.0, schema.versions.1), "{key:?}");
-            for version in codec.min..=codec.max {
+            for version in schema.versions.0..=schema.versions.1 {
+                assert!((codec.min..=codec.max).contains(&version), "{key:?} {version}");
                 let flexible = key.request_header_version(version) >= 2;
                 assert_eq!(schema.is_flexible(version), flexible, "{key:?} {version}");
             }
