@@ -70,7 +70,7 @@ final class Transport {
                 // A firewall drops idle connections without notice.
                 .setTimeToLive(TimeValue.ofMinutes(3))
                 .setValidateAfterInactivity(TimeValue.ofSeconds(1)).build();
-        pool = PoolingHttpClientConnectionManagerBuilder.create().useSystemProperties().setDnsResolver(addresses)
+        pool = PoolingHttpClientConnectionManagerBuilder.create().setDnsResolver(addresses)
                 .setDefaultTlsConfig(TlsConfig.custom().setHandshakeTimeout(attemptTimeout.toMillis(), TimeUnit.MILLISECONDS).build())
                 .setDefaultConnectionConfig(connections).setMaxConnTotal(MAX_CONNECTIONS).setMaxConnPerRoute(MAX_CONNECTIONS).build();
         // This client has no retries, redirects or cookies. It also offers no upgrade to TLS, which Envoy would reject.
