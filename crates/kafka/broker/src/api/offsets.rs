@@ -149,12 +149,11 @@ pub(crate) async fn fetch(cx: Context, request: OffsetFetchRequest) -> OffsetFet
             _ => None,
         };
         let response = OffsetFetchResponseGroup::default().with_group_id(group.group_id.clone());
-        groups.push(
-            match fetch_group(&cx, &group.group_id, member, group.topics, request.require_stable).await {
-                Ok(topics) => response.with_topics(topics),
-                Err(e) => response.with_error_code(e.code()),
-            },
-        );
+        let fetched = fetch_group(&cx, &group.group_id, member, group.topics, request.require_stable).await;
+        groups.push(match fetched {
+            Ok(topics) => response.with_topics(topics),
+            Err(e) => response.with_error_code(e.code()),
+        });
     }
 
     OffsetFetchResponse::default().with_groups(groups)
@@ -252,9 +251,12 @@ impl OffsetReader<'_> {
         let mut topics = Vec::new();
         for (name, committed) in offsets.iter() {
             let id = self.cx.shared.topics.get(name).map(|topic| topic.id());
-            // A deleted topic has no id.
-            let is_nameable = id.is_some() || self.cx.version < FIRST_WITH_IDS;
-            if is_nameable && self.cx.authorize_topic(Operation::Describe, name).is_ok() {
+            if id.is_none() && self.cx.version >= FIRST_WITH_IDS {
+                // The topic was deleted, and this version can identify a topic only by its id.
+                continue;
+            }
+
+            if self.cx.authorize_topic(Operation::Describe, name).is_ok() {
                 let partitions = committed.keys().map(|index| self.read_partition(name, *index)).collect();
                 topics.push(
                     OffsetFetchResponseTopics::default()
@@ -268,12 +270,12 @@ impl OffsetReader<'_> {
     }
 
     fn read_topic(&self, wanted: OffsetFetchRequestTopics) -> OffsetFetchResponseTopics {
-        let name = match self.cx.version {
-            FIRST_WITH_IDS.. => {
-                self.cx.shared.topics.by_id(wanted.topic_id).map(|topic| topic_name(topic.name()))
-            }
-            _ => Some(wanted.name),
+        let name = if self.cx.version >= FIRST_WITH_IDS {
+            self.cx.shared.topics.by_id(wanted.topic_id).map(|topic| topic_name(topic.name()))
+        } else {
+            Some(wanted.name)
         };
+
         let partitions = wanted
             .partition_indexes
             .into_iter()
