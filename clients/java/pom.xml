@@ -92,7 +92,7 @@
       </build>
     </profile>
     <profile>
-      <!-- `verify` adds Javadoc and signatures, and `deploy` publishes at Maven Central. -->
+      <!-- `verify` adds Javadoc and signatures, and `deploy` publishes at Maven Central. That needs Maven 3.9.2. -->
       <id>central</id>
       <build>
         <plugins>
