@@ -32,6 +32,7 @@ def prepare_event(server: Server) -> None:
     definition = {"id": "summer", "title": "Summer coupons", "stock": 3, "opens_at": f"{JULY}-01T12:00:00Z"}
     server.record("POST", "/v1/campaigns", {**definition, "draft": True})
     server.record("POST", f"{SUMMER}/apply", {**definition, "draft": True, "valid_days": 14})
+    server.record("POST", "/v1/apply", {**definition, "draft": True, "valid_days": 14})
     server.record("POST", f"{SUMMER}/change", {"closes_at": f"{JULY}-08T12:00:00Z"})
     picture = server.record("POST", "/v1/pictures", base64.b64decode(PIXEL))
     server.record("PUT", f"{SUMMER}/page", {"shop": "Café Bom", "benefit": "A free iced latte", "logo": picture["id"]})

@@ -281,7 +281,7 @@ impl ServerConfig {
 
         let shop = problems.note(shop(&settings));
         let users = users::source(&settings, &addresses)?;
-        warnings.extend(users::warnings(&settings, &users, &addresses));
+        warnings.extend(users::warnings(&settings, &addresses));
 
         let flow = flow_config(&settings, &ledger, coupon_table.as_ref())?;
         let origins: Result<Vec<WebOrigin>, _> =
@@ -314,7 +314,6 @@ impl ServerConfig {
             api: ApiConfig {
                 users,
                 trusted_proxies,
-                is_backend_only: settings.backend_only,
                 admin_key: settings.admin_key.map(|key| key.reveal().to_owned()),
                 timeouts,
                 event_streams,
@@ -644,11 +643,10 @@ mod tests {
         assert!(error_of(ServerSettings { links_only: true, ..keyless.clone() }).contains("set --admin-key"));
 
         let public = ServerSettings { admin_key: Some("0123456789abcdef".to_owned().into()), ..keyless };
-        assert!(error_of(public.clone()).contains("--user-header"));
         assert!(
             error_of(ServerSettings { demo_users: true, ..public.clone() }).contains("Listen on 127.0.0.1")
         );
-        assert!(ServerConfig::new(ServerSettings { backend_only: true, ..public.clone() }).is_ok());
+        assert!(ServerConfig::new(public.clone()).is_ok());
         assert!(ServerConfig::new(ServerSettings { user_header: Some("x-user".into()), ..public }).is_ok());
     }
 

@@ -11,6 +11,7 @@ use std::{
 use anyhow::ensure;
 use dibs_broker::BrokerConfig;
 use dibs_flow::Flow;
+use dibs_http::CUSTOMERS_COULD_CLAIM;
 use dibs_log::{Store, folder::PROTECTIONS_FILE};
 
 use crate::config::{Config, ServerSettings, is_webhook};
@@ -57,7 +58,7 @@ struct Protection {
     is_replaced: fn(&str, &Setup<'_>) -> bool,
 }
 
-const PROTECTIONS: [Protection; 19] = [
+const PROTECTIONS: [Protection; 18] = [
     Protection {
         name: "tls",
         effect: "without --tls-cert, keys, tokens and codes travel unencrypted",
@@ -93,12 +94,6 @@ const PROTECTIONS: [Protection; 19] = [
         effect: "--user-header no longer names the header that your reverse proxy overwrites",
         read: |setup| setup.settings.user_header.iter().map(|name| name.to_ascii_lowercase()).collect(),
         is_replaced: |_, setup| has_jwts(setup),
-    },
-    Protection {
-        name: "backend_only",
-        effect: "without --backend-only, customers can claim without your backend",
-        read: |setup| line_if(setup.settings.backend_only),
-        is_replaced: |_, setup| !identifies_customers(setup),
     },
     Protection {
         name: "jwt_require",
@@ -203,12 +198,6 @@ fn has_jwts(Setup { settings, .. }: &Setup<'_>) -> bool {
     settings.jwt_key.is_some() || settings.jwt_hmac_secret_file.is_some() || settings.jwt_issuer.is_some()
 }
 
-/// Without such a setting, a claim needs an API key anyway.
-fn identifies_customers(setup: &Setup<'_>) -> bool {
-    let settings = setup.settings;
-    has_jwts(setup) || settings.user_header.is_some() || settings.links_only || settings.demo_users
-}
-
 fn issuers<'a>(setup: &Setup<'a>) -> impl Iterator<Item = &'a str> {
     list(setup.settings.jwt_issuer.as_deref().unwrap_or_default())
 }
@@ -300,6 +289,22 @@ pub(crate) fn check_against_folder(Config { settings, validated, .. }: &Config) 
     check(&Setup { settings, kafka }, &remembered)
 }
 
+/// Lets the log say once whether customers could claim in the campaigns of earlier releases, which do not say
+/// it themselves. They could if the remembered protections have a login, and no `backend_only`. So this must
+/// precede [`record`].
+pub(crate) fn record_whether_customers_could_claim(flow: &Flow) -> anyhow::Result<()> {
+    let settings = flow.settings();
+    if settings.shared_value(CUSTOMERS_COULD_CLAIM).is_some() {
+        return Ok(());
+    }
+
+    let remembered =
+        [settings.shared_value(PROTECTIONS_FILE).unwrap_or_default(), read(flow.store())?].join("\n");
+    let has = |name| remembered.lines().any(|line| line.split(' ').next() == Some(name));
+    let could_claim = (has("jwt") || has("user_header")) && !has("backend_only");
+    Ok(settings.set_shared_value(CUSTOMERS_COULD_CLAIM, Some(&could_claim.to_string()))?)
+}
+
 /// Reads what the data directory remembers.
 pub(crate) fn read(store: &Store) -> io::Result<String> {
     Ok(String::from_utf8_lossy_owned(store.get(PROTECTIONS_FILE)?.unwrap_or_default()))
@@ -323,14 +328,13 @@ mod tests {
     use super::*;
 
     /// For each protection: settings that have it, settings that lose it, and other settings that keep it.
-    const CASES: [(&str, &str, &str, &str); 19] = [
+    const CASES: [(&str, &str, &str, &str); 18] = [
         ("tls", "tls_cert = 'a.pem'", "public_tls_cert = 'a.pem'", "tls_cert = 'b.pem'"),
         ("public_tls", "public_tls_cert = 'a.pem'", "", "tls_cert = 'a.pem'"),
         ("admin_key", "admin_key = 'SECRET-1'", "", "admin_key = 'SECRET-2'"),
         ("public_listen", "public_listen = '[::1]:1'", "", "public_listen = '[::1]:2'"),
         ("jwt", "jwt_key = 'https://SECRET@keys'", "user_header = 'x'", "jwt_hmac_secret_file = 'a'"),
         ("user_header", "user_header = 'X-User'", "user_header = 'X-Id'", "jwt_key = 'a'"),
-        ("backend_only", "backend_only = true", "jwt_key = 'a'", ""),
         (
             "jwt_require",
             "jwt_require = ['a=1,a=2', 'b=1']",

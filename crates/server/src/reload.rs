@@ -75,6 +75,11 @@ impl ConfigReloader {
 
     /// Lets the data directory and the log remember the protections that are in effect.
     pub(crate) fn record_protections(&self, flow: &Flow) {
+        if let Err(error) = protections::record_whether_customers_could_claim(flow) {
+            // The next start needs the old list to try again.
+            tracing::warn!(%error, "the log does not remember the protections");
+            return;
+        }
         protections::record(flow.store(), &self.setup());
         memory::share(flow);
     }

@@ -24,6 +24,7 @@ use clap::Subcommand;
 use dibs_api::{
     campaigns::{self, Campaign, CampaignPage, DrawSeed, Restock},
     journal::{CampaignChange, CampaignChanges, Signature, WriteOutcome},
+    settings::WrittenSettings,
 };
 use dibs_model::Setting;
 use serde::{Deserialize, Serialize};
@@ -337,9 +338,7 @@ fn create(api: &ApiClient, command: &CreateCampaign) -> anyhow::Result<()> {
         // This is the default. So the command can be repeated.
         settings.remove(Setting::OpensAt);
     }
-    if command.settings.daily.is_given() {
-        settings.set(Setting::Rounds, command.settings.daily.new_rounds().context(InvalidConfig)?.to_api());
-    }
+    command.settings.daily.add_to(&mut settings, &WrittenSettings::default()).context(InvalidConfig)?;
 
     let opens_at_once = has_passed(settings.time(Setting::OpensAt)) && settings.get(Setting::Draft) != true;
     let body = command.accept.beside(campaigns::CreateCampaign { id: command.id.clone(), settings });

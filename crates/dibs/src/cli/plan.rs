@@ -11,7 +11,7 @@ use crate::cli::{
 
 /// The sentences of its terms and of its findings, with local times. A response without a plan has none.
 fn sentences(plan: &Value) -> (Vec<String>, Vec<String>) {
-    let CampaignPlan { terms, mistakes } = CampaignPlan::deserialize(plan).unwrap_or_default();
+    let CampaignPlan { terms, mistakes, .. } = CampaignPlan::deserialize(plan).unwrap_or_default();
     (terms.iter().map(|term| local_time(&term.text)).collect(), mistakes.iter().map(local_time).collect())
 }
 

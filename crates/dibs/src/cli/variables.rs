@@ -147,7 +147,7 @@ fn server_risks(given: &ServerSettings) -> Vec<Risk> {
     let has_jwts =
         given.jwt_key.is_some() || given.jwt_hmac_secret_file.is_some() || given.jwt_issuer.is_some();
     let has_login = has_jwts || given.user_header.is_some() || given.links_only || given.demo_users;
-    let no_login = (!has_login && !given.backend_only).then_some(NO_LOGIN);
+    let no_login = (!has_login).then_some(NO_LOGIN);
     let no_key = given.admin_key.is_none().then_some("the API would need no key");
     let of_jwts = |setting: &Option<String>, risk| (has_jwts && setting.is_none()).then_some(risk);
     let has_open_broker = given.kafka_listen.is_some() && given.kafka_config.is_none();
@@ -170,10 +170,6 @@ fn server_risks(given: &ServerSettings) -> Vec<Risk> {
         ("DIBS_ADMIN_KEY", no_key),
         ("DIBS_ADMIN_KEY_FILE", no_key),
         ("DIBS_CONFIG", no_key),
-        (
-            "DIBS_BACKEND_ONLY",
-            (has_login && !given.backend_only).then_some("customers could claim without your backend"),
-        ),
         ("DIBS_USER_HEADER", no_login),
         ("DIBS_JWT_KEY", no_login),
         ("DIBS_JWT_HMAC_SECRET", no_login),

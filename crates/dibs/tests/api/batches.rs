@@ -35,7 +35,7 @@ fn a_batch_has_the_results_of_its_claims_one_after_the_other() {
         ("sizes", "h", json!({"user": "kim", "choice": {"size": "M"}})),
         ("plain", &"k".repeat(65), json!({"user": "kim"})),
     ];
-    let servers = [(); 2].map(|()| Server::start(&["--admin-key", ADMIN_KEY, "--backend-only"]));
+    let servers = [(); 2].map(|()| Server::start(&["--admin-key", ADMIN_KEY]));
     let [single, batched] = servers.each_ref().map(|server| Api::new(&server.address));
     for api in [&single, &batched] {
         api.post("/v1/campaigns", &json!({"id": "plain", "stock": 2, "waitlist": 1})).expect_status(201);

@@ -27,7 +27,8 @@ fn new_values(api: &Api<'_>, setting: Setting, is_draft: bool, age_days: i64) ->
         Setting::PerUserLimit => [json!(8), json!(10)],
         Setting::ClaimAgainAfterCancel | Setting::ServiceConfirms => [json!(false), json!(true)],
         Setting::DrawSeconds => both(json!(3_600)),
-        Setting::ValidZone => both(json!("Asia/Seoul")),
+        Setting::Zone | Setting::ValidZone => both(json!("Asia/Seoul")),
+        Setting::StoreChoice => both(json!("")),
         Setting::Stock
         | Setting::MaxQuantity
         | Setting::HoldSeconds
@@ -57,6 +58,7 @@ fn new_values(api: &Api<'_>, setting: Setting, is_draft: bool, age_days: i64) ->
         Setting::ImportedCodes => both(json!(false)),
         Setting::HoldForRound
         | Setting::IntakeFromStart
+        | Setting::CustomersClaim
         | Setting::ServiceCancels
         | Setting::ValidForRound => both(json!(true)),
     }

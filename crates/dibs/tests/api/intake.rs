@@ -354,7 +354,7 @@ fn the_metrics_have_the_delay_from_a_record_to_its_verdict() {
 
 #[test]
 fn a_campaign_that_only_a_backend_feeds_has_no_checks_of_its_page() {
-    let server = crate::support::tokens::start_with_args(&["--backend-only"]);
+    let server = crate::support::tokens::start_with_args(&[]);
     let api = Api::new(&server.address);
     for campaign in
         [json!({"id": "fed", "stock": 1, "intake_topic": "requests"}), json!({"id": "plain", "stock": 1})]

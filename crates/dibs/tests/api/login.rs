@@ -396,8 +396,8 @@ fn older_campaigns_and_earlier_winners_keep_their_ids() {
 }
 
 #[test]
-fn with_backend_only_every_call_about_a_user_needs_an_api_key() {
-    let server = start_with_args(&["--backend-only"]);
+fn without_a_login_every_call_about_a_user_needs_an_api_key() {
+    let server = start_with_args(&[]);
     let api = Api::new(&server.address);
     api.claim("c", "kim").expect_status(201);
     for (method, path) in [
@@ -409,19 +409,4 @@ fn with_backend_only_every_call_about_a_user_needs_an_api_key() {
     ] {
         api.call(method, path, &[], br#"{"user":"lee"}"#).expect_problem(401, "user_unknown");
     }
-}
-
-#[test]
-fn with_backend_only_a_known_user_may_read_but_not_claim() {
-    let server = start_with_args(&["--backend-only", "--user-header", "x-user"]);
-    let (api, kim) = (Api::new(&server.address), ("x-user", "kim"));
-    api.call("POST", "/v1/campaigns/c/claims", &[kim], b"").expect_problem(401, "user_unknown");
-    let backend = ("authorization", &*format!("Bearer {ADMIN_KEY}"));
-    api.call("POST", "/v1/campaigns/c/claims", &[kim, backend], b"").expect_status(201);
-    api.call("GET", "/v1/campaigns/c/claims/me", &[kim], b"").expect_status(200);
-    assert_eq!(
-        api.get("/v1/campaigns/c/status").expect_status(200)["users"],
-        "body",
-        "the page has no button"
-    );
 }

@@ -22,6 +22,7 @@ mod console;
 mod coupon_table;
 mod crowd;
 mod dead_letters;
+mod definitions;
 mod drafts;
 mod draws;
 mod erase;

@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use crate::support::{
     commands::erase,
+    contract::Api,
     http::Connection,
     released_answers::{contains, expect_answers},
     server::{ADMIN_KEY, Server, dibs_command, files_with, run_dibs, wait_until},
@@ -44,6 +45,24 @@ fn releases() -> Vec<Release> {
     releases
 }
 
+/// Applies the definition of each campaign as a file.
+fn expect_definitions_to_change_nothing(server: &Server) {
+    let api = Api::new(&server.address);
+    let list = api.get_as_admin("/v1/campaigns?all=true").expect_status(200);
+    for listed in list["campaigns"].as_array().unwrap() {
+        let mut campaign =
+            api.get_as_admin(&format!("/v1/campaigns/{}", listed["id"].as_str().unwrap())).json();
+        let mut file = campaign["definition"].take();
+        file["id"] = campaign["id"].take();
+        file["draft"] = campaign["draft"].take();
+        assert_eq!(
+            api.post("/v1/apply?dry_run=true", &file).expect_status(200)["result"],
+            "unchanged",
+            "{file}"
+        );
+    }
+}
+
 #[test]
 fn a_server_gives_the_answers_of_earlier_releases() {
     for release in releases() {
@@ -61,7 +80,8 @@ fn a_server_gives_the_answers_of_earlier_releases() {
             lags.all(|line| line.ends_with(" 0")).then_some(())
         });
         expect_answers(&server, &release.answers);
-        assert_eq!(crate::support::contract::Api::new(&server.address).audit()["exact"], true);
+        assert_eq!(Api::new(&server.address).audit()["exact"], true);
+        expect_definitions_to_change_nothing(&server);
         assert!(server.stop().success());
         let (data, rebuilt) = (data.to_str().unwrap(), data.join("rebuilt.db"));
         let rebuilt = rebuilt.to_str().unwrap();

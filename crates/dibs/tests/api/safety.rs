@@ -2,6 +2,7 @@
 
 mod campaigns;
 mod claims;
+mod customers;
 mod defaults;
 mod protections;
 mod senders;

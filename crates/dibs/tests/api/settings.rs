@@ -28,6 +28,9 @@ fn sample(setting: Setting, round: u64) -> (Option<String>, Value) {
         Kind::Text(_) if setting == Setting::CodePattern => json!("A-########"),
         Kind::Text(_) if setting == Setting::DrawBeacon => json!(format!("{}:0:3", "a".repeat(192))),
         Kind::Text(_) if setting == Setting::IntakeFilter => json!(format!("key={round}")),
+        Kind::Text(_) if setting == Setting::Zone => {
+            json!(["Asia/Seoul", "Europe/Berlin"][round as usize % 2])
+        }
         Kind::Text(_) => json!(format!("text-{round}")),
         Kind::OneOf(names) => json!(names.last()),
     };
@@ -52,13 +55,14 @@ fn is_of_allotment(setting: &Setting) -> bool {
     setting.info().since >= Rule::Allotment.since() && !setting.is_of_intake()
 }
 
-/// All settings, except those that exclude a code pattern, an intake topic or a draw.
+/// All settings, except those that need choices, or exclude a code pattern, an intake topic or a draw.
 fn compatible_settings() -> Vec<Setting> {
     Setting::ALL
         .iter()
         .copied()
         .filter(|setting| {
-            ![Setting::ImportedCodes, Setting::Draft].contains(setting) && !is_of_allotment(setting)
+            ![Setting::ImportedCodes, Setting::Draft, Setting::StoreChoice].contains(setting)
+                && !is_of_allotment(setting)
         })
         .collect()
 }

@@ -310,7 +310,7 @@ fn settings_that_reach_beyond_the_machine_or_need_the_real_time_are_refused() {
     ];
     for (args, message) in [
         (&["--listen", "192.0.2.1:8080"][..], "Listen on 127.0.0.1"),
-        (&["--public-listen", "192.0.2.1:8081", "--backend-only"], "Listen on 127.0.0.1"),
+        (&["--public-listen", "192.0.2.1:8081"], "Listen on 127.0.0.1"),
         (&sasl, "Listen on 127.0.0.1"),
         (&["--log", "kafka://127.0.0.1:1"], "Remove --log"),
         (&["--events", "https://192.0.2.1/hooks"], "a URL on 127.0.0.1"),

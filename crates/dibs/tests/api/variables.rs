@@ -27,7 +27,7 @@ fn every_empty_variable_counts_as_not_set() {
     let names = documented_variables(&["server", "campaigns", "operations", "kafka"]);
     let names = Vec::from_iter(names.iter().map(String::as_str));
     assert!(names.contains(&"DIBS_LEDGER"));
-    let line = format!("serve --print-config --data d --admin-key {ADMIN_KEY} --backend-only");
+    let line = format!("serve --print-config --data d --admin-key {ADMIN_KEY}");
     let output = run(&line, &names);
     expect_exit(&output, 0);
     assert_eq!(stdout(&output), stdout(&run(&line, &[])));
@@ -55,7 +55,7 @@ fn an_empty_variable_is_refused_if_its_default_is_not_safe() {
     for (flags, names) in [
         ("", "DATA ADMIN_KEY CONFIG USER_HEADER JWT_KEY JWT_HMAC_SECRET_FILE JWT_ISSUER"),
         ("", "ADMIN_KEY_FILE JWT_HMAC_SECRET"),
-        ("--jwt-key key.pem", "JWT_ISSUER JWT_AUDIENCE JWT_USER_CLAIM BACKEND_ONLY"),
+        ("--jwt-key key.pem", "JWT_ISSUER JWT_AUDIENCE JWT_USER_CLAIM"),
         ("--jwt-key key.pem", "JWT_REQUIRE JWT_ISSUER_USERS"),
         ("--ledger-password secret", "LEDGER"),
         ("--webhook-secret-file secret", "EVENTS"),

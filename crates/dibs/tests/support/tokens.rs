@@ -19,7 +19,9 @@ pub(crate) fn claim(api: &Api<'_>, token: &str) -> Response {
 
 pub(crate) fn start_with_args(args: &[&str]) -> Server {
     let server = Server::start(&[args, &["--admin-key", ADMIN_KEY]].concat());
-    Api::new(&server.address).post("/v1/campaigns", &json!({"id": "c", "stock": 1_000})).expect_status(201);
+    Api::new(&server.address)
+        .post("/v1/campaigns", &json!({"id": "c", "stock": 1_000, "customers_claim": true}))
+        .expect_status(201);
     server
 }
 

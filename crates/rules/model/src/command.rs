@@ -267,6 +267,7 @@ pub enum Command<'a> {
 /// The rules version that adds `leave`, `upgrade`, `set_quantity`, cancellations for abuse, and validity that
 /// counts from the opening. Only a record that states it has one of these meanings.
 const RULES_12: u32 = 12;
+const RULES_13: u32 = 13;
 
 impl<'a> Command<'a> {
     /// The rules version that its record states. An older program stops at a version that it does not know.
@@ -277,6 +278,7 @@ impl<'a> Command<'a> {
             Command::Leave { .. }
             | Command::Upgrade
             | Command::Cancel { by: Some(Canceller::StaffForAbuse), .. } => Some(RULES_12),
+            Command::Change { change, .. } if !change.written().is_empty() => Some(RULES_13),
             Command::Change { change, .. } => change.upgrades().then_some(RULES_12),
             Command::Grant { grant, .. } => grant.counts_from_opening.then_some(RULES_12),
             Command::Recover(win) => win.counts_from_opening.then_some(RULES_12),

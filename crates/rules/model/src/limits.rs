@@ -103,6 +103,9 @@ pub const CODE_BYTES: usize = 64;
 pub const COMMAND_BYTES: usize = 4_096;
 /// Largest `create` or `change` with an allotment, in bytes.
 pub const DEFINITION_BYTES: usize = 2 * COMMAND_BYTES + ALLOTMENT_BYTES;
+/// Bytes that such a command has in addition for [what was written](crate::CampaignSpec::written). A written
+/// time is twice as long as a stored one.
+pub const WRITTEN_BYTES: usize = COMMAND_BYTES + 2 * ALLOTMENT_BYTES;
 /// Largest assumed difference between the clock of an API node and the time of the log, in milliseconds. The
 /// gate refuses claims by time only beyond it (ARCHITECTURE: invariant 1).
 pub const MAX_CLOCK_SKEW_MS: i64 = 1_000;

@@ -222,10 +222,9 @@ pub struct ServerSettings {
     #[serde(default)]
     pub test_clock: bool,
 
-    /// Let only the shop's backend claim, confirm and cancel, with an API key of the role service. Without a
-    /// login setting, that is the default once a key exists
-    #[arg(long, env = "DIBS_BACKEND_ONLY", help_heading = "Logins")]
-    #[serde(default)]
+    /// Exists only for the error that names its replacement
+    #[arg(long, env = "DIBS_BACKEND_ONLY", hide = true)]
+    #[serde(default, skip_serializing)]
     pub backend_only: bool,
 
     /// File or URL with the public keys that verify users' JWTs: a JWKS, or a PEM public key or certificate

@@ -6,7 +6,6 @@ use std::{
 };
 
 use anyhow::{Context, bail, ensure};
-use dibs_api::findings::FindingKind;
 use dibs_http::{JwtConfig, KeySource, KeyUrl, Port, UserSource, Verifier};
 use dibs_log::folder::JWT_KEYS_FILE;
 use ipnet::IpNet;
@@ -18,10 +17,15 @@ use super::settings::ServerSettings;
 pub(super) fn source(settings: &ServerSettings, listen: &[(Port, SocketAddr)]) -> anyhow::Result<UserSource> {
     let jwt_key = key_source(settings)?;
     let has_login = settings.user_header.is_some() || jwt_key.is_some();
-    let has_other_source = settings.demo_users || settings.backend_only || has_login;
+    ensure!(
+        !settings.backend_only,
+        "backend_only (--backend-only, DIBS_BACKEND_ONLY) is no longer a setting. Remove it: your campaigns stay closed to \
+         customers, unless you give one customers_claim"
+    );
+    let has_other_source = settings.demo_users || has_login;
     ensure!(
         !(settings.links_only && has_other_source),
-        "--links-only excludes --user-header, JWTs, --demo-users and --backend-only. Beside a login, personal links work without it"
+        "--links-only excludes --user-header, JWTs and --demo-users. Beside a login, personal links work without it"
     );
     if settings.demo_users {
         return demo_users(listen, has_login);
@@ -42,7 +46,6 @@ pub(super) fn source(settings: &ServerSettings, listen: &[(Port, SocketAddr)]) -
         Some(other) => bail!("--jwt-issuer-users is {other:?}. It must be separate or shared"),
     };
 
-    let has_public_port = listen.iter().any(|(port, _)| *port == Port::Public);
     match (&settings.user_header, jwt_key) {
         (Some(_), Some(_)) => bail!(
             "--user-header and JWTs (--jwt-key, --jwt-hmac-secret-file, --jwt-issuer) exclude each other: only one of them \
@@ -72,10 +75,6 @@ pub(super) fn source(settings: &ServerSettings, listen: &[(Port, SocketAddr)]) -
             name.parse().with_context(|| format!("--user-header {name:?} is not a valid header name"))?,
         )),
         (None, None) if settings.links_only => Ok(UserSource::Link),
-        (None, None) if has_public_port && !settings.backend_only => bail!(
-            "--public-listen must know who its users are: set --user-header, --jwt-key, --jwt-issuer or \
-             --jwt-hmac-secret-file. If only your backend claims, set --backend-only. For personal links, set --links-only"
-        ),
         (None, None) => Ok(UserSource::Body),
     }
 }
@@ -100,11 +99,7 @@ fn parse_network(text: &str) -> anyhow::Result<IpNet> {
 }
 
 /// Returns the settings that are valid, but keep some callers out or let all in.
-pub(super) fn warnings(
-    settings: &ServerSettings,
-    users: &UserSource,
-    listen: &[(Port, SocketAddr)],
-) -> Vec<String> {
+pub(super) fn warnings(settings: &ServerSettings, listen: &[(Port, SocketAddr)]) -> Vec<String> {
     let mut warnings = Vec::new();
     if settings.admin_key.is_none() {
         warnings.push("no admin key: fine for trying Dibs. Before a real event, see docs/production.md");
@@ -117,9 +112,7 @@ pub(super) fn warnings(
         );
     }
 
-    let read_only =
-        (settings.backend_only && users.is_login()).then(|| FindingKind::ReadOnlyLogin.found().to_string());
-    warnings.into_iter().map(str::to_owned).chain(read_only).collect()
+    warnings.into_iter().map(str::to_owned).collect()
 }
 
 fn required_claim(text: &str) -> anyhow::Result<(String, String)> {

@@ -17,7 +17,7 @@ use crate::{
     journal::Difference,
     quantities::{AdjustedLimits, Counts},
     schema::identifier,
-    settings::{NewSettings, ShownSettings},
+    settings::{NewSettings, ShownSettings, WrittenSettings},
 };
 
 names! {
@@ -112,7 +112,9 @@ pub struct Campaign {
     pub partition: u32,
     /// Offset of the record that created it.
     pub created_offset: u64,
-    /// Its definition.
+    /// Only for staff: what was written. With an `id`, it is a file for `apply`.
+    pub definition: Option<WrittenSettings>,
+    /// Its settings, with their defaults.
     #[serde(flatten)]
     pub settings: ShownSettings,
 }
@@ -219,7 +221,7 @@ pub struct LaterRound {
 #[derive(Deserialize, JsonSchema)]
 pub struct Lean {
     /// Leaves out what grows with the definition: `choices`, `limits`, `rounds`, `require`, `stopped_parts`,
-    /// `adjusted` and `can_change`.
+    /// `adjusted`, `can_change` and `definition`.
     #[serde(default)]
     pub lean: bool,
 }
@@ -434,6 +436,8 @@ pub struct CampaignStatus {
     pub users: Users,
     /// Present if personal links are the only way to take part.
     pub links_only: Option<bool>,
+    /// Present if a login does not permit a claim, because the campaign lacks `customers_claim`.
+    pub backend_only: Option<bool>,
     /// Present if a claim needs a `choice`.
     pub needs_choice: Option<bool>,
     /// Only in a campaign with rounds.

@@ -26,6 +26,8 @@ pub struct DailySchedule {
     pub days: usize,
     /// The days that have rounds. Absent means all.
     pub weekdays: Option<Vec<String>>,
+    /// Dates without rounds, such as `2027-05-05`.
+    pub except: Option<Vec<String>>,
 }
 
 /// The times that a schedule gives.
@@ -38,7 +40,7 @@ pub struct DailyTimes {
 
 impl DailySchedule {
     /// The names of its fields in `rounds`.
-    pub const FIELDS: [&str; 5] = ["daily", "zone", "from", "days", "weekdays"];
+    pub const FIELDS: [&str; 6] = ["daily", "zone", "from", "days", "weekdays", "except"];
 
     /// The local day that contains a time, in ms.
     pub fn day_of(&self, ms: i64) -> Option<Range<i64>> {
@@ -89,12 +91,39 @@ impl DailySchedule {
         if let Some(unknown) = self.weekdays.iter().flatten().find(|day| !WEEKDAYS.contains(&day.as_str())) {
             return Err(format!("weekdays has {unknown:?}. Use {}", WEEKDAYS.join(", ")));
         }
+        let holidays = self.holidays()?;
         let is_listed = |date: &Date| {
             let name = WEEKDAYS[date.weekday().to_monday_zero_offset() as usize];
             self.weekdays.as_ref().is_none_or(|days| days.iter().any(|day| day == name))
         };
-        let dates = Vec::from_iter(from.series(jiff::Span::new().days(1)).take(self.days).filter(is_listed));
-        if dates.is_empty() { Err("none of the days is one of weekdays".into()) } else { Ok(dates) }
+        let mut dates =
+            Vec::from_iter(from.series(jiff::Span::new().days(1)).take(self.days).filter(is_listed));
+        if dates.is_empty() {
+            return Err("none of the days is one of weekdays".into());
+        }
+
+        dates.retain(|date| !holidays.contains(date));
+        if dates.is_empty() { Err("except leaves no day".into()) } else { Ok(dates) }
+    }
+
+    /// The dates of `except`.
+    fn holidays(&self) -> Result<BTreeSet<Date>, String> {
+        let texts = self.except.as_deref().unwrap_or_default();
+        if texts.len() > DAYS {
+            return Err(format!("except can have up to {DAYS} dates"));
+        }
+        let parse = |text: &String| {
+            Date::strptime("%F", text)
+                .map_err(|_| format!("except has {text:?}. Use dates such as 2027-05-05"))
+        };
+        texts.iter().map(parse).collect()
+    }
+
+    /// The dates of `except` that are among its days, and the others.
+    pub fn split_holidays(&self) -> (Vec<Date>, Vec<Date>) {
+        let Ok(from) = self.from.parse::<Date>() else { return (Vec::new(), Vec::new()) };
+        let days = from..from.saturating_add(jiff::Span::new().days(self.days.min(DAYS) as i64));
+        self.holidays().unwrap_or_default().into_iter().partition(|date| days.contains(date))
     }
 }
 

@@ -102,8 +102,10 @@ pub struct Session {
     pub reads_users: Option<bool>,
     /// How the event page identifies the user. With `body`, it has no button.
     pub users: Option<Users>,
-    /// True if only the shop's backend can claim (`--backend-only`). Otherwise absent.
+    /// True if only the shop's backend can claim, because the server has keys and no login. Otherwise absent.
     pub backend_only: Option<bool>,
+    /// True if customers have a login, so that a campaign needs `customers_claim` for them. Otherwise absent.
+    pub has_login: Option<bool>,
     /// True if customers can claim only with personal links (`--links-only`). Otherwise absent.
     pub links_only: Option<bool>,
     /// Whether the server fetches the seeds of draws (`--beacon`).

@@ -57,6 +57,7 @@ mod plain;
 pub mod plan;
 pub mod problem;
 pub mod quantities;
+mod repeated;
 pub mod results;
 pub mod rounds;
 pub mod sagas;
@@ -68,4 +69,5 @@ mod time;
 
 pub use page::Page;
 pub use plain::format_plain;
+pub use repeated::find_repeated_name;
 pub use time::{Time, zone};

@@ -1,12 +1,16 @@
 //! A definition in plain terms.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
-use crate::findings::Finding;
 pub use crate::statement_value::StatementValue;
+use crate::{Time, findings::Finding};
 
 /// What Dibs has understood of a definition.
+#[skip_serializing_none]
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct CampaignPlan {
     /// When it opens, how many coupons there are for whom, how often one person can win, and when coupons
@@ -14,6 +18,30 @@ pub struct CampaignPlan {
     pub terms: Vec<PlanStatement>,
     /// The findings about the definition.
     pub mistakes: Vec<Finding>,
+    /// What the next winner would get. Absent if nobody can win any more.
+    pub next_win: Option<PlannedWin>,
+}
+
+/// The times of a win at the next opening, or now if the campaign is open.
+#[skip_serializing_none]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct PlannedWin {
+    /// The values that it has chosen: of each choice, the first that can still be won.
+    pub choice: BTreeMap<String, String>,
+    /// When the claim is made.
+    pub claimed_at: Time,
+    /// When it wins. With a draw, that is the time of the seed.
+    pub won_at: Time,
+    /// End of the entries of its draw.
+    pub draw_until: Option<Time>,
+    /// Last time at which its reservation can be confirmed.
+    pub confirm_by: Option<Time>,
+    /// Time from which its coupon can be redeemed.
+    pub valid_from: Option<Time>,
+    /// Expiry of its coupon.
+    pub valid_until: Option<Time>,
+    /// When the round after its own begins.
+    pub next_round_at: Option<Time>,
 }
 
 /// One sentence of a plan.

@@ -72,6 +72,8 @@ problem_types! {
     AdminKeyRequired("admin_key_required", 401, "A valid API key is required")
     /// The header or the JWT that identifies the user is missing or not valid.
     UserUnknown("user_unknown", 401, "The request does not say who the user is")
+    /// A customer has only a login, and the campaign lacks `customers_claim`.
+    BackendOnly("backend_only", 403, "Only the shop can do this in this campaign")
     /// The role of the API key does not permit this, or a customer has sent `facts`.
     WrongRole("wrong_role", 403, "This API key does not permit that")
     /// A web page of another site sent the request. Nothing was changed.
@@ -296,6 +298,8 @@ pub struct Problem {
     /// With a rejected expiry after the first win: the settings to raise, so that coupons are valid for
     /// longer. Empty if coupons expire with their round.
     pub extend_with: Option<Vec<String>>,
+    /// With a change that would have no effect: the setting that must change too.
+    pub blocked_by: Option<String>,
     /// Why the codes or the customers of a file are not clear.
     #[schemars(extend("enum" = FILE_REASONS))]
     pub reason: Option<String>,

@@ -35,7 +35,7 @@ impl RoundsSetting {
     pub fn from_api(mut fields: Map<String, Value>) -> Result<RoundsSetting, String> {
         let mut starts = fields.remove("at").as_ref().map(parse_times).transpose()?;
         let daily = take_schedule(&mut fields)
-            .map_err(|error| format!("daily needs a list of times, zone, from and days: {error}"))?;
+            .map_err(|error| format!("daily needs a list of times, from and days: {error}"))?;
 
         if let Some(daily) = &daily {
             let scheduled = daily.times()?.starts;
@@ -136,8 +136,14 @@ impl RoundsSetting {
         self.daily.as_ref().is_some_and(|schedule| schedule.weekdays.is_some()) && !self.has_own_end()
     }
 
-    fn has_own_end(&self) -> bool {
-        self.midnight_zone.is_some() || self.model_fields.contains_key("open_seconds")
+    /// Whether a round can end before the next one begins.
+    pub fn has_own_end(&self) -> bool {
+        self.midnight_zone.is_some() || self.has_length()
+    }
+
+    /// Whether it has `open_seconds`.
+    pub fn has_length(&self) -> bool {
+        self.model_fields.contains_key("open_seconds")
     }
 
     /// Whether both have the same starts or the same schedule, and agree in everything else.
@@ -146,24 +152,6 @@ impl RoundsSetting {
         (self.starts == other.starts || has_same_schedule)
             && self.midnight_zone == other.midnight_zone
             && self.model_fields == other.model_fields
-    }
-
-    /// Whether it names groups of rounds, such as weeks.
-    pub fn has_periods(&self) -> bool {
-        self.model_fields.contains_key("periods")
-    }
-
-    /// Sets how long each round is open.
-    pub fn set_open_seconds(&mut self, seconds: u64) {
-        self.model_fields.insert("open_seconds".into(), seconds.into());
-    }
-
-    /// Replaces the schedule in a request. The server derives the starts from it.
-    pub fn set_schedule(&mut self, daily: DailySchedule) {
-        self.daily = Some(daily);
-        self.starts = None;
-        self.is_moved = false;
-        self.model_fields.remove("count");
     }
 
     /// Replaces the starts by others than the schedule gives.

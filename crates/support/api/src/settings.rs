@@ -26,6 +26,11 @@ pub const IN_ANSWER: u8 = 0;
 pub const IN_CREATION: u8 = 1;
 /// The place of those that can change.
 pub const IN_CHANGE: u8 = 2;
+/// The place of those that people have written.
+pub const IN_DEFINITION: u8 = 3;
+
+/// The field of a change that takes settings out of the definition.
+pub const UNSET: &str = "unset";
 
 /// The settings in a response.
 pub type ShownSettings = Settings<IN_ANSWER>;
@@ -33,6 +38,8 @@ pub type ShownSettings = Settings<IN_ANSWER>;
 pub type NewSettings = Settings<IN_CREATION>;
 /// The settings that get new values.
 pub type ChangeCampaign = Settings<IN_CHANGE>;
+/// The settings as people have written them.
+pub type WrittenSettings = Settings<IN_DEFINITION>;
 
 impl<const PLACE: u8> Settings<PLACE> {
     /// The settings that can occur.
@@ -45,6 +52,8 @@ impl<const PLACE: u8> Settings<PLACE> {
         match PLACE {
             // A campaign has its stock with the restocks, and its `draw` has the seconds.
             IN_ANSWER => !matches!(setting, Setting::Stock | Setting::DrawSeconds),
+            // Only `publish` ends a draft, so a copy of its definition does not tell.
+            IN_DEFINITION => setting != Setting::Draft,
             _ => true,
         }
     }
@@ -87,7 +96,12 @@ impl<const PLACE: u8> FromIterator<(Setting, Value)> for Settings<PLACE> {
 
 impl<const PLACE: u8> JsonSchema for Settings<PLACE> {
     fn schema_name() -> Cow<'static, str> {
-        if PLACE == IN_CHANGE { "ChangeCampaign" } else { "Settings" }.into()
+        match PLACE {
+            IN_CHANGE => "ChangeCampaign",
+            IN_DEFINITION => "Definition",
+            _ => "Settings",
+        }
+        .into()
     }
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
@@ -104,7 +118,12 @@ impl<const PLACE: u8> JsonSchema for Settings<PLACE> {
             }
             members.insert(setting.name(), member);
         }
-        if PLACE != IN_ANSWER {
+        if PLACE == IN_CHANGE {
+            let names = json!({ "type": "string", "enum": Vec::from_iter(WrittenSettings::all().map(Setting::name)) });
+            let description = "Settings to take out of the definition, so that they get their defaults.";
+            members.insert(UNSET, json!({ "type": "array", "items": names, "description": description }));
+        }
+        if matches!(PLACE, IN_CREATION | IN_CHANGE) {
             members.insert(
                 "accept",
                 Acceptance::json_schema(generator).to_value()["properties"]["accept"].take(),
@@ -120,6 +139,11 @@ impl<const PLACE: u8> JsonSchema for Settings<PLACE> {
                 "description".into(),
                 "`null` removes a deadline, the pace or the stock, and keeps every other setting.".into(),
             );
+        }
+        if PLACE == IN_DEFINITION {
+            let description =
+                "The settings as they were written, without defaults and without the values of past rounds.";
+            schema.insert("description".into(), description.into());
         }
         schema
     }
@@ -208,7 +232,7 @@ struct Rounds {
     at: Option<Vec<Time>>,
     /// Local times of each day, such as `10:00`. Responses have `at` too.
     daily: Option<Vec<String>>,
-    /// With `daily`: the time zone, such as `Asia/Seoul`.
+    /// With `daily`: its time zone, if that is not the campaign's `zone`.
     zone: Option<String>,
     /// With `daily`: the first day, such as `2027-05-01`.
     from: Option<String>,
@@ -217,7 +241,10 @@ struct Rounds {
     /// With `daily`: the days that have rounds, of `mon`, `tue`, `wed`, `thu`, `fri`, `sat` and `sun`. The
     /// default is all.
     weekdays: Option<Vec<String>>,
-    /// How long each round is open.
+    /// With `daily`: dates without rounds, such as `2027-05-05`.
+    except: Option<Vec<String>>,
+    /// How long each round is open. Without it, a round lasts until the next one, and a daily round until
+    /// midnight at the latest.
     open_seconds: Option<u32>,
     /// No round stays open beyond midnight in this time zone, such as `Asia/Seoul`.
     midnight_zone: Option<String>,
@@ -302,6 +329,9 @@ fn describe(setting: Setting) -> &'static str {
     match setting {
         Setting::Title => "Title to display. The default is the ID.",
         Setting::Stock => "Number of coupons. In a change, it replaces earlier restocks.",
+        Setting::Zone => {
+            "The time zone of daily times, dates and `valid_days`, such as `Asia/Seoul`. Daily rounds need one."
+        }
         Setting::OpensAt => "Time of the first possible win.",
         Setting::ClosesAt => {
             "Time from which claims are refused. Without it, the campaign does not close by itself."
@@ -311,7 +341,7 @@ fn describe(setting: Setting) -> &'static str {
              means none. Cancelled coupons count, unless `claim_again_after_cancel` is set."
         }
         Setting::Rounds => {
-            "`every_seconds` and `count`, a list of times `at`, or `daily` with `zone`, `from` and `days`. Optionally `open_seconds` \
+            "`every_seconds` and `count`, a list of times `at`, or `daily` with `from` and `days`. Optionally `open_seconds` \
              and `periods`. docs/limits.md explains them."
         }
         Setting::Choices => r#"A list of values for each choice, such as `{"item":["mug","bag"]}`."#,
@@ -323,6 +353,10 @@ fn describe(setting: Setting) -> &'static str {
         Setting::MaxQuantity => "Maximum number of units of one claim.",
         Setting::Require => {
             "For each fact: a value, a list of values, `min` and `max`, `not`, or `is`. Only staff see it."
+        }
+        Setting::StoreChoice => {
+            "The choice whose value is the only store that can redeem a coupon. The default is a choice called `store`, `shop` or \
+             `branch`, or their Korean words."
         }
         Setting::CodePattern => {
             "Format of the codes. Each `#` becomes an unpredictable character. Absent with `imported_codes`."
@@ -358,21 +392,27 @@ fn describe(setting: Setting) -> &'static str {
         Setting::ClaimAgainAfterCancel => {
             "A user may claim again after a cancelled coupon. An expired or cancelled reservation never prevents another win."
         }
-        Setting::ServiceConfirms => "Wins can only be confirmed with an API key that has the role `service`.",
+        Setting::CustomersClaim => {
+            "Signed-in customers can claim for themselves. By default, only your backend, personal links and the intake topic can."
+        }
+        Setting::ServiceConfirms => {
+            "Wins can only be confirmed with an API key that has the role `service`. The default is true."
+        }
         Setting::ServiceCancels => {
-            "Customers cannot cancel their coupons. They can still give up a reservation or a place on the waitlist."
+            "Customers cannot cancel their coupons. They can still give up a reservation or a place on the waitlist. The default is \
+             true, unless there is a `cancel_until`."
         }
         Setting::CancelUntil => "Time from which customers cannot cancel their coupons any more.",
         Setting::ValidUntil => "Time from which coupons cannot be redeemed any more.",
         Setting::ValidDays => {
-            "Days after the win in which a coupon can be redeemed, of 24 hours each unless there is a `valid_zone`. 0 means no limit. With `valid_until`, the earlier end \
-             counts."
+            "Days after the win in which a coupon can be redeemed, with `zone` from the day of the win to midnight, and else of 24 hours \
+             each. 0 means no limit. With `valid_until`, the earlier end counts."
         }
         Setting::RemindDays => {
             "Days between the event `expiring` of an unused coupon and its end. 0 means no event. The default is 3."
         }
         Setting::ValidZone => {
-            "A time zone, such as `Asia/Seoul`. Coupons expire at its midnight, and the day of the win is the first of `valid_days`."
+            "The time zone of `valid_days`, if that is not `zone`. With an empty string, each day has 24 hours."
         }
         Setting::ValidFrom => "Time from which coupons can be redeemed. Without it, they can be at once.",
         Setting::ValidForRound => "Coupons expire with their round.",

@@ -140,7 +140,10 @@ fn read_definition(file: &Path, round_seconds: u32) -> Result<Value, String> {
         let daily = rounds.remove("daily").and_then(length);
         let days = rounds.remove("days").and_then(|days| days.as_u64());
         rounds.retain(|field, _| {
-            !matches!(field.as_str(), "zone" | "from" | "weekdays" | "open_seconds" | "midnight_zone")
+            !matches!(
+                field.as_str(),
+                "zone" | "from" | "weekdays" | "except" | "open_seconds" | "midnight_zone"
+            )
         });
         rounds.insert("every_seconds".to_owned(), round_seconds.into());
         if let Some(count) = listed.or(daily.zip(days).map(|(daily, days)| daily.saturating_mul(days))) {
@@ -253,7 +256,11 @@ impl TryFrom<RushArgs> for RushConfig {
 
         let longest = format!("{}{users}", args.user_prefix);
         UserId::check(&longest).map_err(ConfigError::UserPrefix)?;
-        let definition = definition(&args)?;
+        let mut definition = definition(&args)?;
+        if let (Some(definition), Some(Identity::Header(_) | Identity::Jwt(_))) = (&mut definition, &identity)
+        {
+            definition["customers_claim"] = true.into();
+        }
         let create = definition.map(|definition| Create { definition, opens_in: args.opens_in });
         let pace = pace(&args, script_accounts)?;
         let connections = connections(&args, users)?;

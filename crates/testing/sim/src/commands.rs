@@ -114,6 +114,10 @@ fn random_value(random: &mut Rng, setting: Setting) -> Value {
         Setting::UnusedCoupons => Value::text(pick(random, &["keep", "keep", "return", "forfeit"])),
         Setting::MaxRedemptions => Value::Number(pick(random, &[0, 0, 2])),
         Setting::Draft => Value::Flag(random.u32(..12) == 0),
+        // No verdict depends on these, so they need no random number.
+        Setting::Zone => Value::text("Asia/Seoul"),
+        Setting::StoreChoice => Value::text("store"),
+        Setting::CustomersClaim => Value::Flag(true),
         Setting::Note => Value::text(pick(random, &["", "for \"VIPs\""])),
         Setting::Labels => Value::text(pick(random, &["", "app,web"])),
         Setting::Data => Value::text(pick(random, &["", r#"{"a":1}"#, r#"{"a":1,"b":"여름"}"#])),

@@ -1,6 +1,7 @@
 //! Who is calling, and whether they may.
 
 pub mod access;
+pub(crate) mod customer_rights;
 pub(crate) mod jwt;
 pub(crate) mod known_users;
 pub mod link;

@@ -20,6 +20,7 @@ use std::{
 
 use caller::known_users::GrantIndexes;
 pub use caller::{
+    customer_rights::CUSTOMERS_COULD_CLAIM,
     jwt::{JwtConfig, KeySource, KeyUrl, LoginHealth, Verifier},
     origin::WebOrigin,
     port::Port,
@@ -76,8 +77,6 @@ pub struct ApiConfig {
     pub users: UserSource,
     /// Who may name a user in a header, apart from this machine.
     pub trusted_proxies: Vec<IpNet>,
-    /// Whether claiming, confirming and cancelling need an API key, even beside a login.
-    pub is_backend_only: bool,
     /// An API key with the role admin that is not in the log.
     pub admin_key: Option<String>,
     /// How long a client may take.
@@ -101,7 +100,6 @@ pub struct App {
     /// Where the user of a request is named.
     pub users: UserSource,
     trusted_proxies: Vec<IpNet>,
-    is_backend_only: bool,
     admin_key: RwLock<Option<TokenHash>>,
     /// Signs links for a wall, and hides idempotency keys. All nodes have the same one.
     pub secret: Secret,
@@ -139,7 +137,6 @@ impl App {
             presses: None,
             users: config.users,
             trusted_proxies: config.trusted_proxies,
-            is_backend_only: config.is_backend_only,
             admin_key: RwLock::new(config.admin_key.as_deref().map(TokenHash::of)),
             secret,
             allowed_origins: config.allowed_origins,

@@ -13,6 +13,7 @@ use dibs_api::{
     settings::{ShownSettings, json_of},
 };
 use dibs_decide::{Campaign, Mutability, Phase, Record, State, Stop};
+use dibs_definition::{Stored, definition_of};
 use dibs_flow::now;
 use dibs_model::{CampaignSpec, Command, Opening, Rank, Setting, Timestamp, Verdict, campaign::Audience};
 pub use win::{WinView, cancellation, status_of, valid_until, win_state};
@@ -64,10 +65,9 @@ pub fn campaign(app: &App, id: &str, detail: Detail) -> Result<api::Campaign, Pr
         let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
         let grants_paused =
             detail.audience == Audience::Staff && campaign.may_reuse_lost_rank(state.timeline());
-        api::Campaign {
-            grants_paused: grants_paused.then_some(true),
-            ..described(campaign, partition.number, issuing, now().max(state.now()), detail)
-        }
+        let mut shown = described(campaign, partition.number, issuing, now().max(state.now()), detail);
+        shown.settings.set(Setting::CustomersClaim, app.customers_claim(campaign.spec()).into());
+        api::Campaign { grants_paused: grants_paused.then_some(true), ..shown }
     };
     if let Some(draw) = shown.draw.as_mut().filter(|draw| draw.state == DrawState::Drawn) {
         draw.verification = app.verifications.verify(partition, id, detail.draw_of);
@@ -160,6 +160,8 @@ fn described(
         intake: None,
         partition,
         created_offset: campaign.created(),
+        definition: (is_for_staff && !is_lean)
+            .then(|| definition_of(&Stored::new(campaign, now)).into_settings()),
         settings,
     }
 }

@@ -76,6 +76,8 @@ pub(crate) struct Route {
     pub(crate) body_bytes: usize,
     /// Whether its body has the time of an import.
     pub(crate) is_file: bool,
+    /// Whether its body is a text as an editor has saved it: JSON or TOML, perhaps with a byte order mark.
+    pub(crate) is_saved_text: bool,
     pub(crate) operation: Operation,
 }
 
@@ -117,6 +119,7 @@ pub(crate) fn route<T: 'static>(
         handler,
         body_bytes: BODY_BYTES,
         is_file: false,
+        is_saved_text: false,
         operation: Operation::default(),
     }
 }
@@ -183,6 +186,11 @@ impl Route {
     pub(crate) fn file(self, body_bytes: usize, what: &'static str) -> Route {
         Route { body_bytes, is_file: true, ..self }
             .set(|operation| operation.body = Some(Content::Other("application/octet-stream", what)))
+    }
+
+    /// See [`Route::is_saved_text`].
+    pub(crate) fn saved_as_text(self) -> Route {
+        Route { is_saved_text: true, ..self }
     }
 
     /// Its body may be absent.

@@ -30,7 +30,7 @@ use crate::{
     upload::Share,
     wire::{
         extract::{self, read_body, trace_of},
-        names::Names,
+        names::{Names, check_repeated_names},
         problem::{Problem, ProblemType},
         request_id,
     },
@@ -166,6 +166,14 @@ impl Entrance {
         let received = self.read_body(std::mem::take(request.body_mut())).await;
         let (mut body, _share) = received.map_err(|problem| self.reject(&request, problem))?;
 
+        if self.route.is_saved_text {
+            body = saved_text_as_json(request.headers(), &body)
+                .map_err(|problem| self.reject(&request, problem))?;
+        }
+        if self.route.kind != RouteKind::Batch && !self.route.is_file {
+            check_repeated_names(&body).map_err(|problem| self.reject(&request, problem))?;
+        }
+
         // The handler of a claim checks the names itself, because most claims bypass this router.
         if self.route.kind != Claim {
             let checked = names.check(request.uri(), request.headers(), &body);
@@ -196,4 +204,17 @@ impl Entrance {
         let (file, share) = self.app.uploads.receive(body, most_bytes, timeouts.import).await?;
         Ok((file, Some(share)))
     }
+}
+
+/// The JSON of a definition that a client has sent as it was saved.
+fn saved_text_as_json(headers: &HeaderMap, body: &[u8]) -> Result<Bytes, Problem> {
+    let text = dibs_setting_file::decode(body)
+        .ok_or_else(|| Problem::invalid("the body is not UTF-8. Save the file as UTF-8"))?;
+
+    let content_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
+    let media_type = content_type.and_then(|text| text.split(';').next()).unwrap_or_default();
+    if !media_type.trim().eq_ignore_ascii_case("application/toml") {
+        return Ok(text.into());
+    }
+    dibs_definition::toml_as_json(&text).map(Bytes::from).map_err(Problem::invalid)
 }

@@ -55,7 +55,7 @@ pub(crate) struct Write {
     pub(crate) app: Arc<RouteState>,
     pub(crate) caller: Caller,
     pub(crate) peer: Peer,
-    /// The variable of the path, or an empty string.
+    /// The variable of the path, the campaign of an applied file, or an empty string.
     pub(crate) variable: String,
     /// The body without `dry_run`.
     pub(crate) bytes: Bytes,
@@ -88,6 +88,14 @@ fn if_match_of(headers: &HeaderMap) -> Option<String> {
     tags.reduce(|all, next| format!("{all},{next}"))
 }
 
+/// The campaign of a route that has a revision, but no variable.
+fn id_in_body(checked: &Checked) -> Option<String> {
+    if !checked.takes_if_match {
+        return None;
+    }
+    serde_json::from_str(checked.members.as_ref()?.get("id")?.get()).ok()
+}
+
 /// Whether `other` can concern the same thing as `own`.
 fn is_related(own: &Work, other: &Work) -> bool {
     if other.campaign != own.campaign || is_download(other) {
@@ -108,12 +116,13 @@ impl Write {
 
         let variables = request.extract_parts::<RawPathParams>().await;
         let variables = variables.map_err(|error| Problem::invalid(format!("the path: {error}")))?;
-        let variable = variables.iter().next().map_or(String::new(), |(_, value)| value.to_owned());
+        let in_path = variables.iter().next().map(|(_, value)| value.to_owned());
 
         let (mut head, _) = request.into_parts();
         let caller: Caller = head.extensions.remove().expect(ADDED_BY_ROUTER);
         let Body(body) = head.extensions.remove().expect(ADDED_BY_ROUTER);
         let checked: Checked = head.extensions.remove().expect(ADDED_BY_ROUTER);
+        let variable = in_path.or_else(|| id_in_body(&checked)).unwrap_or_default();
 
         Ok(Write {
             key: IdempotencyKey::read(&app, &caller, &head, &variable, &checked, &body)?,

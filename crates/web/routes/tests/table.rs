@@ -163,7 +163,6 @@ async fn routes_answer_503_while_the_log_is_replayed() {
     let config = ApiConfig {
         users: UserSource::Body,
         trusted_proxies: Vec::new(),
-        is_backend_only: false,
         admin_key: None,
         timeouts: Timeouts::default(),
         event_streams: 1,

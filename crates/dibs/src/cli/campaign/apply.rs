@@ -7,7 +7,7 @@ use std::{
 
 use anyhow::{Context, anyhow, bail, ensure};
 use dibs_api::campaigns::{Applied, ApplyResult};
-use dibs_model::Setting;
+use dibs_definition::toml_as_json;
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
 
@@ -248,39 +248,10 @@ fn split(file: &Path, text: &str) -> anyhow::Result<Vec<String>> {
             serde_json::from_str::<&RawValue>(text).map_err(not_json)?;
             Ok(vec![text.to_owned()])
         }
-        Some(_) => Ok(vec![toml_as_json(text)?]),
+        Some(_) => Ok(vec![toml_as_json(text).map_err(anyhow::Error::msg)?]),
     }
-}
-
-fn toml_as_json(text: &str) -> anyhow::Result<String> {
-    let json = json_of(toml::Value::Table(text.parse()?));
-
-    // Every line below [data] belongs to it, also a setting that somebody has appended to the file.
-    if text.contains("[data]")
-        && let Some(data) = json["data"].as_object()
-        && let Some(name) = data.keys().find(|name| Setting::parse(name).is_some())
-    {
-        bail!(
-            "{name} is below [data]. Move it above that line, or write data = {{ {name} = … }} if it is your own field"
-        );
-    }
-    Ok(json.to_string())
 }
 
 fn not_json(error: serde_json::Error) -> anyhow::Error {
     anyhow!("this is not valid JSON: {error}. For comments, use TOML")
-}
-
-fn json_of(value: toml::Value) -> Value {
-    match value {
-        toml::Value::String(text) => text.into(),
-        toml::Value::Integer(number) => number.into(),
-        toml::Value::Float(number) => number.into(),
-        toml::Value::Boolean(flag) => flag.into(),
-        toml::Value::Datetime(time) => time.to_string().into(),
-        toml::Value::Array(values) => values.into_iter().map(json_of).collect(),
-        toml::Value::Table(fields) => {
-            fields.into_iter().map(|(name, value)| (name, json_of(value))).collect()
-        }
-    }
 }

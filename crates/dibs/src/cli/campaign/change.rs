@@ -38,8 +38,11 @@ pub(super) fn run(command: &ChangeCampaign, api: &ApiClient) -> anyhow::Result<(
     api.follow_test_clock();
     let daily = &settings.daily;
     let mut settings = settings.values.clone();
-    if daily.is_given() {
-        daily.add_to(&mut settings, &fetch(api, id)?.typed).context(InvalidConfig)?;
+    if daily.is_given() || settings.contains(Setting::Zone) {
+        let definition = fetch(api, id)?.typed.definition;
+        let definition =
+            definition.context("the server shows a definition only to staff. Check the API key")?;
+        daily.add_to(&mut settings, &definition).context(InvalidConfig)?;
     }
     if settings.get(Setting::OpensAt) == "now" {
         settings.set(Setting::OpensAt, now().to_string().into());

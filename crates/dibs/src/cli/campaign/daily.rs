@@ -3,114 +3,113 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use dibs_api::{
-    campaigns::Campaign,
-    daily::DailySchedule,
-    rounds::RoundsSetting,
-    settings::{IN_CHANGE, Settings},
-};
+use dibs_api::settings::{Settings, WrittenSettings};
 use dibs_model::Setting;
-use jiff::{ZonedDateTime, civil::Time, tz::TimeZone};
-use serde_json::json;
+use jiff::{ZonedDateTime, civil::Time};
+use serde_json::{Value, json};
 
-use crate::cli::{api_client::now, local_time::local_time};
+use crate::cli::api_client::now;
 
-const USE_ROUNDS: &str = "Use --rounds. It replaces all fields, so start with those of `dibs campaign show --json`. With daily, omit at";
+const USE_ROUNDS: &str = "Use --rounds. It replaces all fields, so start with those in the definition of `dibs campaign show --json`";
 
 /// `--daily` and its companions.
 #[derive(clap::Args)]
-#[group(conflicts_with_all = ["rounds", "opens_at"])]
+#[group(conflicts_with = "rounds")]
 pub(super) struct DailyRounds {
-    /// Local times at which a round opens on each day, such as 10:00 or 17:00,19:00
+    /// Local times at which a round opens on each day, such as 10:00 or 17:00,19:00. It needs --zone
     #[arg(long, value_name = "TIMES", value_delimiter = ',')]
     daily: Vec<String>,
-    /// Total number of days with such rounds
+    /// Number of calendar days with such rounds, including those of --except
     #[arg(long, value_name = "N")]
     days: Option<u32>,
     /// First of these days, such as 2027-05-01 [default: today, or tomorrow if one of the times has passed]
     #[arg(long, value_name = "DATE")]
     from: Option<String>,
-    /// Time zone of these times, such as Asia/Seoul [default: that of this machine]
-    #[arg(long, value_name = "ZONE")]
-    zone: Option<String>,
-    /// How long each of these rounds is open, such as 2h [default: until the next one]
+    /// All days without rounds, such as 2027-05-05,2027-05-08, or "" for none
+    #[arg(long, value_name = "DATES", value_delimiter = ',')]
+    except: Option<Vec<String>>,
+    /// How long each of these rounds is open, such as 2h [default: until the next one, or midnight]
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     open_for: Option<Duration>,
 }
 
 impl DailyRounds {
-    pub(super) const IDS: [&str; 5] = ["daily", "days", "from", "zone", "open_for"];
+    pub(super) const IDS: [&str; 5] = ["daily", "days", "from", "except", "open_for"];
 
     pub(super) fn is_given(&self) -> bool {
-        let DailyRounds { daily, days, from, zone, open_for } = self;
-        !daily.is_empty() || days.is_some() || from.is_some() || zone.is_some() || open_for.is_some()
+        let DailyRounds { daily, days, from, except, open_for } = self;
+        !daily.is_empty() || days.is_some() || from.is_some() || except.is_some() || open_for.is_some()
     }
 
-    /// Returns the rounds for a campaign that has none. Only these get a default zone and first day.
-    pub(super) fn new_rounds(&self) -> anyhow::Result<RoundsSetting> {
-        let (Some(days), [_, ..]) = (self.days, &self.daily[..]) else {
-            bail!("new daily rounds need --daily and --days");
-        };
-        let zone = self.zone.clone().or_else(|| TimeZone::system().iana_name().map(str::to_owned));
-        let zone = zone.context("the time zone of this machine has no name. Add --zone")?;
-        let from = self.from.clone().map_or_else(|| self.next_whole_day(&zone), Ok)?;
-
-        let schedule =
-            DailySchedule { daily: self.daily.clone(), zone, from, days: days as usize, weekdays: None };
-        Ok(self.with_schedule(RoundsSetting::default(), schedule))
-    }
-
-    /// Adds the new rounds to a change of `campaign`. A closing time that came from the old rounds follows
-    /// the new ones.
-    pub(super) fn add_to(&self, change: &mut Settings<IN_CHANGE>, campaign: &Campaign) -> anyhow::Result<()> {
-        let current = current_rounds(campaign)?;
-        let rounds = match &current {
-            Some(current) => self.merge(current.clone())?,
-            None => self.new_rounds()?,
-        };
-
-        if !change.contains(Setting::ClosesAt) {
-            let closes_at = campaign.settings.get(Setting::ClosesAt);
-            let implied = current.as_ref().and_then(RoundsSetting::default_closing);
-            ensure!(
-                *closes_at == json!(implied.map(dibs_api::Time)),
-                "closes_at ({}) does not follow the rounds. Add --closes-at, to keep or to move it",
-                closes_at.as_str().map_or("never".into(), local_time)
-            );
-            change.set(Setting::ClosesAt, json!(rounds.default_closing().map(dibs_api::Time)));
+    /// Adds the rounds to a request. Those of the campaign's `definition` keep the fields that no option
+    /// replaces.
+    pub(super) fn add_to<const PLACE: u8>(
+        &self,
+        request: &mut Settings<PLACE>,
+        definition: &WrittenSettings,
+    ) -> anyhow::Result<()> {
+        let written = definition.get(Setting::Rounds);
+        let new_zone = request.get(Setting::Zone).as_str();
+        // Rounds with a zone of their own would not follow --zone.
+        let replaces_zone =
+            new_zone.is_some() && !written["zone"].is_null() && !request.contains(Setting::Rounds);
+        if !self.is_given() && !replaces_zone {
+            return Ok(());
         }
-        change.set(Setting::Rounds, rounds.to_api());
+
+        let mut rounds = match written.as_object() {
+            Some(fields) if !fields.is_empty() => self.check_daily(written)?.clone(),
+            _ => self.new_rounds(new_zone.or(definition.get(Setting::Zone).as_str()))?,
+        };
+        if replaces_zone && let Some(fields) = rounds.as_object_mut() {
+            let old_zone = fields.remove("zone");
+            if fields.get("midnight_zone") == old_zone.as_ref() {
+                fields["midnight_zone"] = json!(new_zone);
+            }
+        }
+        self.replace_fields(&mut rounds);
+        request.set(Setting::Rounds, rounds);
         Ok(())
     }
 
-    /// Keeps the fields that no option replaces.
-    fn merge(&self, mut rounds: RoundsSetting) -> anyhow::Result<RoundsSetting> {
-        let Some(current) = rounds.daily.take() else {
+    /// Rounds with only their first day. The options give the rest.
+    fn new_rounds(&self, zone: Option<&str>) -> anyhow::Result<Value> {
+        ensure!(self.days.is_some() && !self.daily.is_empty(), "new daily rounds need --daily and --days");
+        let zone = zone.context("daily times need a time zone. Add --zone, such as --zone Asia/Seoul")?;
+        Ok(json!({ "from": self.next_whole_day(zone)? }))
+    }
+
+    /// Fails unless the options can edit these rounds.
+    fn check_daily<'r>(&self, rounds: &'r Value) -> anyhow::Result<&'r Value> {
+        let Some(times) = rounds["daily"].as_array() else {
             bail!("the campaign's rounds are a list or an interval. {USE_ROUNDS}");
         };
-        let daily = if self.daily.is_empty() { current.daily.clone() } else { self.daily.clone() };
         ensure!(
-            !rounds.has_periods() || daily.len() == current.daily.len(),
+            rounds["periods"].is_null() || self.daily.is_empty() || self.daily.len() == times.len(),
             "periods count rounds, so another number of daily times needs new periods, \
              as a list of their first rounds. {USE_ROUNDS}"
         );
-
-        let schedule = DailySchedule {
-            daily,
-            zone: self.zone.clone().unwrap_or(current.zone),
-            from: self.from.clone().unwrap_or(current.from),
-            days: self.days.map_or(current.days, |days| days as usize),
-            weekdays: current.weekdays,
-        };
-        Ok(self.with_schedule(rounds, schedule))
+        Ok(rounds)
     }
 
-    fn with_schedule(&self, mut rounds: RoundsSetting, schedule: DailySchedule) -> RoundsSetting {
-        rounds.set_schedule(schedule);
-        if let Some(open_for) = self.open_for {
-            rounds.set_open_seconds(open_for.as_secs());
+    fn replace_fields(&self, rounds: &mut Value) {
+        if !self.daily.is_empty() {
+            rounds["daily"] = json!(self.daily);
         }
-        rounds
+        if let Some(days) = self.days {
+            rounds["days"] = json!(days);
+        }
+        if let Some(from) = &self.from {
+            rounds["from"] = json!(from);
+        }
+        if let Some(open_for) = self.open_for {
+            rounds["open_seconds"] = json!(open_for.as_secs());
+        }
+        if let Some(except) = &self.except {
+            let dates = Vec::from_iter(except.iter().map(|date| date.trim()).filter(|date| !date.is_empty()));
+            // The server takes `null` for an absent field.
+            rounds["except"] = if dates.is_empty() { Value::Null } else { json!(dates) };
+        }
     }
 
     /// Today, or tomorrow if one of the times has passed. Ignores invalid times, because the server rejects
@@ -123,19 +122,4 @@ impl DailyRounds {
             |text: &String| format!("{text:0>5}").parse::<Time>().is_ok_and(|time| time <= now.time());
         Ok(if self.daily.iter().any(has_passed) { now.date().tomorrow()? } else { now.date() }.to_string())
     }
-}
-
-/// The rounds of a campaign, with the daily schedule that they follow.
-fn current_rounds(campaign: &Campaign) -> anyhow::Result<Option<RoundsSetting>> {
-    let Some(mut fields) = campaign.settings.get(Setting::Rounds).as_object().cloned() else {
-        return Ok(None);
-    };
-    // This machine can have other rules for the zone than the server had, and would reject its list.
-    fields.remove("at");
-
-    let mut rounds = RoundsSetting::from_api(fields).map_err(anyhow::Error::msg)?;
-    if let Some(schedule) = &campaign.daily_schedule {
-        rounds.set_schedule(schedule.clone());
-    }
-    Ok(Some(rounds))
 }

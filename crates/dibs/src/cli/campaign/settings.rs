@@ -80,14 +80,19 @@ fn option(setting: Setting) -> Arg {
         Kind::Budget(_) => arg.value_name(unit).value_parser(number_or("none")),
         Kind::Time | Kind::End => arg.value_name("TIME"),
         Kind::Text(_) => arg.value_name(last_word),
-        Kind::Object | Kind::Json => {
-            arg.value_name("JSON").value_parser(|text: &str| serde_json::from_str::<Json>(text))
-        }
+        Kind::Object | Kind::Json => arg.value_name("JSON").value_parser(parse_json),
         Kind::OneOf(names) => arg.value_name(last_word).value_parser(names.to_vec()),
         Kind::Labels => {
             arg.long(info.name.trim_end_matches('s')).value_name("TEXT").action(ArgAction::Append)
         }
     }
+}
+
+fn parse_json(text: &str) -> Result<Json, String> {
+    if let Some(place) = dibs_api::find_repeated_name(text.as_bytes()) {
+        return Err(format!("it has {place} twice"));
+    }
+    serde_json::from_str(text).map_err(|error| error.to_string())
 }
 
 /// Reads a number, or the word that stands for `null`.

@@ -101,7 +101,7 @@ fn a_misspelt_setting_gets_a_suggestion_instead_of_all_names() {
 
 #[test]
 fn a_rush_claims_as_the_backend_and_winners_have_their_choices() {
-    let (shell, server) = (Shell::new(), Server::start(&["--backend-only", "--admin-key", ADMIN_KEY]));
+    let (shell, server) = (Shell::new(), Server::start(&["--admin-key", ADMIN_KEY]));
     let at = format!("--url {} --admin-key {ADMIN_KEY}", server.url());
     shell.run(&format!(r#"campaign create c --stock 3 --choices {{"store":["mapo"]}} {at}"#));
     shell.run(&format!("rush --campaign c --users 10 --backend-only {at}"));

@@ -12,7 +12,7 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use crate::support::{
-    checks::{Kind, find_all, see},
+    checks::{Kind, find_all, see, see_in},
     commands::stdout,
     contract::Api,
     endpoint::{Endpoint, Tls},
@@ -125,7 +125,8 @@ fn start(folder: &TempDir, flags: &[&str]) -> Server {
         &[&usual[..], &["--coupon-table", mapping.to_str().unwrap()], flags].concat(),
     );
     server.wait_for_ledger();
-    let created = Api::new(&server.address).post("/v1/campaigns", &json!({"id": "c", "stock": 100}));
+    let campaign = json!({"id": "c", "stock": 100, "customers_claim": true});
+    let created = Api::new(&server.address).post("/v1/campaigns", &campaign);
     assert_matches!(created.status, 200 | 201, "{}", created.text());
     server
 }
@@ -163,21 +164,22 @@ fn the_ids_of_one_of_two_logins_get_no_verdict() {
 }
 
 #[test]
-fn customers_get_no_verdict_beside_backend_only() {
+fn customers_get_no_verdict_in_a_campaign_of_the_backend() {
     let folder = folder_with_table();
-    let mut server = start(&folder, &["--backend-only"]);
-    server.wait_for_log("With backend_only");
-    let read_only = see(&server, Kind::ReadOnlyLogin);
+    let server = start(&folder, &[]);
+    let api = Api::new(&server.address);
+    let checks = || api.get_as_admin("/v1/campaigns/c/checks").expect_status(200)["findings"].to_string();
+    api.post("/v1/campaigns/c/change", &json!({"customers_claim": false})).expect_status(200);
+    let in_checks = see_in(&checks(), Kind::BackendClaims);
     // Everybody can send a claim without a login.
-    assert_eq!(claim(&Api::new(&server.address), "no token").status, 401);
+    assert_eq!(claim(&api, "no token").status, 401);
     assert!(!status(&server).contains("Needs attention"));
 
-    assert_eq!(sign_in_and_claim(&server, "1"), 401);
-    let seen = see(&server, Kind::RejectedClaims).saying("only the shop's backend");
+    assert_eq!(sign_in_and_claim(&server, "1"), 403);
+    let seen = see(&server, Kind::RejectedClaims).saying("customers_claim");
 
-    server.stop();
-    let server = start(&folder, &["--drop-protections"]);
-    read_only.ends(&server);
+    api.post("/v1/campaigns/c/change", &json!({"customers_claim": true})).expect_status(200);
+    in_checks.ends_in(&checks());
     assert_eq!(sign_in_and_claim(&server, "1"), 201);
     seen.ends(&server);
 }

@@ -87,6 +87,7 @@ fn a_draft_has_the_findings_that_its_publication_would_settle() {
     let server = Server::start(&[]);
     let past = "2020-01-01T00:00:00Z";
     let three_rounds = json!({"every_seconds": 3_600, "count": 3});
+    let days = |holiday| json!({"daily": ["10:00"], "from": "2199-01-01", "days": 3, "except": [holiday]});
     let cases = [
         (Kind::OpeningPassed, json!({"opens_at": past}), json!({"opens_at": LATER})),
         (
@@ -99,7 +100,16 @@ fn a_draft_has_the_findings_that_its_publication_would_settle() {
             json!({"rounds": three_rounds, "limits": per_round(4)}),
             json!({"stock": 12}),
         ),
-        (Kind::NothingToConfirm, json!({"service_confirms": true}), json!({"hold_seconds": 60})),
+        (
+            Kind::RoundsAfterEnd,
+            json!({"zone": "UTC", "rounds": days("2199-01-02"), "closes_at": "2199-01-02T00:00:00Z"}),
+            json!({"closes_at": null}),
+        ),
+        (
+            Kind::ExceptOutside,
+            json!({"zone": "UTC", "rounds": days("2198-01-02")}),
+            json!({"rounds": days("2199-01-02")}),
+        ),
     ];
     for (kind, mut settings, repair) in cases {
         let id = format!("c{}", kind as usize);

@@ -91,7 +91,6 @@ fn a_mistake_that_nobody_intends_cannot_be_accepted() {
     let (server, _folder) = start_shop(&[]);
     let api = Api::new(&server.address);
     let causes = [
-        ("nothing_to_confirm", json!({"service_confirms": true}), "hold_seconds"),
         ("data_missing", json!({"data": null}), "data"),
         ("key_repeats", json!({"per_user_limit": 2}), "per_user_limit"),
         ("key_repeats_after_cancel", json!({"claim_again_after_cancel": true}), "claim_again_after_cancel"),

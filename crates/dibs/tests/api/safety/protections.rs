@@ -35,16 +35,6 @@ fn a_lost_settings_file_stops_a_reload_and_a_start() {
 }
 
 #[test]
-fn backend_only_is_lost_only_if_customers_can_then_claim() {
-    let folder = tempfile::tempdir().unwrap();
-    Server::start_in(folder.path(), &["--admin-key", ADMIN_KEY, "--backend-only"]).stop();
-    assert!(refused_start(folder.path(), &["--user-header=x-user"]).contains("- backend_only"));
-
-    let server = Server::start_in(folder.path(), &["--admin-key", ADMIN_KEY]);
-    Api::new(&server.address).get("/v1/users/kim/coupons").expect_status(401);
-}
-
-#[test]
 fn a_password_without_its_database_stops_the_start() {
     let folder = tempfile::tempdir().unwrap();
     assert!(refused_start(folder.path(), &["--ledger-password=p"]).contains("DIBS_LOG"));

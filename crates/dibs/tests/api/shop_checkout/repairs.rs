@@ -68,7 +68,12 @@ fn value_of(setting: Setting, step: i64) -> Option<Value> {
         Setting::Title | Setting::Note => json!(format!("Step {step}")),
         Setting::Labels => json!([format!("step-{step}")]),
         Setting::Data => json!({"policy": 1, "added": true}),
-        Setting::ClaimAgainAfterCancel | Setting::ServiceCancels | Setting::ServiceConfirms => {
+        Setting::Zone => json!("Asia/Seoul"),
+        Setting::StoreChoice => json!("store"),
+        Setting::ClaimAgainAfterCancel
+        | Setting::CustomersClaim
+        | Setting::ServiceCancels
+        | Setting::ServiceConfirms => {
             json!(step % 2 == 0)
         }
         Setting::Require | Setting::PacePerMinute => Value::Null,

@@ -297,6 +297,9 @@ impl World {
             (_, "/v1/campaigns") => at(json!({"id": "new", "stock": 5}))
                 .seen_in("/v1/campaigns/new")
                 .or(json!({"id": "new", "stock": 6})),
+            (_, "/v1/apply") => at(json!({"id": "filed", "stock": 5, "title": "Summer"}))
+                .seen_in(self.campaign("filed", &Value::Null))
+                .or(json!({"id": "filed", "stock": 5})),
             (_, "/v1/campaigns/{id}") => {
                 let draft = self.campaign("discarded", &json!({"draft": true}));
                 Sample::new(&draft, &Value::Null).seen_in(draft)

@@ -69,7 +69,8 @@ impl History {
             Setting::PacePerMinute => json!(number * 6_000),
             Setting::IntakeFormat => json!("json"),
             Setting::IntakeFilter => json!(format!("key={number}")),
-            Setting::ValidZone => json!("Asia/Seoul"),
+            Setting::Zone | Setting::ValidZone => json!("Asia/Seoul"),
+            Setting::StoreChoice => json!("item"),
             Setting::UnusedCoupons => json!(self.random.choice(["return", "forfeit"])),
             Setting::DrawBeacon => json!(format!("{}:1:3", "a".repeat(192))),
             Setting::Data => json!({ "policy_id": number }),
@@ -78,6 +79,7 @@ impl History {
             | Setting::HoldForRound
             | Setting::IntakeFromStart
             | Setting::ClaimAgainAfterCancel
+            | Setting::CustomersClaim
             | Setting::ServiceConfirms
             | Setting::ServiceCancels
             | Setting::ValidForRound

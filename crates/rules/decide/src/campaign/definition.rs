@@ -29,6 +29,14 @@ impl Definition {
     pub(super) fn new(id: CampaignId, spec: Box<CampaignSpec>, created: Offset) -> Definition {
         Definition { id, max_rank: max_rank(&spec), spec, first_spec: None, created }
     }
+
+    /// Records that people have written the same settings in another way.
+    fn reword(&mut self, written: Box<str>) {
+        if !written.is_empty() && written != self.spec.written {
+            self.first_spec.get_or_insert_with(|| self.spec.clone());
+            self.spec.written = written;
+        }
+    }
 }
 
 fn max_rank(spec: &CampaignSpec) -> Rank {
@@ -38,29 +46,32 @@ fn max_rank(spec: &CampaignSpec) -> Rank {
     }
 }
 
-/// A definition is stored as its `create`, so the snapshot has every setting that the log has. The stock is
-/// apart, because a `create` of older rules cannot lack it.
+/// A definition is stored as its `create`, so the snapshot has every setting that the log has. The stock and
+/// what was written are apart, because a `create` of older rules cannot lack the first or have the second.
 impl Encoded for Definition {
     fn encode_into(&self, out: &mut Vec<u8>) {
         self.id.encode_into(out);
         for spec in [Some(&self.spec), self.first_spec.as_ref()] {
-            let create =
-                spec.map(|spec| Command::Create(CampaignSpec { stock: Some(1), ..(**spec).clone() }.into()));
-            encode_bytes(out, &create.map_or(Vec::new(), |create| create.to_json()));
+            let create = spec.map(|spec| {
+                let settings = CampaignSpec { stock: Some(1), written: Box::default(), ..(**spec).clone() };
+                Command::Create(settings.into()).to_json()
+            });
+            encode_bytes(out, &create.unwrap_or_default());
             spec.and_then(|spec| spec.stock).encode_into(out);
+            spec.map(|spec| spec.written.clone()).unwrap_or_default().encode_into(out);
         }
         self.created.encode_into(out);
     }
 
     fn read(from: &mut Reader<'_>) -> Option<Definition> {
-        let decode = |(create, stock)| match Command::decode(create) {
-            Ok(Command::Create(spec)) => Some(Box::new(CampaignSpec { stock, ..*spec })),
+        let decode = |(create, stock, written)| match Command::decode(create) {
+            Ok(Command::Create(spec)) => Some(Box::new(CampaignSpec { stock, written, ..*spec })),
             _ => None,
         };
         let id = from.read()?;
-        let spec = decode((from.bytes()?, from.read()?))?;
-        let first_spec = match (from.bytes()?, from.read()?) {
-            ([], _) => None,
+        let spec = decode((from.bytes()?, from.read()?, from.read()?))?;
+        let first_spec = match (from.bytes()?, from.read()?, from.read()?) {
+            ([], ..) => None,
             create => Some(decode(create)?),
         };
         Some(Definition { first_spec, ..Definition::new(id, spec, from.read()?) })
@@ -112,9 +123,11 @@ impl Campaign {
 
         let moved = self.quantities_after(change, &spec);
         let stock = self.stock_after(change, &spec, moved.as_ref());
-        let is_unchanged = spec == *self.spec() && stock == self.stock;
+        let is_unchanged = spec.is_same_campaign(self.spec()) && stock == self.stock;
         self.adopt_quantities(moved);
-        if !is_unchanged {
+        if is_unchanged {
+            self.definition.reword(spec.written);
+        } else {
             self.replace_definition(context, spec, stock, change.has(Setting::Stock), emit);
         }
         if change.upgrades() {

@@ -36,8 +36,8 @@ pub(super) enum Periods {
     From(Vec<u32>),
 }
 
-/// The fields of the setting `rounds`. The last five only record how people have written `at`.
-const FIELDS: [&str; 11] = [
+/// The fields of the setting `rounds`. The last six only record how people have written `at`.
+const FIELDS: [&str; 12] = [
     "every_seconds",
     "count",
     "at",
@@ -49,6 +49,7 @@ const FIELDS: [&str; 11] = [
     "from",
     "days",
     "weekdays",
+    "except",
 ];
 
 impl Rounds {

@@ -1,5 +1,7 @@
 //! A change of a definition. `dibs_decide::Campaign::check_change` decides whether it is allowed.
 
+use alloc::boxed::Box;
+
 use super::{
     data,
     info::Value,
@@ -13,6 +15,7 @@ pub struct SpecChange {
     values: SettingValues,
     upgrades: bool,
     zone: Option<Zone>,
+    written: Box<str>,
 }
 
 impl SpecChange {
@@ -29,6 +32,24 @@ impl SpecChange {
     #[must_use]
     pub fn upgrading(self, zone: Option<Zone>) -> SpecChange {
         SpecChange { upgrades: true, zone, ..self }
+    }
+
+    /// Says [what people have written](CampaignSpec::written) after this change. Such a change upgrades too.
+    #[must_use]
+    pub fn written_as(self, written: Box<str>) -> SpecChange {
+        SpecChange { upgrades: true, written, ..self }
+    }
+
+    /// See [`SpecChange::written_as`].
+    pub fn written(&self) -> &str {
+        &self.written
+    }
+
+    /// Adds a value, or replaces it.
+    #[must_use]
+    pub fn with(mut self, setting: Setting, value: Value) -> SpecChange {
+        self.values.insert(setting, value);
+        self
     }
 
     /// See [`SpecChange::upgrading`].
@@ -68,7 +89,8 @@ impl SpecChange {
             values.remove(&Setting::ImportedCodes);
         }
         values.extend(self.values.clone());
-        Ok(CampaignSpec { salt: spec.salt, ..CampaignSpec::from_values(spec.rules, values)? })
+        let changed = CampaignSpec::from_values(spec.rules, values)?;
+        Ok(CampaignSpec { salt: spec.salt, written: self.written.clone(), ..changed })
     }
 }
 

@@ -248,7 +248,8 @@ impl CampaignSpec {
             }
 
             // Newer settings must not make an older definition too long.
-            let is_old = info.since < Rule::Allotment.since() && setting != Setting::Draft;
+            let is_newer = matches!(setting, Setting::Draft | Setting::Zone | Setting::StoreChoice);
+            let is_old = info.since < Rule::Allotment.since() && !is_newer;
             if is_old || stated.contains_key(&setting) {
                 bytes += longest_field(setting, &value);
             }

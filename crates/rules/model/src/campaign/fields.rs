@@ -54,6 +54,16 @@ macro_rules! unlimited_field {
 unlimited_field!(u32);
 unlimited_field!(u64);
 
+impl Field<1> for Option<bool> {
+    fn from_values([flag]: [Option<Value>; 1]) -> Result<Option<bool>, SpecError> {
+        optional(flag)
+    }
+
+    fn to_values(&self) -> [Option<Value>; 1] {
+        [self.map(Value::Flag)]
+    }
+}
+
 /// Reads a setting that has a value.
 pub(super) fn plain<T: Field<1>>(value: Option<Value>) -> Result<T, SpecError> {
     T::from_values([value])

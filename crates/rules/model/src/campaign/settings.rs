@@ -24,6 +24,9 @@ macro_rules! settings {
             pub rules: u32,
             /// See [`Rule::Salted`]. It is no setting, so no request, response or event has it.
             pub salt: Option<Salt>,
+            /// Which settings people have written, as a JSON object that `dibs-definition` reads. No verdict
+            /// depends on it. Empty if the latest `create` or `change` has not said so.
+            pub written: Box<str>,
             $($(#[$doc])+ pub $field: $type,)+
         }
 
@@ -55,6 +58,7 @@ macro_rules! settings {
                 Ok(CampaignSpec {
                     rules,
                     salt: None,
+                    written: Box::default(),
                     $($field: Field::from_values([$(Setting::$setting.take_from(&mut given)?),+])?,)+
                 })
             }
@@ -98,6 +102,20 @@ settings! {
             kind: Kind::Budget(limits::STOCK),
             default: Fallback::Implied(Value::UNLIMITED),
             changes: Changes::DownToTaken,
+            since: 1,
+            audience: Audience::Public,
+        }
+    }
+
+    /// The name of the zone whose calendar the definition means. Empty if there is none. Verdicts depend only
+    /// on the rounds and the `valid_zone` that follow from it.
+    zone: Box<str> {
+        Zone {
+            name: "zone",
+            help: "Time zone of daily times, dates and --valid-days, such as Asia/Seoul",
+            kind: Kind::Text(limits::ZONE_BYTES),
+            default: EMPTY,
+            changes: Changes::Always,
             since: 1,
             audience: Audience::Public,
         }
@@ -197,6 +215,20 @@ settings! {
             default: EMPTY,
             changes: Changes::OnlyLonger,
             since: Rule::ChoiceTimes.since(),
+            audience: Audience::Public,
+        }
+    }
+
+    /// The choice whose value is the store that redeems a coupon. Empty if its name tells. The API enforces
+    /// it.
+    store_choice: Box<str> {
+        StoreChoice {
+            name: "store_choice",
+            help: "Choice that names the only store at which a coupon can be used [default: one called store, shop or branch]",
+            kind: Kind::Text(limits::KEY_BYTES),
+            default: EMPTY,
+            changes: Changes::Always,
+            since: 1,
             audience: Audience::Public,
         }
     }
@@ -363,11 +395,25 @@ settings! {
         }
     }
 
+    /// Whether customers may claim with their own login. `None` in a campaign from before this setting, which
+    /// follows the installation. The API enforces it.
+    customers_claim: Option<bool> {
+        CustomersClaim {
+            name: "customers_claim",
+            help: "Let signed-in customers claim for themselves, such as on the event page. Otherwise only your backend claims",
+            kind: Kind::Flag,
+            default: Fallback::Unset,
+            changes: Changes::Always,
+            since: 1,
+            audience: Audience::Public,
+        }
+    }
+
     /// Whether only a backend with the role `service` may confirm a reservation. The API enforces it.
     service_confirms: bool {
         ServiceConfirms {
             name: "service_confirms",
-            help: "Allow only API keys with the role service to confirm wins. With --hold-seconds, this is the default",
+            help: "Allow only API keys with the role service to confirm wins [default: true]",
             kind: Kind::Flag,
             default: NO,
             changes: Changes::OnlyOn,
@@ -381,7 +427,7 @@ settings! {
     service_cancels: bool {
         ServiceCancels {
             name: "service_cancels",
-            help: "Do not let customers cancel coupons. They can still give up unconfirmed wins. With --hold-seconds and without --cancel-until, this is the default",
+            help: "Do not let customers cancel coupons. They can still give up unconfirmed wins [default: true, unless there is --cancel-until]",
             kind: Kind::Flag,
             default: NO,
             changes: Changes::Always,
@@ -439,7 +485,7 @@ settings! {
     valid_zone: Option<Zone> {
         ValidZone {
             name: "valid_zone",
-            help: "Time zone, such as Asia/Seoul. Coupons then expire at its midnight, and the day of the win is the first of --valid-days",
+            help: "Time zone at whose midnight coupons expire. The day of the win is the first of --valid-days. \"\": days of 24 hours [default: --zone]",
             kind: Kind::Text(limits::ZONE_BYTES),
             default: EMPTY,
             changes: Changes::UntilFirstWin,
@@ -600,6 +646,9 @@ impl Setting {
             Setting::Require => "campaign_require",
             Setting::ValidFrom => "campaign_valid_from",
             Setting::ValidZone => "campaign_valid_zone",
+            Setting::Zone => "campaign_zone",
+            Setting::StoreChoice => "campaign_store_choice",
+            Setting::CustomersClaim => "campaign_customers_claim",
             _ => self.name(),
         }
     }
@@ -669,6 +718,12 @@ impl CampaignSpec {
     /// Compares only the settings. The retry of a `create` has another salt, and after an upgrade also newer
     /// rules.
     pub fn is_same_campaign(&self, other: &CampaignSpec) -> bool {
-        *self == CampaignSpec { rules: self.rules, salt: self.salt, ..other.clone() }
+        *self
+            == CampaignSpec {
+                rules: self.rules,
+                salt: self.salt,
+                written: self.written.clone(),
+                ..other.clone()
+            }
     }
 }

@@ -1,6 +1,12 @@
 //! Reads a command from JSON.
 
-use alloc::{borrow::Cow, boxed::Box, collections::BTreeMap, string::String, vec::Vec};
+use alloc::{
+    borrow::Cow,
+    boxed::Box,
+    collections::BTreeMap,
+    string::{String, ToString},
+    vec::Vec,
+};
 use core::fmt;
 
 use serde::{
@@ -8,7 +14,7 @@ use serde::{
     de::{self, DeserializeSeed, IntoDeserializer, MapAccess, Visitor, value::MapAccessDeserializer},
 };
 
-use super::{Brake, Canceller, Command, CommandKind, Grant, LostWin, RULES_12, canonical};
+use super::{Brake, Canceller, Command, CommandKind, Grant, LostWin, RULES_12, RULES_13, canonical};
 use crate::{
     CampaignSpec, ClaimParams, IdempotencyKey, Keys, Rank, Rule, Salt, Setting, SpecChange, SpecError,
     Timestamp, UserId, Zone,
@@ -67,20 +73,16 @@ impl<'a> Command<'a> {
         }
 
         let too_large = Malformed::TooLarge(value.len());
-        if value.len() > limits::DEFINITION_BYTES {
+        if value.len() > limits::DEFINITION_BYTES + limits::WRITTEN_BYTES {
             return Err(too_large);
         }
 
         let mut json = serde_json::Deserializer::from_slice(value);
         let read = json.deserialize_map(CommandVisitor).and_then(|read| json.end().map(|()| read));
 
-        // Only a definition that has an allotment, or can have its zone, may be longer than other commands.
-        let may_be_long = read.as_ref().is_ok_and(|(raw, settings)| {
-            let has_allotment =
-                settings.keys().any(|setting| setting.info().since >= Rule::Allotment.since());
-            matches!(&*raw.kind, "create" | "change") && (has_allotment || raw.rules == Some(RULES_12))
-        });
-        if value.len() > limits::COMMAND_BYTES && !may_be_long {
+        let max_bytes =
+            read.as_ref().map_or(limits::COMMAND_BYTES, |(raw, settings)| raw.max_bytes(settings));
+        if value.len() > max_bytes {
             return Err(too_large);
         }
 
@@ -137,6 +139,18 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for OtherFields<A> {
 }
 
 impl<'a> RawCommand<'a> {
+    /// Only a definition that has an allotment, or can have its zone, may be longer than other commands.
+    fn max_bytes(&self, settings: &SettingValues) -> usize {
+        let has_allotment = settings.keys().any(|setting| setting.info().since >= Rule::Allotment.since());
+        match (&*self.kind, self.rules) {
+            ("create" | "change", Some(RULES_13)) => limits::DEFINITION_BYTES + limits::WRITTEN_BYTES,
+            ("create" | "change", rules) if has_allotment || rules == Some(RULES_12) => {
+                limits::DEFINITION_BYTES
+            }
+            _ => limits::COMMAND_BYTES,
+        }
+    }
+
     /// Picks and validates the fields that this type of command has.
     fn into_command(self, settings: SettingValues, json: &[u8]) -> Result<Command<'a>, Malformed> {
         let Some(kind) = CommandKind::ALL.iter().find(|kind| kind.name() == self.kind) else {
@@ -211,7 +225,7 @@ impl<'a> RawCommand<'a> {
                 Command::Draw { seed: self.seed()?, signature: self.beacon_signature.unwrap_or_default() }
             }
             CommandKind::Close => Command::Close { key: self.key_or_empty() },
-            CommandKind::Create => Command::Create(Box::new(with_salt(self.spec(settings)?, json)?)),
+            CommandKind::Create => Command::Create(Box::new(self.create(settings, json)?)),
             CommandKind::Restore => Command::Restore { since: Timestamp(read_again::<Since>(json)?.since) },
             CommandKind::Outage => Command::Outage { since: Timestamp(read_again::<Since>(json)?.since) },
             CommandKind::DeleteDraft => Command::DeleteDraft,
@@ -237,10 +251,28 @@ impl<'a> RawCommand<'a> {
             rounds_zone: Option<Zone>,
         }
         let change = change(settings, json)?;
-        if self.rules != Some(RULES_12) {
+        if !matches!(self.rules, Some(RULES_12 | RULES_13)) {
             return Ok(change);
         }
-        Ok(change.upgrading(read_again::<Dated>(json)?.rounds_zone))
+        Ok(change.upgrading(read_again::<Dated>(json)?.rounds_zone).written_as(self.written(json)?))
+    }
+
+    fn create(&self, settings: SettingValues, json: &[u8]) -> Result<CampaignSpec, Malformed> {
+        let spec = with_salt(self.spec(settings)?, json)?;
+        Ok(CampaignSpec { written: self.written(json)?, ..spec })
+    }
+
+    /// The field `campaign_written`. Under older rules it stays ignored.
+    fn written(&self, json: &[u8]) -> Result<Box<str>, Malformed> {
+        #[derive(Deserialize)]
+        struct Written {
+            campaign_written: Option<serde_json::Value>,
+        }
+        if self.rules != Some(RULES_13) {
+            return Ok(Box::default());
+        }
+        let written = read_again::<Written>(json)?.campaign_written;
+        Ok(written.map(|json| json.to_string().into()).unwrap_or_default())
     }
 
     fn counts_from_opening(&self) -> bool {
@@ -482,6 +514,6 @@ fn invalid_field(message: impl Into<String>) -> Malformed {
     Malformed::Field(message.into().into())
 }
 
-fn boxed_message(error: impl alloc::string::ToString) -> Box<str> {
+fn boxed_message(error: impl ToString) -> Box<str> {
     error.to_string().into()
 }

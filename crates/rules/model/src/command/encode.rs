@@ -16,7 +16,7 @@ impl Command<'_> {
             ObjectWriter::begin(self.kind().name(), out).optional_number("rules", self.stated_rules());
 
         let object = match self {
-            Command::Create(spec) => write_spec(object, spec),
+            Command::Create(spec) => write_spec(object, spec).written(&spec.written),
             Command::Claim { user, key, params } => {
                 return encode_claim(object, user, key, params.as_deref());
             }
@@ -63,6 +63,7 @@ impl Command<'_> {
             Command::RemoveCodes { from, to } => object.number("from", from).number("to", to),
             Command::Change { change, key } => write_change(object, change)
                 .optional_text("rounds_zone", change.zone().map_or("", Zone::text))
+                .written(change.written())
                 .key(key),
             Command::Resume { key, at: Some(at) } => object.number("campaign_reopens_at", at.0).key(key),
             Command::Pause { key } | Command::Resume { key, at: None } | Command::Close { key } => {
@@ -222,6 +223,10 @@ impl<'o> ObjectWriter<'o> {
     /// Writes the idempotency key unless it is empty.
     fn key(self, key: &str) -> Self {
         self.optional_text("key", key)
+    }
+
+    fn written(self, json: &str) -> Self {
+        if json.is_empty() { self } else { self.raw("campaign_written", json.as_bytes()) }
     }
 
     /// Writes an empty name too, because a server without API keys has one.

@@ -106,9 +106,6 @@ kinds! {
         LoginUntested("login_untested", Info)
             "The login is untested."
             "Sign in on the event page. If this stays, the node has the wrong JWT key or secret."
-        ReadOnlyLogin("read_only_login", Info)
-            "With backend_only, the login lets customers read their coupons, but their claims get 401."
-            "To let them claim, remove backend_only, and start once with --drop-protections."
         NoButton("no_button", Info)
             "The event page has no button, because the server cannot tell who a customer is."
             "Connect a login, or use --links-only for personal links."
@@ -235,6 +232,9 @@ kinds! {
         Link("link", Info)
             "From this server, the link does not lead to the event."
             "Open it on a phone. If that fails too, correct the page's address."
+        BackendClaims("backend_claims", Info)
+            "Only your backend can claim. Signed-in customers get 403, and the event page has no button."
+            "To let customers claim for themselves, run `dibs campaign change {id} --customers-claim`."
         NoSignIn("no_sign_in", Info)
             "Customers cannot sign in, because the event has no sign-in page."
             "Enter its address in the editor, or set sign_in_page."
@@ -268,9 +268,6 @@ kinds! {
     }
 
     Plan {
-        NothingToConfirm("nothing_to_confirm", Critical, Rejected)
-            "service_confirms has no effect without a time to pay, so winners get their coupons at once."
-            "Set the time to pay, such as `\"hold_seconds\": 600` (--hold-seconds)."
         DataMissing("data_missing", Critical, Rejected)
             "Winners get no rows, because your coupon table needs data."
             "Set it with `\"data\"` (--data). Only if such campaigns should never get rows, set skip_without_data = true in the mapping."
@@ -322,6 +319,12 @@ kinds! {
         CouponsEndEarly("coupons_end_early", Info)
             "Coupons expire before the campaign ends, and nobody can win after that."
             "Let them last longer (valid_until)."
+        RoundsAfterEnd("rounds_after_end", Info)
+            "Some rounds never open, because they begin after the campaign's closing time."
+            "To open them, remove closes_at or set a later one."
+        ExceptOutside("except_outside", Info)
+            "A date in except is none of the campaign's days, so it closes nothing."
+            "Check its year and month."
         OpenOnDaysOff("open_on_days_off", Info)
             "A round stays open until the next one begins, so Friday's lasts all weekend."
             "Let rounds end at midnight, such as with `\"midnight_zone\": \"Asia/Seoul\"` in rounds."

@@ -230,12 +230,12 @@ impl App {
                     return Err(Problem::unauthorized("the API key is unknown, revoked or expired"));
                 }
 
-                let user = self.user_without_key(permitted, headers).await?;
+                let user = self.user_without_key(headers).await?;
                 // While no key is configured, everybody but a customer is an admin.
                 let role = if has_keys || user.is_some() { None } else { Some(Role::Admin) };
                 Ok(Caller { role, user, ..Caller::default() })
             }
-            Access::Customer(permitted) => match self.user_without_key(permitted, headers).await? {
+            Access::Customer(_) => match self.user_without_key(headers).await? {
                 None => Err(Problem::unauthorized("here, only a header or a JWT can name the user")),
                 user => Ok(Caller { user, ..Caller::default() }),
             },
@@ -252,29 +252,14 @@ impl App {
         Ok(())
     }
 
-    /// The user that a header or a JWT names in a request without an API key. With `--backend-only`, such a
-    /// user may only read.
-    async fn user_without_key(
-        &self,
-        permitted: &[Role],
-        headers: &HeaderMap,
-    ) -> Result<Option<String>, Problem> {
-        let refusal = || {
-            let reason = if self.is_backend_only {
-                "With --backend-only, only the shop's backend may do this"
-            } else {
-                "To let customers call Dibs themselves, start it with a login setting such as --jwt-key"
-            };
-            Problem::unauthorized(format!(
-                "the API key is missing, unknown, revoked or expired. Send one as Authorization: Bearer KEY. {reason}"
-            ))
-        };
-        if self.is_backend_only && permitted == ACT_FOR_USER {
-            return Err(refusal());
-        }
+    /// The user that a header or a JWT names in a request without an API key.
+    async fn user_without_key(&self, headers: &HeaderMap) -> Result<Option<String>, Problem> {
         match self.users.user(headers).await? {
             // Anybody can name any user in a body or a path.
-            None if self.is_backend_only || self.has_keys() => Err(refusal()),
+            None if self.has_keys() => Err(Problem::unauthorized(
+                "the API key is missing, unknown, revoked or expired. Send one as Authorization: Bearer KEY. To let \
+                 customers call Dibs themselves, start it with a login setting such as --jwt-key",
+            )),
             user => Ok(user),
         }
     }

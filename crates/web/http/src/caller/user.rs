@@ -74,7 +74,6 @@ impl App {
     /// How the server identifies the user of a claim from an event page.
     pub fn page_users(&self) -> Users {
         match self.users {
-            _ if self.is_backend_only => Users::Body,
             UserSource::Body => Users::Body,
             // A form can send the cookie of a demo, too.
             UserSource::Header(_) | UserSource::Demo => Users::Header,
@@ -85,12 +84,12 @@ impl App {
     /// Whether only an API key can claim, confirm and cancel. Without a way to identify customers, that holds
     /// from the first key on.
     pub fn is_backend_only(&self) -> bool {
-        self.is_backend_only || matches!(self.users, UserSource::Body) && self.has_keys()
+        matches!(self.users, UserSource::Body) && self.has_keys()
     }
 
     /// Whether customers can confirm and cancel by themselves, where a campaign allows that.
     pub fn lets_customers_act(&self) -> bool {
-        !self.is_backend_only && !matches!(self.users, UserSource::Body)
+        !matches!(self.users, UserSource::Body)
     }
 
     /// Rejects the id of a header or a JWT if the campaign would take it for another one. The login may have

@@ -31,7 +31,10 @@ use self::{
 use super::params::{self, ParamsSource};
 use crate::{
     App,
-    caller::access::{ACT_FOR_USER, Access, Caller},
+    caller::{
+        access::{ACT_FOR_USER, Access, Caller},
+        customer_rights::backend_only,
+    },
     view::WinView,
     wire::{
         extract::{idempotency_key, trace_of},
@@ -91,6 +94,14 @@ impl<'a> ClaimRequest<'a> {
         let id = self.campaign;
         let is_of_customer = self.params.caller.proven_user().is_some();
         let form = arrival.through(app.flow.partition(id).claim_form(id)).await?;
+
+        if !matches!(form, ClaimForm::Unknown) && app.is_kept_out(self.params.caller, id) {
+            // Another node may have just opened it.
+            arrival.through(Box::pin(app.flow.partition(id).catch_up())).await?;
+            if app.is_kept_out(self.params.caller, id) {
+                return Err(backend_only(id));
+            }
+        }
 
         let mut obstacle = None;
         let mut has_rounds = false;

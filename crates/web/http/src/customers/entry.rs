@@ -81,7 +81,7 @@ impl<'a> ClaimEntry<'a> {
                 }
                 checked
             }
-            Err(problem) if problem.is(ProblemType::ForeignOrigin) || app.is_backend_only() => {
+            Err(problem) if problem.is(ProblemType::ForeignOrigin) => {
                 // The claims behind this one must not wait for its token.
                 arrival = Arrival::unordered();
                 Box::pin(record_unadmitted(app, campaign, head.headers(), &problem)).await;

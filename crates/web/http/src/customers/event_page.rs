@@ -46,7 +46,8 @@ pub async fn status(State(app): State<Arc<App>>, Path(id): Path<String>) -> Resu
     let mut shown = {
         let state = app.flow.partition(&id).state();
         let campaign = state.campaign(&id).ok_or_else(|| Problem::unknown_campaign(&id))?;
-        status_of(campaign, now().max(state.now()), app.page_users())
+        let backend_only = app.keeps_customers_out(campaign.spec()).then_some(true);
+        CampaignStatus { backend_only, ..status_of(campaign, now().max(state.now()), app.page_users()) }
     };
     if shown.draw == Some(DrawState::Drawn) {
         shown.draw_verification = app.verifications.verify(app.flow.partition(&id), &id, None);
@@ -113,6 +114,7 @@ fn status_of(campaign: &Campaign, now: Timestamp, users: Users) -> CampaignStatu
         draw_verification: None,
         page_revision: None,
         links_only: None,
+        backend_only: None,
         last_win_at: if phase == Phase::SoldOut { last_win_at(campaign) } else { None },
         // A unit that returns goes to the waitlist first.
         units_may_return: (phase == Phase::SoldOut && campaign.reserved() > 0 && campaign.waiting() == 0)
@@ -342,10 +344,13 @@ fn rules(campaign: &Campaign) -> Value {
 
     // Look for a daily pattern in all rounds. If staff have moved the hour of the coming rounds, only those
     // have one.
-    let weekdays = daily_schedule(spec).and_then(|schedule| schedule.weekdays);
+    let schedule = daily_schedule(spec);
+    let holidays = schedule.as_ref().map(|schedule| schedule.split_holidays().0).unwrap_or_default();
+    let weekdays = schedule.and_then(|schedule| schedule.weekdays);
+    let has_days_off = weekdays.is_some() || !holidays.is_empty();
     let next_round = spec.round_at(now()) + 1;
-    let daily = daily_openings(spec, 1, last_round, weekdays.is_some())
-        .or_else(|| daily_openings(spec, next_round, last_round, weekdays.is_some()));
+    let daily = daily_openings(spec, 1, last_round, has_days_off)
+        .or_else(|| daily_openings(spec, next_round, last_round, has_days_off));
 
     json!({
         "opens_at": time(spec.opens_at.max(span.opens_at)),
@@ -373,7 +378,7 @@ fn rules(campaign: &Campaign) -> Value {
         "service_cancels": spec.service_cancels,
         "cancel_until": time(spec.cancel_until),
         "waitlist": spec.waitlist,
-        "rounds": { "weekdays": weekdays },
+        "rounds": { "weekdays": weekdays, "except": Vec::from_iter(holidays.iter().map(ToString::to_string)) },
         "choice_times": json_for(Setting::ChoiceTimes),
     })
 }
@@ -403,9 +408,9 @@ fn offered_units(campaign: &Campaign) -> u64 {
     campaign.forecast(now()).quantity(Part::default()).unwrap_or(campaign.stock())
 }
 
-/// The openings of one day, if the rounds from `first` to `last` repeat them every day, or on each of their
-/// weekdays.
-fn daily_openings(spec: &CampaignSpec, first: u32, last: u32, has_weekdays: bool) -> Option<Vec<Time>> {
+/// The openings of one day, if the rounds from `first` to `last` repeat them every day, apart from days
+/// off.
+fn daily_openings(spec: &CampaignSpec, first: u32, last: u32, has_days_off: bool) -> Option<Vec<Time>> {
     /// Maximum number of hours that the page lists.
     const LISTED: u32 = 4;
     const DAY_MS: i64 = 86_400_000;
@@ -417,7 +422,7 @@ fn daily_openings(spec: &CampaignSpec, first: u32, last: u32, has_weekdays: bool
     let repeats_after = |step: &u32| {
         let is_repeated = |round: u32| {
             let distance = spec.round_start(round + step).0 - spec.round_start(round).0;
-            distance == DAY_MS || (has_weekdays && distance % DAY_MS == 0)
+            distance == DAY_MS || (has_days_off && distance % DAY_MS == 0)
         };
         first + step <= last && (first..=last - step).all(is_repeated)
     };

@@ -118,6 +118,7 @@ pub async fn confirm(
     let key = idempotency_key(&headers)?;
     let order = request.order.map(order_of).transpose()?.unwrap_or_default();
 
+    app.check_customer_may_act(&caller, &id)?;
     // With `service_confirms`, only the shop may confirm, and not the customer.
     let partition = app.flow.partition(&id);
     let service_confirms = {
@@ -189,6 +190,7 @@ pub async fn cancel(
     headers: HeaderMap,
     Body(body): Body,
 ) -> Result<Response, Problem> {
+    app.check_customer_may_act(&caller, &id)?;
     let user = caller.user_in(&app, &id, &user)?;
     let rank_in_body = if body.is_empty() { None } else { parse::<WhichWin>(&body)?.rank };
     let key = idempotency_key(&headers)?;

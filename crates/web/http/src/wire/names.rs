@@ -257,6 +257,16 @@ impl Names {
     }
 }
 
+/// Rejects a JSON body in which an object has a name twice, at any depth.
+pub fn check_repeated_names(body: &[u8]) -> Result<(), Problem> {
+    if body.is_empty() {
+        return Ok(());
+    }
+    let Some(place) = dibs_api::find_repeated_name(body) else { return Ok(()) };
+    let field = place.split('.').next().unwrap_or_default();
+    Err(Problem::invalid(format!("{place}: the body has it twice")).field(field))
+}
+
 /// The rejection of a name that is none of the `accepted` ones.
 pub(crate) fn unknown_name(name: &str, accepted: &[&str]) -> Problem {
     invalid_name(name, &format!("this route does not take it. {}", advise(name, accepted)))

@@ -5,6 +5,7 @@ use std::fmt::Display;
 use axum::response::IntoResponse;
 use bytes::Bytes;
 pub use dibs_api::problem::ProblemType;
+use dibs_definition::Invalid;
 use dibs_flow::CommandError;
 use dibs_model::Verdict;
 use dibs_presses::TokenRefusal;
@@ -248,6 +249,15 @@ impl Display for Problem {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.members.title)?;
         self.members.detail.iter().try_for_each(|detail| write!(f, ": {detail}"))
+    }
+}
+
+impl From<Invalid> for Problem {
+    fn from(invalid: Invalid) -> Problem {
+        Problem::invalid(invalid.detail).field(&invalid.field).with(|members| {
+            members.obstacle = invalid.obstacle;
+            members.blocked_by = invalid.blocked_by.map(|setting| setting.name().into());
+        })
     }
 }
 

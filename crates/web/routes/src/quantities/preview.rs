@@ -8,12 +8,13 @@ use dibs_api::{
     results::{ResultsBy, RowKind},
 };
 use dibs_decide::{Campaign, Phase, Record, State};
+use dibs_definition::zone_of_rounds;
 use dibs_model::{
     CampaignSpec, Command, Keys, Setting, Timestamp, When,
     allotment::{Axis, CounterId, Part},
 };
 
-use super::{adjusted, dates::zone_of_rounds, table::TableBuilder};
+use super::{adjusted, table::TableBuilder};
 use crate::{RouteState, table_reader::Uses, wire::problem::Problem};
 
 /// Compares a campaign before and after a command. `per` has the keys that the command names.

@@ -55,6 +55,7 @@ pub(crate) async fn redeem(
 
         let (id, rank) = find(&app, &caller, peer, &code, &within)?;
         log.set_campaign(id.as_str());
+        stores::check_is_named(&app, &caller, &id, &at)?;
         stores::check(&app, &id, rank, &at)?;
 
         let sender = Some((*caller.key).into());

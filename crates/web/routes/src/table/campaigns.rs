@@ -89,17 +89,13 @@ fn definitions() -> Vec<Route> {
             .with_revision()
             .appends_command()
             .problems(&[TooLate, DrawPending, Closed, CodesMissing, Hazardous, StockLimit, WinsMayBeMissing, LedgerUnavailable]),
-        write(Key(OPERATE), POST, "/v1/campaigns/{id}/apply", apply::apply)
-            .up_to(DEFINITION_BYTES)
+        applying("/v1/campaigns/{id}/apply")
             .named("campaigns", "applyCampaign", "Create a campaign, or change what has changed in this definition. Safe to repeat")
-            .note("It changes only the settings that differ from the previous `apply`, or from the creation. A field that the definition \
-                 leaves out counts as its default. A pause and a publication stay.")
-            .body::<CreateCampaign>()
-            .answers::<Applied>()
-            .with_revision()
-            .appends_command()
-            .allowed_before_creation()
-            .problems(&[CampaignConflict, TooLate, DrawPending, Closed, CodesMissing, Hazardous, StockLimit, WinsMayBeMissing, LedgerUnavailable]),
+            .note("It changes only the values that differ from the previous `apply`, or from the creation. A field that the definition \
+                 leaves out counts as its default. A pause and a publication stay."),
+        applying("/v1/apply")
+            .named("campaigns", "applyFile", "Apply a file as it is. The ID in the file names the campaign")
+            .note("It does the same as `POST /v1/campaigns/{id}/apply`. Both also take TOML, with `Content-Type: application/toml`."),
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/publish", edits::publish)
             .named("campaigns", "publishCampaign", "Show a draft to customers. It opens at its opening time, or at once if that has passed. Safe to repeat")
             .body::<Acceptance>()
@@ -119,6 +115,28 @@ fn definitions() -> Vec<Route> {
             .query::<CampaignSearch>()
             .answers::<Overview>(),
     ]
+}
+
+fn applying(path: &'static str) -> Route {
+    write(Key(OPERATE), POST, path, apply::apply)
+        .up_to(DEFINITION_BYTES)
+        .body::<CreateCampaign>()
+        .saved_as_text()
+        .answers::<Applied>()
+        .with_revision()
+        .appends_command()
+        .allowed_before_creation()
+        .problems(&[
+            CampaignConflict,
+            TooLate,
+            DrawPending,
+            Closed,
+            CodesMissing,
+            Hazardous,
+            StockLimit,
+            WinsMayBeMissing,
+            LedgerUnavailable,
+        ])
 }
 
 /// The routes that operate a campaign, from its checks to its closing.

@@ -23,11 +23,11 @@ use crate::{
     },
     shop::{checkout, coupons},
     wire::problem::ProblemType::{
-        AdminKeyRequired, AlreadyConfirmed, AlreadyRedeemed, CancellationPending, Cancelled, CheckoutInShop,
-        Closed, CouponExpired, DrawPending, Expired, HoldLimit, InUse, KafkaFailed, LedgerUnavailable,
-        LimitReached, NoClaim, NoEffect, NoSuchWin, NotCancellable, NotEligible, NotOpen, NotRedeemed,
-        NotYetValid, Paused, Queued, Recalled, RedemptionsStopped, Replaced, SoldOut, TooManyStreams,
-        WrongStore,
+        AdminKeyRequired, AlreadyConfirmed, AlreadyRedeemed, BackendOnly, CancellationPending, Cancelled,
+        CheckoutInShop, Closed, CouponExpired, DrawPending, Expired, HoldLimit, InUse, KafkaFailed,
+        LedgerUnavailable, LimitReached, NoClaim, NoEffect, NoSuchWin, NotCancellable, NotEligible, NotOpen,
+        NotRedeemed, NotYetValid, Paused, Queued, Recalled, RedemptionsStopped, Replaced, SoldOut,
+        TooManyStreams, WrongStore,
     },
 };
 
@@ -82,7 +82,7 @@ fn claims() -> Vec<Route> {
                  `campaign` and `rank`, with a unique key in your database, or consume the event `issued`.")
             .status(202, "The user is on the waitlist.")
             .appends_command()
-            .problems(&[NotEligible, SoldOut, Cancelled, LimitReached, DrawPending, Closed, Paused, NotOpen]),
+            .problems(&[BackendOnly, NotEligible, SoldOut, Cancelled, LimitReached, DrawPending, Closed, Paused, NotOpen]),
         // It lacks the tag `backend`, because only the Java library sends batches.
         route(Batch, Key(ACT_FOR_USER), POST, "/v1/claims", batch::claim_all)
             .named("claims", "claimBatch", "Send several claims in one request")
@@ -101,7 +101,7 @@ fn claims() -> Vec<Route> {
             .with_optional_body()
             .answers::<Win>()
             .appends_command()
-            .problems(&[AdminKeyRequired, NoSuchWin, Queued, Expired, CouponExpired, Recalled, AlreadyConfirmed, CancellationPending]),
+            .problems(&[AdminKeyRequired, BackendOnly, NoSuchWin, Queued, Expired, CouponExpired, Recalled, AlreadyConfirmed, CancellationPending]),
         route(Command, Key(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/extend", wins::extend)
             .named("claims", "extend", "Give a reservation more time, for a slow payment")
             .for_backend()
@@ -116,7 +116,7 @@ fn claims() -> Vec<Route> {
             .with_optional_body()
             .answers::<CancelledClaim>()
             .appends_command()
-            .problems(&[NoSuchWin, DrawPending, InUse, Replaced, Expired, NotCancellable, CancellationPending]),
+            .problems(&[BackendOnly, NoSuchWin, DrawPending, InUse, Replaced, Expired, NotCancellable, CancellationPending]),
         read(User(READ_USER), "/v1/users/{user}/coupons", coupons::of_user)
             .named("coupons", "couponsOfUser", "List a user's coupons of all campaigns")
             .for_backend()

@@ -57,7 +57,7 @@ impl PreparedWrite {
         let trial = async move {
             let done = checks.await?;
             let preview = app.scan(move |app| preview::compute(app, &id, &command, &per)).await?;
-            Ok(done.with_field("preview", &preview))
+            Ok(done.with_preview(&preview))
         };
         PreparedWrite { trial: Box::pin(trial), ..self }
     }

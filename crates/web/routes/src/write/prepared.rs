@@ -1,12 +1,13 @@
 //! What a handler of a write returns, and what its effect answers.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, Mutex};
 
 use axum::response::{IntoResponse, Response};
 use dibs_api::{
     findings::Finding,
     journal::{self as api, Trial},
     plan::{CampaignPlan, PlanStatement},
+    quantities::ChangePreview,
 };
 use dibs_flow::{Difference, Work};
 use futures_util::future::BoxFuture;
@@ -39,7 +40,8 @@ pub(super) enum Repeat {
 
 /// The definition that results from a write, in plain terms.
 pub(crate) struct Outline {
-    pub(crate) compute: Box<dyn FnOnce() -> CampaignPlan + Send>,
+    /// Gets the total of the write's preview, if there is one.
+    pub(crate) compute: Box<dyn FnOnce(Option<u64>) -> CampaignPlan + Send>,
     /// Whether a caller who skips the dry run must see it too.
     pub(crate) is_urgent: bool,
     /// The journal records these names.
@@ -57,8 +59,8 @@ impl Outline {
     }
 
     fn map(self, edit: impl FnOnce(&mut CampaignPlan) + Send + Sync + 'static) -> Outline {
-        let compute = move || {
-            let mut plan = (self.compute)();
+        let compute = move |total| {
+            let mut plan = (self.compute)(total);
             edit(&mut plan);
             plan
         };
@@ -118,10 +120,15 @@ impl PreparedWrite {
         let Outline { compute, is_urgent, accepted_hazards } = outline;
         self.work.accepted_hazards = accepted_hazards;
 
-        let plan = Arc::new(LazyLock::new(compute));
+        let compute = Arc::new(Mutex::new(Some(compute)));
         let with_plan = |step: Step| -> Step {
-            let plan = plan.clone();
-            Box::pin(async move { Ok(step.await?.with_field("plan", &**plan)) })
+            let compute = compute.clone();
+            Box::pin(async move {
+                let done = step.await?;
+                let compute = compute.lock().expect("taking does not panic").take();
+                let plan = compute.expect("only one step runs")(done.previewed_total);
+                Ok(done.with_field("plan", &plan))
+            })
         };
         let effect = if is_urgent { with_plan(self.effect) } else { self.effect };
         PreparedWrite { trial: with_plan(self.trial), effect, ..self }
@@ -175,6 +182,9 @@ pub(crate) struct Done {
     /// The number of things that it has concerned, if only the effect knows it.
     #[serde(skip)]
     pub(super) count: Option<u64>,
+    /// The campaign's total in the preview of a dry run.
+    #[serde(skip)]
+    pub(super) previewed_total: Option<u64>,
     #[serde(skip)]
     pub(super) is_changed: bool,
     #[serde(skip)]
@@ -194,9 +204,15 @@ impl Done {
             revision: None,
             is_personal: false,
             count: None,
+            previewed_total: None,
             is_changed: true,
             turn: None,
         }
+    }
+
+    pub(super) fn with_preview(self, preview: &ChangePreview) -> Done {
+        let previewed_total = preview.total.after.as_ref().and_then(|row| row.counts.quantity);
+        Done { previewed_total, ..self.with_field("preview", preview) }
     }
 
     pub(super) fn with_field(self, name: &str, value: &impl Serialize) -> Done {

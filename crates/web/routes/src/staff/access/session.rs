@@ -85,6 +85,7 @@ fn shown(app: &RouteState, caller: Option<&Caller>) -> Session {
         api_key: caller.map(|caller| caller.key.to_string()).filter(|name| !name.is_empty()),
         reads_users: caller.map(Caller::reads_users),
         users: caller.map(|_| app.page_users()),
+        has_login: caller.and(app.users.is_login().then_some(true)),
         links_only: caller.and(matches!(app.users, dibs_http::UserSource::Link).then_some(true)),
         backend_only: caller.and(app.is_backend_only().then_some(true)),
         draws_by_itself: caller.map(|_| app.host.beacon.is_some()),

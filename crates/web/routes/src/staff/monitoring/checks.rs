@@ -35,7 +35,8 @@ pub(crate) async fn show(
 
     let mistakes =
         findings.iter().filter(|finding| finding.kind.info().scope == Scope::Plan).cloned().collect();
-    let plan = CampaignPlan { terms: plan::terms_of(&app, &id, &subject.spec), mistakes };
+    let terms = plan::terms_of(&app, &id, &subject.spec);
+    let plan = CampaignPlan { terms, mistakes, next_win: plan::next_win(&subject.spec, now()) };
     Ok(Json(CampaignChecks {
         at: Time(now()),
         ready,

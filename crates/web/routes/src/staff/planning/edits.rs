@@ -2,46 +2,63 @@
 
 use std::sync::Arc;
 
-use dibs_api::{journal::Difference, settings::json_of};
-use dibs_decide::{Campaign, Mutability};
+use dibs_api::settings::json_of;
+use dibs_definition::{
+    Context, Definition, Edit, Invalid, Stored, checks::check_effect, compile, compile_creation,
+};
 use dibs_flow::{Work, now};
 use dibs_http::App;
-use dibs_model::{
-    CampaignId, CampaignSpec, CodeSource, Command, Keys, LostRanks, Setting, SpecChange, Verdict,
-    campaign::{self, SettingValues},
-};
+use dibs_model::{CampaignId, CampaignSpec, CodeSource, Command, LostRanks, Setting, Verdict};
 use hyper::StatusCode;
 use serde_json::Value;
 
 use super::{
-    definition::{
-        Change, Create, Stored, check_change, check_changeable, conflict, rejected_change, with_defaults,
-        with_expiry_advice, with_publication,
-    },
+    checked_change::{CheckedChange, check_data},
     extension::Extension,
     plan::{self, Effect},
-    previous_apply::PreviousApply,
+    previous_apply,
+    rejections::conflict,
 };
 use crate::{
     RouteState,
-    quantities::dates::zone_of_rounds,
-    staff::running::{
-        campaigns::no_effect,
-        codes::{self, balance::is_over},
-        take_over::wins_may_be_missing,
-    },
+    staff::running::{campaigns::no_effect, codes},
     view,
     wire::problem::{Problem, ProblemType},
-    write::{Done, Outline, PreparedWrite, Write, difference, work},
+    write::{Done, PreparedWrite, Write, difference, work},
 };
+
+/// Gives a function of `dibs-definition` what it must know of this server.
+pub(super) fn in_context<T>(
+    app: &RouteState,
+    id: &str,
+    run: impl FnOnce(Context<'_>) -> Result<T, Invalid>,
+) -> Result<T, Problem> {
+    let table = app.host.coupon_table.as_ref();
+    let has_one_row_per_user =
+        |data: &str| table.is_some_and(|table| !table.skips(data) && table.key.is_per_user());
+    Ok(run(Context { id, now: now(), has_one_row_per_user: &has_one_row_per_user })?)
+}
+
+/// The spec of a new campaign, on a server without a coupon table.
+#[cfg(test)]
+pub(crate) fn spec_of_new(definition: Value) -> Result<CampaignSpec, Invalid> {
+    let (id, definition) = Definition::read(serde_json::from_value(definition).expect("it is an object"))?;
+    compile_creation(
+        &definition,
+        None,
+        Context { id: id.as_str(), now: now(), has_one_row_per_user: &|_| false },
+    )
+}
 
 /// `POST /v1/campaigns`: creates a campaign. Repeating the request with the same definition succeeds
 /// with 200.
 pub(crate) async fn create(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
-    let request: Create = write.body()?;
-    write.log.set_campaign(&request.id);
-    let stored = write.campaign(&request.id, |campaign| Stored::new(campaign, now())).ok();
-    let (id, spec) = request.spec(stored.as_ref(), write.app.host.coupon_table.as_ref())?;
+    let (id, definition) = Definition::read(write.body()?)?;
+    write.log.set_campaign(id.as_str());
+    let stored = write.campaign(id.as_str(), |campaign| Stored::new(campaign, now())).ok();
+    let spec = in_context(&write.app, id.as_str(), |context| {
+        compile_creation(&definition, stored.as_ref(), context)
+    })?;
     let existing = stored.map(|stored| stored.spec);
     let is_new = existing.is_none();
 
@@ -93,14 +110,6 @@ fn spec_of(app: &RouteState, id: &str) -> Option<CampaignSpec> {
     app.flow.partition(id).state().campaign(id).map(|campaign| campaign.spec().clone())
 }
 
-/// After the first win, a wrong value could no longer be corrected.
-pub(super) fn check_data(app: &RouteState, spec: &CampaignSpec) -> Result<(), Problem> {
-    match app.host.shop_table.data_misfit(&spec.data) {
-        Some(why) => Err(Problem::invalid(format!("data does not fit the coupon table {why}")).field("data")),
-        None => Ok(()),
-    }
-}
-
 pub(super) async fn send_create(write: &Write, id: &CampaignId, spec: CampaignSpec) -> Result<(), Problem> {
     let must_wait = dibs_takeover::may_repeat_lost_campaign(&write.app.flow, id.as_str(), &spec);
     let (create, wait) =
@@ -128,11 +137,7 @@ pub(super) async fn send_create(write: &Write, id: &CampaignId, spec: CampaignSp
 
 /// `POST /v1/campaigns/{id}/change`
 pub(crate) async fn change(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
-    let request: Change = write.body()?;
-    let stored = write.campaign(&write.variable, |campaign| Stored::new(campaign, now()))?;
-    let change = with_defaults(request.spec(&stored.spec)?, &stored, now())?;
-    let change = write.campaign(&write.variable, |campaign| without_repeated(&change, campaign))?;
-    let change = CheckedChange::new(&write, change, stored.spec)?;
+    let change = check_edit(&write, &Edit::read(write.body()?)?)?;
 
     let extension = Extension::survey(&write, &change.before, &change.after).await?;
     let outline = extension.add_to(change.outline(&write).await?, &write.variable);
@@ -146,20 +151,14 @@ pub(crate) async fn change(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
     Ok(prepared.safe_to_repeat().with_outline(outline))
 }
 
-/// The settings of a campaign, with restocks and reductions in its stock.
-pub(super) fn current_values(campaign: &Campaign) -> SettingValues {
-    let spec = campaign.spec();
-    CampaignSpec { stock: spec.stock.map(|_| campaign.stock()), ..spec.clone() }.values()
-}
-
-/// Leaves out the fixed settings that keep their values, because an edit form sends all its fields.
-fn without_repeated(change: &SpecChange, campaign: &Campaign) -> SpecChange {
-    let current = current_values(campaign);
-    let is_fixed = |setting| matches!(campaign.mutability(setting, now()), Mutability::NotNow(_));
-    let values = change.values().clone().into_iter();
-    SpecChange::new(
-        values.filter(|(setting, value)| !is_fixed(*setting) || current.get(setting) != Some(value)),
-    )
+/// Compiles an edit of the campaign in the path.
+fn check_edit(write: &Write, edit: &Edit) -> Result<CheckedChange, Problem> {
+    let id = &write.variable;
+    let stored = write.campaign(id, |campaign| Stored::new(campaign, now()))?;
+    let spec =
+        in_context(&write.app, id, |context| compile(&edit.apply_to(&stored), Some(&stored), context))?;
+    let change = stored.change_to(&spec, &edit.named())?;
+    CheckedChange::new(write, change, stored, |after, before| check_effect(after, before, now()))
 }
 
 /// `POST /v1/campaigns/{id}/publish`: shows a draft to customers. Changes nothing if it is published already.
@@ -173,8 +172,7 @@ pub(crate) async fn publish(write: Arc<Write>) -> Result<PreparedWrite, Problem>
         return Ok(prepared.with_outline(plan::prepare(&write, &write.variable, &spec, Effect::None).await?));
     }
 
-    let change = SpecChange::new([(Setting::Draft, campaign::Value::Flag(false))]);
-    let change = CheckedChange::new(&write, change, spec)?;
+    let change = check_edit(&write, &Edit::publication())?;
     let outline = change.outline(&write).await?;
 
     let prepared =
@@ -221,7 +219,7 @@ fn explain_deletion(refusal: Verdict) -> Problem {
 
 /// Removes what a deleted draft has outside its definition.
 async fn remove_attachments(write: &Write, id: CampaignId) -> Result<(), Problem> {
-    PreviousApply::forget(write, &id).await?;
+    previous_apply::forget(write, &id).await?;
     codes::remove_unused(write, &id, None).await?;
 
     if write.app.link_kind(id.as_str()).is_some() {
@@ -230,165 +228,6 @@ async fn remove_attachments(write: &Write, id: CampaignId) -> Result<(), Problem
     }
     if write.app.flow.settings().page(id.as_str()).1.is_some() {
         write.app.with_settings(move |settings| settings.set_page(id.as_str(), b"{}", None)).await?;
-    }
-    Ok(())
-}
-
-/// A change that gives a valid definition. The log can still reject it.
-pub(super) struct CheckedChange {
-    id: CampaignId,
-    change: SpecChange,
-    command: Command<'static>,
-    pub(super) before: CampaignSpec,
-    pub(super) after: CampaignSpec,
-    /// The values before, with restocks in the stock.
-    current: SettingValues,
-}
-
-impl CheckedChange {
-    /// Checks a change of the campaign in the path, and prepares its command. `before` is the current
-    /// definition.
-    pub(super) fn new(
-        write: &Write,
-        change: SpecChange,
-        before: CampaignSpec,
-    ) -> Result<CheckedChange, Problem> {
-        let (id, current) =
-            write.campaign(&write.variable, |campaign| (campaign.id().clone(), current_values(campaign)))?;
-        write.campaign(id.as_str(), |campaign| check_changeable(&change, campaign))??;
-        let after = match check_change(&change, &before, now()) {
-            Ok(after) => after,
-            Err(problem) => {
-                return Err(
-                    write.campaign(id.as_str(), |campaign| with_expiry_advice(problem, &change, campaign))?
-                );
-            }
-        };
-        codes::check_settings(&after, Some(&before))?;
-        let zone = zone_of_rounds(&after).or_else(|| zone_of_rounds(&before));
-        let change = change.upgrading(zone.clone());
-
-        let timeline = write.app.flow.partition(id.as_str()).state().timeline();
-        write.campaign(id.as_str(), |campaign| {
-            // Skip the other checks if the log is going to reject the change, because its reason is more
-            // useful.
-            if campaign.is_closed() || campaign.check_change(&change, now()).is_err() {
-                return Ok(());
-            }
-            check_draw(&before, &after)?;
-
-            // After a restore, the lost records may have extended an ended campaign and given out more ranks.
-            // The restore sets no ranks aside for ended campaigns, so reopening this one could give a rank
-            // out twice.
-            if reopens(campaign, &before, &after)
-                && before.ends_at() <= now()
-                && campaign.may_reuse_lost_rank(timeline)
-            {
-                return Err(wins_may_be_missing(id.as_str(), campaign.uncertain_units()));
-            }
-            Ok(())
-        })??;
-
-        if change.has(Setting::Data) {
-            check_data(&write.app, &after)?;
-        }
-
-        let is_published = before.draft && !after.draft;
-        let change =
-            if is_published { with_publication(change, &after, now())?.upgrading(zone) } else { change };
-        let command = write.keyed(id.as_str(), |key| Command::Change { change: change.clone(), key });
-        Ok(CheckedChange { id, change, command, before, after, current })
-    }
-
-    /// Each of these settings, with its value before and after.
-    pub(super) fn compare(&self, values: &SettingValues) -> impl Iterator<Item = Difference> {
-        values.iter().map(|(setting, value)| {
-            let [from, to] = [self.current.get(setting), Some(value)]
-                .map(|value| value.map_or(Value::Null, |value| json_of(*setting, value.clone())));
-            Difference { field: setting.name().into(), from, to }
-        })
-    }
-
-    pub(super) async fn outline(&self, write: &Write) -> Result<Outline, Problem> {
-        let effect = if self.change.has(Setting::Stock) { Effect::Total } else { Effect::Definition };
-        plan::prepare(write, self.id.as_str(), &self.after, effect).await
-    }
-
-    fn work(&self) -> Work {
-        let changed = self.compare(self.change.values()).filter(|field| field.from != field.to);
-        let changes = changed.map(|Difference { field, from, to }| difference(&field, from, to)).collect();
-
-        // The conditions under which people have pressed stay.
-        let corrects =
-            self.change.values().keys().any(|setting| setting.info().changes == campaign::Changes::ByPart);
-        let people = (corrects && self.before.has_begun(now())).then_some(0);
-        Work { changes, people, ..work("change", Some(self.id.as_str())) }
-    }
-
-    pub(super) async fn send(&self, write: &Write) -> Result<(), Problem> {
-        match write.send(self.id.as_str(), &self.command).await? {
-            Some(refusal) => Err(self.explain(write, refusal)?),
-            None if self.change.has(Setting::ImportedCodes) => {
-                Ok(write.app.flow.announce_codes(&self.id, &write.caller.key).await?)
-            }
-            None => Ok(()),
-        }
-    }
-
-    fn predict(&self, write: &Write) -> Result<(), Problem> {
-        match write.predict(self.id.as_str(), &self.command)? {
-            Some(refusal) => Err(self.explain(write, refusal)?),
-            None => Ok(()),
-        }
-    }
-
-    /// Prepares `effect`. If the log would accept the change, the dry run gives `response` and a preview.
-    pub(super) fn into_write<F>(
-        self,
-        write: &Arc<Write>,
-        response: Done,
-        effect: impl FnOnce(Arc<Self>, Arc<Write>) -> F,
-    ) -> PreparedWrite
-    where
-        F: Future<Output = Result<Done, Problem>> + Send + 'static,
-    {
-        let change = Arc::new(self);
-        let dry_run = {
-            let change = change.clone();
-            let write = write.clone();
-            async move { change.predict(&write).map(|()| response) }
-        };
-
-        let prepared = PreparedWrite::new(change.work(), dry_run, effect(change.clone(), write.clone()));
-        prepared.with_preview(write, change.command.clone(), Keys::new())
-    }
-
-    /// Reads the campaign again, because a claim may have won since the check.
-    fn explain(&self, write: &Write, refusal: Verdict) -> Result<Problem, Problem> {
-        write.campaign(self.id.as_str(), |campaign| match campaign.check_change(&self.change, now()) {
-            Err(rejection) if rejection.0.verdict() == refusal => {
-                with_expiry_advice(rejected_change(rejection, campaign), &self.change, campaign)
-            }
-            _ if refusal == Verdict::Conflict => Problem::changed_meanwhile(),
-            _ => Problem::verdict(refusal),
-        })
-    }
-}
-
-/// Whether a change lets people win again in a campaign that is over.
-fn reopens(campaign: &Campaign, before: &CampaignSpec, after: &CampaignSpec) -> bool {
-    is_over(before, now())
-        && !is_over(after, now())
-        && campaign.mutability(Setting::ClosesAt, now()) == Mutability::Freely
-}
-
-/// A new draw in an open campaign needs time for its entries.
-fn check_draw(before: &CampaignSpec, after: &CampaignSpec) -> Result<(), Problem> {
-    let round = after.round_to_claim(now());
-    let is_new = before.has_begun(now()) && !after.draft && after.draw_end(round) != before.draw_end(round);
-    if is_new && after.draw_end(round).is_some_and(|end| end <= now()) {
-        let detail = "the entries of the draw would have closed already. Set a later opens_at";
-        return Err(Problem::invalid(detail).field("opens_at"));
     }
     Ok(())
 }

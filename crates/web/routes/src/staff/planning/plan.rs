@@ -5,6 +5,7 @@ mod bounds;
 mod codes;
 mod hazards;
 mod mistakes;
+mod next_win;
 mod periods;
 mod rejection;
 mod table;
@@ -15,19 +16,21 @@ use dibs_api::{
     Time,
     findings::{Acceptance, Finding, FindingKind, Scope},
     plan::{CampaignPlan, PlanStatement, StatementKind as Kind, StatementValue as Value},
+    rounds::daily_schedule,
 };
 use dibs_decide::Quantities;
+use dibs_definition::zone_of_rounds;
 use dibs_flow::now;
 use dibs_model::{
     CampaignSpec, Rule, Timestamp,
-    allotment::{CounterId, Limit, Times},
+    allotment::{CounterId, Limit, Part, Times},
     limits,
 };
 
+pub(crate) use self::next_win::next_win;
 pub(crate) use self::table::{find_in_rows, judge_earlier_rows, keys_to_search, search_earlier_rows};
 use crate::{
     RouteState,
-    quantities::dates::zone_of_rounds,
     wire::problem::Problem,
     write::{Outline, Write},
 };
@@ -52,7 +55,16 @@ impl Current {
             (effect != Effect::None).then(|| campaign.quantities_under(after, zone.as_ref())).flatten();
         let quantities = moved.as_ref().unwrap_or(campaign.quantities());
         let stock = campaign.stock_under(after, effect == Effect::Total, quantities);
-        Some(Current { spec: campaign.spec().clone(), supply: Supply::new(after, stock, quantities) })
+        let current =
+            Current { spec: campaign.spec().clone(), supply: Supply::new(after, stock, quantities) };
+        let total = (effect == Effect::None).then(|| campaign.forecast(now()).quantity(Part::default()));
+        Some(current.with_total(total.flatten()))
+    }
+
+    /// Takes the total of the table of quantities, which also knows the rows that have ended.
+    fn with_total(mut self, total: Option<u64>) -> Current {
+        self.supply.total = total.unwrap_or(self.supply.total);
+        self
     }
 }
 
@@ -136,12 +148,10 @@ pub(super) async fn prepare(
     let is_urgent =
         found.iter().any(|finding| finding.needs_attention() || finding.kind == FindingKind::CannotReturn);
     let id = id.to_owned();
-    let compute = move || {
-        let CampaignPlan { terms, mistakes } = outline(&spec, current, now());
-        CampaignPlan {
-            terms,
-            mistakes: mistakes.into_iter().map(|found| found.of(&id)).chain(found).collect(),
-        }
+    let compute = move |total| {
+        let plan = outline(&spec, current.map(|current| current.with_total(total)), now());
+        let mistakes = plan.mistakes.into_iter().map(|found| found.of(&id)).chain(found).collect();
+        CampaignPlan { mistakes, ..plan }
     };
     Ok(Outline { is_urgent, accepted_hazards, compute: Box::new(compute) })
 }
@@ -169,8 +179,10 @@ struct Supply {
     stock: u64,
     /// The counters whose quantity differs from their limit, each with the difference.
     adjusted: Vec<(CounterId, i64)>,
-    /// The most that winners can get.
+    /// The most that the stock and the rows give out.
     units: u64,
+    /// The most that winners can get.
+    total: u64,
     limits_total: Option<u64>,
 }
 
@@ -181,6 +193,7 @@ impl Supply {
             stock,
             adjusted: quantities.differences().filter(|(_, units)| *units != 0).collect(),
             units: sum.min(stock),
+            total: sum.min(stock),
             limits_total: bounds::limits_total(spec, sum),
         }
     }
@@ -198,6 +211,7 @@ fn outline(spec: &CampaignSpec, current: Option<Current>, now: Timestamp) -> Cam
     CampaignPlan {
         terms: list_terms(spec, &supply, now),
         mistakes: find_mistakes(spec, before.as_ref(), &supply, now),
+        next_win: next_win(spec, now),
     }
 }
 
@@ -209,7 +223,7 @@ fn list_terms(spec: &CampaignSpec, supply: &Supply, now: Timestamp) -> Vec<PlanS
     terms.extend(draw(spec));
 
     let restocked = spec.stock.map_or(0, |stock| supply.stock.saturating_sub(stock));
-    terms.extend(amounts(spec, supply.units, supply.limits_total, restocked));
+    terms.extend(amounts(spec, supply.total, supply.limits_total, restocked));
     terms.extend(spec.allotment.limits().iter().map(limit));
     terms.extend(adjustments(spec, &supply.adjusted, now));
 
@@ -248,6 +262,7 @@ fn find_mistakes(
 ) -> Vec<Finding> {
     let Supply { stock, units, limits_total, .. } = *supply;
     let mut found = mistakes::in_times(spec, before, now);
+    found.extend(mistakes::in_calendar(spec));
 
     // Restocks and reductions move the stock and the limits, so the definition no longer tells what is
     // reachable.
@@ -324,8 +339,13 @@ fn rounds(spec: &CampaignSpec) -> Option<PlanStatement> {
     let count = *spec.open_rounds().end();
     let at = Time::if_ever(spec.round_start(count));
     let last = at.map_or(String::new(), |at| format!(" The last one begins at {at}."));
-    let text = format!("It has {}.{last}", counted(count, "round"));
-    Some(state(Kind::Rounds, text, Value { at, count: Some(count.into()), ..Value::default() }))
+
+    let holidays = daily_schedule(spec).map(|schedule| schedule.split_holidays().0).unwrap_or_default();
+    let dates = (!holidays.is_empty()).then(|| Vec::from_iter(holidays.iter().map(ToString::to_string)));
+    let except = dates.as_ref().map_or(String::new(), |dates| format!(", and none on {}", dates.join(", ")));
+
+    let text = format!("It has {}{except}.{last}", counted(count, "round"));
+    Some(state(Kind::Rounds, text, Value { at, count: Some(count.into()), dates, ..Value::default() }))
 }
 
 fn closing(spec: &CampaignSpec) -> PlanStatement {

@@ -34,7 +34,7 @@ pub(crate) async fn set(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
         return Err(Problem::invalid(format!("quantity must be {least} to {STOCK}")).field("quantity"));
     }
 
-    let zone = write.campaign(id, |campaign| dates::zone_of_rounds(campaign.spec()))?;
+    let zone = write.campaign(id, |campaign| dibs_definition::zone_of_rounds(campaign.spec()))?;
     let row = Row::parse(&per, date.as_deref(), zone)?;
     let brake =
         Brake::SetQuantity { quantity, per: row.values.clone(), when: row.when, zone: row.zone.clone() };

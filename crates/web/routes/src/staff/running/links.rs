@@ -50,7 +50,7 @@ async fn check_usable(write: &Write) -> Result<(), Problem> {
     let (field, why) = if write.app.is_backend_only() {
         (
             "backend_only",
-            "only your backend can claim on this server. For links, start it with --links-only or a login, and without --backend-only",
+            "only your backend can claim on this server. For links, start it with --links-only or a login",
         )
     } else if needs_facts {
         (

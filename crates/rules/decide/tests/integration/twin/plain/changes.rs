@@ -201,6 +201,9 @@ fn set(spec: &mut CampaignSpec, setting: Setting, value: &Value) -> Limit {
         Setting::CancelUntil => (spec.cancel_until = time, Limit::None),
         Setting::Title => (spec.title = text.into(), Limit::None),
         Setting::Data => (spec.data = text.into(), Limit::None),
+        Setting::Zone => (spec.zone = text.into(), Limit::None),
+        Setting::StoreChoice => (spec.store_choice = text.into(), Limit::None),
+        Setting::CustomersClaim => (spec.customers_claim = Some(number == 1), Limit::None),
         Setting::Note => (spec.note = text.into(), Limit::None),
         Setting::Labels => (spec.labels = text.into(), Limit::None),
         Setting::Rounds

@@ -90,10 +90,15 @@ fn find_withheld(campaign: &Campaign) -> Option<Finding> {
     ))
 }
 
+/// Whether customers can claim on the event page, with their login or with a personal link.
+pub(super) fn has_page_for_customers(app: &RouteState, id: &str, spec: &CampaignSpec) -> bool {
+    !app.is_backend_only() && (!app.keeps_customers_out(spec) || app.link_kind(id).is_some())
+}
+
 /// Only a page that has texts is in use.
 fn find_in_page(app: &RouteState, Subject { id, spec, .. }: &Subject) -> Vec<Finding> {
     let mut found = Vec::new();
-    if app.is_backend_only() || app.flow.settings().page(id.as_str()).1.is_none() {
+    if !has_page_for_customers(app, id.as_str(), spec) || app.flow.settings().page(id.as_str()).1.is_none() {
         return found;
     }
 

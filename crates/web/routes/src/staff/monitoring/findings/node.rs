@@ -133,9 +133,6 @@ fn find_in_login(app: &RouteState) -> Vec<Finding> {
             LoginHealth::Untested | LoginHealth::Working => {}
         }
     }
-    if app.is_backend_only() && app.users.is_login() {
-        found.push(Kind::ReadOnlyLogin.found());
-    }
 
     for (campaign, cause) in app.rejected_campaigns() {
         found.push(Kind::RejectedClaims.with(cause).of(&campaign));

@@ -6,7 +6,7 @@ use dibs_api::{
 };
 use dibs_http::{LoginHealth, Shop, UserSource};
 
-use super::{Subject, node::is_expiring};
+use super::{Subject, campaign::has_page_for_customers, node::is_expiring};
 use crate::{RouteState, staff::planning::plan};
 
 /// Returns findings about the campaign, and about the server.
@@ -17,7 +17,7 @@ pub(super) async fn find(app: &RouteState, subject: &Subject) -> Vec<Finding> {
     let (in_rows, in_beacon, in_page) = tokio::join!(
         plan::find_in_rows(app, id, &subject.spec),
         find_in_beacon(app, subject),
-        find_in_page(app, id),
+        find_in_page(app, subject),
     );
     let of_campaign = in_rows.into_iter().chain(in_beacon).chain(find_in_certificate(app, subject));
     let mut found = Vec::from_iter(of_campaign.map(|finding| finding.of(id)));
@@ -57,11 +57,16 @@ async fn find_in_beacon(app: &RouteState, subject: &Subject) -> Option<Finding> 
 
 /// Follows the link that customers get. One that fails from here may work for them, because a server need
 /// not reach its own reverse proxy.
-async fn find_in_page(app: &RouteState, id: &str) -> Vec<Finding> {
+async fn find_in_page(app: &RouteState, Subject { id, spec, .. }: &Subject) -> Vec<Finding> {
+    let id = id.as_str();
+    if !has_page_for_customers(app, id, spec) {
+        return Vec::from_iter(app.keeps_customers_out(spec).then(|| Kind::BackendClaims.found().of(id)));
+    }
+
     let offer = app.offer(id);
     let has_texts = app.flow.settings().page(id).1.is_some();
     let mut found = Vec::new();
-    if app.is_backend_only() || offer.url.is_none() && !has_texts {
+    if offer.url.is_none() && !has_texts {
         return found;
     }
 

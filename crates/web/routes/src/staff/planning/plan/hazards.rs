@@ -17,10 +17,6 @@ const DAY_SECONDS: u32 = 25 * 3_600;
 /// Returns those that the definition has on this server.
 pub(super) fn find(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<Finding> {
     let mut found = find_unpaid_paths(app, spec);
-    if spec.service_confirms && spec.hold_seconds == 0 {
-        found.push(Kind::NothingToConfirm.found());
-    }
-
     if lacks_share_per_round(spec) {
         found.push(Kind::StockInFirstRound.found());
     }

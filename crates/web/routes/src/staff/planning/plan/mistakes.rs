@@ -4,6 +4,7 @@ use dibs_api::{
     Time,
     findings::{Finding, FindingKind as Kind},
     plan::StatementValue as Value,
+    rounds::daily_schedule,
 };
 use dibs_model::{CampaignSpec, CodeSource, Timestamp, UnusedCoupons, allotment::Limit};
 
@@ -27,6 +28,30 @@ pub(super) fn in_times(spec: &CampaignSpec, before: Option<&CampaignSpec>, now: 
         found.extend(passed_opening(spec, now));
     }
     found.extend(early_expiry(spec));
+    found
+}
+
+/// Reports listed rounds that the closing time cuts off, and holidays that close nothing.
+pub(super) fn in_calendar(spec: &CampaignSpec) -> Vec<Finding> {
+    let mut found = Vec::new();
+    let is_listed = spec.allotment.rounds().is_some_and(|rounds| rounds.first_listed().is_some());
+    let cut_off = spec.round_count() - spec.round_at(Timestamp::NEVER);
+    if is_listed && cut_off > 0 {
+        let detail =
+            format!("closes_at is {}, and cuts off {}", Time(spec.closes_at), counted(cut_off, "round"));
+        let value = Value { count: Some(cut_off.into()), ..value_at(spec.closes_at) };
+        found.push(Kind::RoundsAfterEnd.with(detail).valued(value));
+    }
+
+    let outside = daily_schedule(spec).map(|schedule| schedule.split_holidays().1).unwrap_or_default();
+    if !outside.is_empty() {
+        let dates = Vec::from_iter(outside.iter().map(ToString::to_string));
+        found.push(
+            Kind::ExceptOutside
+                .with(dates.join(", "))
+                .valued(Value { dates: Some(dates), ..Value::default() }),
+        );
+    }
     found
 }
 

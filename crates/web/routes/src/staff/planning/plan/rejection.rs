@@ -44,7 +44,6 @@ pub(super) async fn check(
 /// The setting to correct, for a mistake that nobody can intend.
 fn cause(finding: &Finding, spec: &CampaignSpec) -> Option<Setting> {
     match finding.kind {
-        Kind::NothingToConfirm => Some(Setting::HoldSeconds),
         Kind::DataMissing | Kind::RowsRejected => Some(Setting::Data),
         Kind::KeyRepeats => Some(Setting::PerUserLimit),
         Kind::KeyRepeatsAfterCancel if spec.unused_coupons == UnusedCoupons::Return => {

@@ -4,15 +4,14 @@ use proptest::{collection::vec, option, prelude::*};
 use serde_json::{Value as Json, json};
 
 use super::*;
-use crate::staff::planning::definition::Create;
+use crate::staff::planning::edits::spec_of_new;
 
 const OPENING: &str = "2030-05-01T00:00:00Z";
 
 fn spec_of(more: &Json) -> Option<CampaignSpec> {
     let mut body = json!({"id": "a", "stock": 100, "opens_at": OPENING});
     body.as_object_mut()?.extend(more.as_object()?.clone());
-    let request: Create = serde_json::from_str(&body.to_string()).unwrap();
-    request.spec(None, None).ok().map(|(_, spec)| spec)
+    spec_of_new(body).ok()
 }
 
 fn new_year() -> Timestamp {
@@ -96,8 +95,9 @@ fn times_that_a_campaign_has_run_through_are_no_mistakes() {
 #[test]
 fn no_recipe_has_a_mistake() {
     for file in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/events")).unwrap() {
-        let request: Create = serde_json::from_slice(&std::fs::read(file.unwrap().path()).unwrap()).unwrap();
-        let (id, spec) = request.spec(None, None).unwrap();
+        let definition: Json = serde_json::from_slice(&std::fs::read(file.unwrap().path()).unwrap()).unwrap();
+        let id = definition["id"].clone();
+        let spec = spec_of_new(definition).unwrap();
         assert_eq!(mistakes_in(&spec, None, new_year()), "", "{id}");
     }
 }

@@ -9,13 +9,13 @@ use proptest::{collection::vec, prelude::*};
 use serde_json::{Value as Json, json};
 
 use super::*;
-use crate::staff::planning::definition::Create;
+use crate::staff::planning::edits::spec_of_new;
 
 const SIZES: [&str; 3] = ["260", "2 7=0%", "280"];
 const GRADES: [&str; 2] = ["gold", "basic"];
 
 fn spec_of(definition: Json) -> Result<CampaignSpec, Problem> {
-    serde_json::from_value::<Create>(definition).unwrap().spec(None, None).map(|(_, spec)| spec)
+    Ok(spec_of_new(definition)?)
 }
 
 /// One campaign whose entries are open.

@@ -1,61 +1,19 @@
-//! Rejects campaign settings that are well-formed but cannot have their effect, such as `valid_zone` without
-//! `valid_days`.
+//! Rejects a change that is well-formed, but that customers would not notice.
 
 use std::ops::RangeInclusive;
 
 use dibs_api::{Time, campaigns::ChangeObstacle, rounds::RoundsSetting};
 use dibs_model::{
     CampaignSpec, Rule, Setting, Timestamp,
-    allotment::{Limit, Rounds},
+    allotment::Rounds,
     campaign::{Changes, Commitment},
 };
 
-use super::{choice_times, invalid_field, invalid_times};
-use crate::wire::problem::Problem;
-
-/// Rejects settings that are unclear or that contradict each other. `before` is the stored definition, if the
-/// campaign exists. A campaign that has such settings already may keep them.
-pub(super) fn check_meaning(
-    spec: &CampaignSpec,
-    before: Option<&CampaignSpec>,
-    now: Timestamp,
-) -> Result<(), Problem> {
-    let has_new_allotment = before.is_none_or(|before| before.allotment != spec.allotment);
-    if has_new_allotment && let Some(why) = spec.allotment.limits().iter().find_map(Limit::ambiguity) {
-        return Err(invalid_field("limits", format!("limits: {why}")));
-    }
-    choice_times::check(spec, before, now).map_err(invalid_times)?;
-
-    // For a campaign that has begun, the checks below apply only if it changes `valid_zone` or `valid_from`,
-    // and its rules version allows that.
-    if let Some(before) = before
-        && before.has_begun(now)
-    {
-        let has_same_days = before.valid_zone == spec.valid_zone && before.valid_from == spec.valid_from;
-        if has_same_days || !spec.has(Rule::Replanning) {
-            return Ok(());
-        }
-    }
-
-    if spec.valid_zone.is_some() && spec.validity.days == 0 {
-        return Err(invalid_field(
-            "valid_zone",
-            "valid_zone needs valid_days. With 1, a coupon is valid on the day of the win",
-        ));
-    }
-    if spec.valid_from != Timestamp::NEVER && spec.coupon_end(1, spec.opens_at.max(now)) <= spec.valid_from {
-        return Err(invalid_field("valid_from", "valid_from must be before the end of the first coupons"));
-    }
-    Ok(())
-}
+use crate::Invalid;
 
 /// Rejects a change of a setting that cannot have its effect. Before the opening it checks only `closes_at`,
 /// because people edit a draft one setting at a time.
-pub(super) fn check_effect(
-    spec: &CampaignSpec,
-    before: &CampaignSpec,
-    now: Timestamp,
-) -> Result<(), Problem> {
+pub fn check_effect(spec: &CampaignSpec, before: &CampaignSpec, now: Timestamp) -> Result<(), Invalid> {
     let change = Changed { spec, before, now };
     let old = before.values();
 
@@ -65,9 +23,9 @@ pub(super) fn check_effect(
         if is_changed
             && is_checked
             && !change.is_too_late(setting)
-            && let Some(why) = change.why_idle(setting)
+            && let Some(idle) = change.why_idle(setting)
         {
-            return Err(change.rejection(setting, &why));
+            return Err(change.rejection(setting, &idle));
         }
     }
     Ok(())
@@ -81,6 +39,24 @@ struct Changed<'a> {
     now: Timestamp,
 }
 
+/// Why a new value changes nothing.
+struct Idle {
+    /// The reason, and the next step.
+    why: String,
+    /// The setting that must change too.
+    blocked_by: Option<Setting>,
+}
+
+impl Idle {
+    fn because(why: impl Into<String>) -> Idle {
+        Idle { why: why.into(), blocked_by: None }
+    }
+
+    fn blocked_by(setting: Setting, why: impl Into<String>) -> Idle {
+        Idle { why: why.into(), blocked_by: Some(setting) }
+    }
+}
+
 impl Changed<'_> {
     /// Whether the log rejects a change of this setting anyway, because the campaign has ended.
     fn is_too_late(self, setting: Setting) -> bool {
@@ -91,44 +67,48 @@ impl Changed<'_> {
             && !matches!(setting.info().changes, Changes::Always | Changes::OnlyLonger)
     }
 
-    fn rejection(self, setting: Setting, why: &str) -> Problem {
+    fn rejection(self, setting: Setting, Idle { why, blocked_by }: &Idle) -> Invalid {
         let expires_first = setting == Setting::ClosesAt && self.end_of_wins(self.spec) < self.spec.ends_at();
         let obstacle = if expires_first { ChangeObstacle::ExpiresFirst } else { ChangeObstacle::NoEffect };
 
         let name = setting.name();
-        invalid_field(name, format!("changing {name} would not help, because {why}"))
-            .with(|members| members.obstacle = Some(obstacle))
+        let invalid = Invalid::new(name, format!("changing {name} would not help, because {why}"));
+        Invalid { obstacle: Some(obstacle), blocked_by: *blocked_by, ..invalid }
     }
 
-    /// The reason and the next step, if the new value of this setting changes nothing for customers.
-    fn why_idle(self, setting: Setting) -> Option<String> {
+    /// `Some` if the new value of this setting changes nothing for customers.
+    fn why_idle(self, setting: Setting) -> Option<Idle> {
         match setting {
             Setting::ClosesAt => self.why_closing_is_idle(),
             Setting::ChoiceTimes => self.why_times_are_idle(),
             Setting::Rounds | Setting::Choices | Setting::Limits => self.why_allotment_is_idle(setting),
             Setting::Waitlist if self.is_over() && self.spec.waitlist > self.before.waitlist => {
-                Some("nobody can win any more".into())
+                Some(self.why_over())
             }
-            _ => self.why_coupon_setting_is_idle(setting).map(Into::into),
+            _ => self.why_coupon_setting_is_idle(setting),
         }
     }
 
-    fn why_allotment_is_idle(self, setting: Setting) -> Option<String> {
+    fn why_allotment_is_idle(self, setting: Setting) -> Option<Idle> {
         // The log rejects it with a better reason, or it changes a part that nobody has claimed.
         if Commitment::whole(self.before, self.now).broken_by(self.spec).is_some() {
             return None;
         }
         if self.is_over() {
-            return Some("nobody can win any more".into());
+            return Some(self.why_over());
         }
 
         match setting {
-            Setting::Rounds if self.has_idle_rounds() => {
-                Some("the new or moved rounds come after closes_at or valid_until. Change that too".into())
-            }
+            Setting::Rounds if self.has_idle_rounds() => Some(match self.early_end() {
+                Some(end) => Idle::blocked_by(
+                    end,
+                    format!("the new or moved rounds come after {}. Change that too", end.name()),
+                ),
+                None => Idle::because("the rounds that are to come have these times already"),
+            }),
             Setting::Choices => self.why_value_is_idle(),
             Setting::Limits if self.has_idle_limits() => {
-                Some("the rounds that are to come have these limits already".into())
+                Some(Idle::because("the rounds that are to come have these limits already"))
             }
             _ => None,
         }
@@ -136,47 +116,76 @@ impl Changed<'_> {
 
     /// Explains why the change of a setting would have no effect, for the settings about the expiry, the use
     /// and the cancellation of coupons. Returns `None` if it has an effect.
-    fn why_coupon_setting_is_idle(self, setting: Setting) -> Option<&'static str> {
+    fn why_coupon_setting_is_idle(self, setting: Setting) -> Option<Idle> {
         let Changed { spec, before, now } = self;
         let has_later_end = spec.validity.until > before.validity.until;
 
-        let reason = match setting {
-            Setting::ValidUntil if has_later_end && self.keeps_coupon_ends() => {
-                "valid_days makes every coupon expire earlier. Change it too"
-            }
+        let idle = match setting {
+            Setting::ValidUntil if has_later_end && self.keeps_coupon_ends() => Idle::blocked_by(
+                Setting::ValidDays,
+                "valid_days makes every coupon expire earlier. Change it too",
+            ),
             Setting::ValidUntil
                 if has_later_end && spec.allotment.span().valid_until <= before.validity.until =>
             {
-                "choice_times makes every coupon expire earlier. Change it too"
+                Idle::blocked_by(
+                    Setting::ChoiceTimes,
+                    "choice_times makes every coupon expire earlier. Change it too",
+                )
             }
             Setting::ValidDays if self.keeps_coupon_ends() => {
                 // Advise a later `valid_until` only for more days. After the first win, the log rejects new
                 // or fewer days even together with a later `valid_until`.
                 if setting.is_less(&spec.values()[&setting], &before.values()[&setting]) {
-                    "valid_until makes every coupon expire earlier"
+                    Idle::because("valid_until makes every coupon expire earlier")
                 } else {
-                    "valid_until makes every coupon expire earlier. Change it too"
+                    Idle::blocked_by(
+                        Setting::ValidUntil,
+                        "valid_until makes every coupon expire earlier. Change it too",
+                    )
                 }
             }
 
             Setting::RemindDays if spec.validity.remind_days > 0 && now >= self.last_coupon_end() => {
-                "all coupons have expired"
+                Idle::because("all coupons have expired")
             }
-            Setting::MaxRedemptions if now >= self.last_coupon_end() => "all coupons have expired",
+            Setting::MaxRedemptions if now >= self.last_coupon_end() => {
+                Idle::because("all coupons have expired")
+            }
 
             Setting::CancelUntil
                 if spec.service_cancels && before.service_cancels && self.extends_cancelling() =>
             {
-                "with service_cancels, customers can never cancel a coupon. Change it too"
+                Idle::blocked_by(
+                    Setting::ServiceCancels,
+                    "with service_cancels, customers can never cancel a coupon. Change it too",
+                )
             }
             Setting::ServiceCancels
                 if !spec.service_cancels && now >= spec.cancel_until.max(before.cancel_until) =>
             {
-                "cancel_until has passed. Change it too"
+                Idle::blocked_by(Setting::CancelUntil, "cancel_until has passed. Change it too")
             }
             _ => return None,
         };
-        Some(reason)
+        Some(idle)
+    }
+
+    fn why_over(self) -> Idle {
+        match self.early_end() {
+            Some(end) => Idle::blocked_by(end, format!("nobody can win any more. Change {} too", end.name())),
+            None => Idle::because("nobody can win any more"),
+        }
+    }
+
+    /// The setting that ends the wins before the last round does.
+    fn early_end(self) -> Option<Setting> {
+        let spec = self.spec;
+        let end = self.end_of_wins(spec);
+        if end == Timestamp::NEVER || end == spec.round_end(spec.round_count()) {
+            return None;
+        }
+        Some(if end == spec.closes_at { Setting::ClosesAt } else { Setting::ValidUntil })
     }
 
     fn is_over(self) -> bool {
@@ -204,7 +213,7 @@ impl Changed<'_> {
         self.remaining_rounds(spec).map(times).filter(|(start, end)| start < end)
     }
 
-    fn why_closing_is_idle(self) -> Option<String> {
+    fn why_closing_is_idle(self) -> Option<Idle> {
         let Changed { spec, before, .. } = self;
         let end = self.end_of_wins(spec);
         let is_later = spec.closes_at > before.closes_at;
@@ -219,28 +228,36 @@ impl Changed<'_> {
         }
 
         Some(match end {
-            _ if spec.closes_at <= self.now => "that time has passed".into(),
-            _ if end == spec.closes_at => "no round is open in the time that it adds".into(),
-            _ if end == spec.ends_at() => {
-                format!("the last round ends at {}. A longer campaign needs more rounds", Time(end))
-            }
-            _ => format!("the coupons expire at {}. Change valid_until too", Time(end)),
+            _ if spec.closes_at <= self.now => Idle::because("that time has passed"),
+            _ if end == spec.closes_at => Idle::because("no round is open in the time that it adds"),
+            _ if end == spec.ends_at() => Idle::blocked_by(
+                Setting::Rounds,
+                format!("the last round ends at {}. A longer campaign needs more rounds", Time(end)),
+            ),
+            _ => Idle::blocked_by(
+                Setting::ValidUntil,
+                format!("the coupons expire at {}. Change valid_until too", Time(end)),
+            ),
         })
     }
 
-    fn why_times_are_idle(self) -> Option<String> {
+    fn why_times_are_idle(self) -> Option<Idle> {
         let Changed { spec, before, .. } = self;
         spec.allotment.timed_values().find_map(|(name, value, new)| {
             let old = before.allotment.times_of_value(name, value)?;
             let is_idle = |cap, old, new| cap <= old && old < new && new != Timestamp::NEVER;
-            let field = if is_idle(spec.validity.until, old.valid_until, new.valid_until) {
-                "valid_until"
+            let cap = if is_idle(spec.validity.until, old.valid_until, new.valid_until) {
+                Setting::ValidUntil
             } else if is_idle(spec.closes_at, old.closes_at, new.closes_at) {
-                "closes_at"
+                Setting::ClosesAt
             } else {
                 return None;
             };
-            Some(format!("the campaign's {field} is earlier than that of {name} {value:?}. Change it too"))
+            let why = format!(
+                "the campaign's {} is earlier than that of {name} {value:?}. Change it too",
+                cap.name()
+            );
+            Some(Idle::blocked_by(cap, why))
         })
     }
 
@@ -262,7 +279,7 @@ impl Changed<'_> {
             && spec.allotment.has_limits_in(&before.allotment, &rounds)
     }
 
-    fn why_value_is_idle(self) -> Option<String> {
+    fn why_value_is_idle(self) -> Option<Idle> {
         let new = &self.spec.allotment;
         let old = &self.before.allotment;
         new.choices().zip(old.choices()).enumerate().find_map(|(index, (axis, earlier))| {
@@ -270,10 +287,11 @@ impl Changed<'_> {
                 (0..).zip(axis.parts()).filter(|(_, (value, _))| earlier.index_of(value).is_none());
             let (_, (value, _)) = added
                 .find(|(value, _)| !new.allows_value(index, *value, self.remaining_rounds(self.spec)))?;
-            Some(format!(
+            let why = format!(
                 "a limit gives the {} {value:?} no coupons. Name it in the max of limits",
                 axis.name()
-            ))
+            );
+            Some(Idle::blocked_by(Setting::Limits, why))
         })
     }
 

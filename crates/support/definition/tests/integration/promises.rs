@@ -3,12 +3,13 @@
 
 use std::{assert_matches, cell::LazyCell};
 
+use dibs_api::Time;
 use dibs_decide::{Record, State};
-use dibs_model::{ClaimParams, Command, Keys, Verdict, campaign::Changes};
+use dibs_model::{CampaignSpec, ClaimParams, Command, Keys, Setting, Timestamp, Verdict, campaign::Changes};
 use proptest::{collection::vec, option, prelude::*, sample::select};
 use serde_json::{Value as Json, json};
 
-use super::{tests::created, *};
+use crate::event::{Event, created};
 
 /// Every time in a definition is a whole number of these steps after the opening.
 const STEP_SECONDS: i64 = 43_200;
@@ -58,6 +59,9 @@ fn values_of(setting: Setting) -> Option<BoxedStrategy<Json>> {
         }
         Setting::ServiceCancels => Some(any::<bool>().prop_map(Json::from).boxed()),
         Setting::Title
+        | Setting::Zone
+        | Setting::StoreChoice
+        | Setting::CustomersClaim
         | Setting::Note
         | Setting::Labels
         | Setting::Data
@@ -162,21 +166,13 @@ fn is_kept(setting: Setting, spec: &CampaignSpec, before: &CampaignSpec, step: i
 
 /// The definition after a change that the API and the log accept.
 fn accepted(spec: &CampaignSpec, (setting, value): &(Setting, Json), now: Timestamp) -> Option<CampaignSpec> {
-    let change = serde_json::from_value::<Change>(json!({setting.name(): value})).unwrap().spec(spec).ok()?;
-    let change = with_defaults(change, &Stored::with_wins(spec, now), now).ok()?;
-    let changed = check_change(&change, spec, now).ok()?;
-    let mut state = State::new(1);
-    let create = Command::Create(spec.clone().into()).to_json();
+    let mut event = Event::of_spec(spec);
+    event.now = now;
     // After a restore, every round and value counts as won.
-    let set_aside = br#"{"type":"set_aside","to":1,"wait":true}"#;
-    for command in [&create[..], set_aside] {
-        assert!(
-            state
-                .apply_record(Record::new(state.next_offset(), now, b"c", command), &mut Vec::new())
-                .is_accepted()
-        );
-    }
-    state.at(0).check_change(&change, now).is_ok().then_some(changed)
+    assert!(event.append(br#"{"type":"set_aside","to":1,"wait":true}"#).is_accepted());
+
+    let (change, changed) = event.check(json!({setting.name(): value})).ok()?;
+    event.campaign().check_change(&change, now).is_ok().then_some(changed)
 }
 
 proptest! {

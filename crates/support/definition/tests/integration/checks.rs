@@ -1,27 +1,33 @@
+//! Definitions that are rejected.
+
 use serde_json::json;
 
-use super::*;
+use crate::event::{Event, created};
 
 #[test]
-fn a_body_with_a_wrong_member_is_refused_with_its_name() {
-    let create = |body: &str| serde_json::from_str::<Create>(body).err().unwrap().to_string();
-    assert!(create(r#"{"stock":1}"#).starts_with("missing field `id`"));
-    assert!(create(r#"{"id":"c","stock":1,"stock":2}"#).starts_with("duplicate field `stock`"));
-    assert!(
-        create(r#"{"id":"c","stok":1}"#).starts_with("unknown field `stok`, expected one of `id`, `title`")
-    );
-    let error = serde_json::from_value::<Change>(json!({ "id": "c" })).err().unwrap().to_string();
-    assert!(error.starts_with("unknown field `id`"), "{error}");
-}
+fn a_wrong_field_is_rejected_with_its_name() {
+    let daily = json!({"daily": ["10:00"], "from": "2030-05-01", "days": 1});
+    let without_holiday =
+        |date| json!({"daily": ["10:00"], "from": "2030-05-01", "days": 1, "except": [date]});
+    for (definition, field, words) in [
+        (json!({"stok": 1}), "stok", "no setting"),
+        (json!({"stock": "1"}), "stock", "invalid type"),
+        (json!({"stock": 1, "zone": "Seoul"}), "zone", "Asia/Seoul"),
+        (json!({"stock": 1, "rounds": daily}), "zone", "need a time zone"),
+        (
+            json!({"stock": 1, "zone": "UTC", "rounds": without_holiday("2030-05-01")}),
+            "rounds",
+            "leaves no day",
+        ),
+        (json!({"stock": 1, "zone": "UTC", "rounds": without_holiday("05-01")}), "rounds", "dates such as"),
+        (json!({"stock": 1, "store_choice": "pickup"}), "store_choice", "none of the campaign's choices"),
+    ] {
+        let invalid = created(definition, None).unwrap_err();
+        assert!(invalid.field == field && invalid.detail.contains(words), "{invalid:?}");
+    }
 
-pub(super) fn created(
-    definition: serde_json::Value,
-    existing: Option<&CampaignSpec>,
-) -> Result<CampaignSpec, Problem> {
-    serde_json::from_value::<Create>(definition)
-        .unwrap()
-        .spec(existing.map(|spec| Stored::with_wins(spec, now())).as_ref(), None)
-        .map(|(_, spec)| spec)
+    let event = Event::new(json!({"stock": 1}));
+    assert_eq!(event.check(json!({"title": "Sale", "unset": ["title"]})).unwrap_err().field, "title");
 }
 
 /// Every key has the values 1 and 2, and a `max` gives 2 units to the value 2 of one of them.
@@ -57,14 +63,16 @@ fn more_rounds_cannot_turn_a_store_into_a_round_and_a_stored_limit_keeps_its_rea
             "rounds": {"every_seconds": 60, "count": count},
             "limits": [{"per": ["round", "store"], "max": {"7": 2, "*": 9}}]})
     };
-    let change =
-        |json| serde_json::from_value::<Change>(json).unwrap().spec(&CampaignSpec::new("t", 1)).unwrap();
-    let (short, longer) =
-        (created(definition(5), None).unwrap(), change(json!({"rounds": definition(14)["rounds"]})));
-    assert!(check_change(&longer, &short, now()).is_err());
-    let stored = longer.apply(&short).unwrap();
-    assert_eq!(created(definition(14), Some(&stored)).unwrap(), stored);
-    assert!(check_change(&change(json!({"title": "Sale"})), &stored, now()).is_ok());
+    let longer = json!({"rounds": definition(14)["rounds"]});
+    let mut event = Event::new(definition(5));
+    assert!(event.check(longer).is_err());
+
+    // An earlier release has accepted it.
+    assert!(
+        event.append(br#"{"type":"change","campaign_rounds":{"count":14,"every_seconds":60}}"#).is_accepted()
+    );
+    assert!(created(definition(14), Some(&event)).unwrap().is_same_campaign(event.spec()));
+    assert!(event.check(json!({"title": "Sale"})).is_ok());
 }
 
 #[test]
@@ -82,9 +90,7 @@ fn an_accepted_closing_time_moves_the_end() {
         for (from, to) in minutes.into_iter().flat_map(|from| minutes.map(|to| (from, to))) {
             let definition =
                 json!({"id": "c", "stock": 9, "opens_at": at(0), "closes_at": at(from), "rounds": rounds});
-            let change = serde_json::from_value::<Change>(json!({"closes_at": at(to)})).unwrap();
-            let stored = created(definition, None).unwrap();
-            let changed = check_change(&change.spec(&stored).unwrap(), &stored, now());
+            let changed = Event::new(definition).check(json!({"closes_at": at(to)}));
             let is_useless = from != to && from >= last && to > last;
             assert_eq!(changed.is_err(), is_useless, "{rounds} from {from} to {to}");
         }

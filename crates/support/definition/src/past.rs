@@ -1,73 +1,81 @@
-//! Writes new values so that they keep what a campaign has stored, and the rounds that have begun.
+//! Rewrites new values so that they keep what a campaign has stored, and the rounds that have begun. A value
+//! that cannot be rewritten stays as it is, and the log rejects it.
 
 use std::ops::Range;
 
 use dibs_api::rounds::RoundsSetting;
-use dibs_decide::Campaign;
 use dibs_model::{
-    CampaignSpec, Rule, Setting, SpecChange, Timestamp, Zone,
+    CampaignSpec, Rule, Setting, Timestamp, Zone,
     campaign::{SettingValues, Value},
 };
+use serde_json::Value as Json;
 
-/// A campaign before a change.
-pub(crate) struct Stored {
-    pub(crate) spec: CampaignSpec,
-    /// The number of rounds that must stay. `None` while the campaign can change freely.
-    pub(crate) committed_rounds: Option<u32>,
-}
+use crate::{Stored, merge::key_of_limit, values::as_written};
 
-impl Stored {
-    pub(crate) fn new(campaign: &Campaign, now: Timestamp) -> Stored {
-        let committed_rounds = campaign.is_committed(now).then(|| campaign.committed_rounds(now));
-        Stored { spec: campaign.spec().clone(), committed_rounds }
-    }
-
-    /// A campaign that has wins in every round that has begun.
-    #[cfg(test)]
-    pub(crate) fn with_wins(spec: &CampaignSpec, now: Timestamp) -> Stored {
-        Stored { spec: spec.clone(), committed_rounds: spec.has_begun(now).then(|| spec.round_at(now)) }
-    }
-}
-
-/// Rewrites the requested `values` so that they leave the campaign's past unchanged: its stored time zone,
-/// and the times and limits of the rounds that have begun.
-///
-/// `values` has all settings of a definition, or only those of a change. A value that cannot be rewritten
-/// stays as it is, and the log rejects it.
-pub(crate) fn keep(values: &mut SettingValues, stored: &Stored, now: Timestamp) {
-    let Stored { spec: stored, committed_rounds } = stored;
-    let before = stored.values();
-
-    // A zone is stored with its offsets, which an update of the time zone database can alter. If the name is
-    // the same, use the stored value, so that an unchanged definition does not count as a change.
-    if text(values, Setting::ValidZone).map(Zone::name_in)
-        == text(&before, Setting::ValidZone).map(Zone::name_in)
+/// A zone is stored with its offsets, which an update of the time zone database can alter. The same name keeps
+/// the stored offsets.
+pub(crate) fn keep_zone(values: &mut SettingValues, stored: &Stored) {
+    if let Some(zone) = &stored.spec.valid_zone
+        && text(&values[&Setting::ValidZone]).map(Zone::name_in) == Some(zone.name())
     {
-        values.insert(Setting::ValidZone, before[&Setting::ValidZone].clone());
-    }
-
-    // The number of rounds that must stay as they are.
-    let begun = if stored.has(Rule::Corrections) { committed_rounds.unwrap_or(0) } else { 0 };
-    if let (Some(new), Some(old)) = (RoundsSetting::find(values), RoundsSetting::find(&before)) {
-        let rounds = match changed_rounds(new, &old, stored, begun, now) {
-            Some(changed) => changed.to_log(),
-            None => before[&Setting::Rounds].clone(),
-        };
-        values.insert(Setting::Rounds, rounds);
-    }
-
-    // New limits apply only from the next round on.
-    if begun > 0 && values.get(&Setting::Limits).is_some_and(|limits| *limits != before[&Setting::Limits]) {
-        let changed = SpecChange::new(values.clone()).apply_unchecked(stored);
-        let limits = changed
-            .ok()
-            .and_then(|changed| changed.allotment.limits_from_next_round(&stored.allotment, begun));
-        values.extend(limits.map(|limits| (Setting::Limits, Value::json(&limits))));
+        values.insert(Setting::ValidZone, Value::text(zone.text()));
     }
 }
 
-fn text(values: &SettingValues, setting: Setting) -> Option<&str> {
-    if let Value::Text(text) = values.get(&setting)? { Some(text) } else { None }
+/// Puts the rounds that have begun before the new ones.
+pub(crate) fn keep_rounds(rounds: Value, stored: &Stored, now: Timestamp) -> Value {
+    let before = stored.spec.values();
+    let new = text(&rounds).and_then(RoundsSetting::from_log);
+    let Some((new, old)) = new.zip(RoundsSetting::find(&before)) else { return rounds };
+
+    match changed_rounds(new, &old, &stored.spec, begun_rounds(stored), now) {
+        Some(changed) => changed.to_log(),
+        None => before[&Setting::Rounds].clone(),
+    }
+}
+
+/// Lets new limits apply from the next round on.
+pub(crate) fn keep_limits(values: &mut SettingValues, stored: &Stored) {
+    let before = stored.spec.values();
+    if stored.committed_rounds.is_none() || values[&Setting::Limits] == before[&Setting::Limits] {
+        return;
+    }
+
+    let [new, old] = [&*values, &before].map(|values| as_written(Setting::Limits, &values[&Setting::Limits]));
+    if let (Json::Array(new), Json::Array(old)) = (new, old) {
+        values.insert(Setting::Limits, Value::json(&in_stored_order(new, &old).into()));
+    }
+
+    let begun = begun_rounds(stored);
+    if begun > 0
+        && let Ok(changed) = CampaignSpec::from_values(stored.spec.rules, values.clone())
+        && let Some(limits) = changed.allotment.limits_from_next_round(&stored.spec.allotment, begun)
+    {
+        values.insert(Setting::Limits, Value::json(&limits));
+    }
+}
+
+/// The log compares limits by their place, and by the order of their keys.
+fn in_stored_order(mut limits: Vec<Json>, stored: &[Json]) -> Vec<Json> {
+    let mut ordered = Vec::new();
+    for old in stored {
+        if let Some(index) = limits.iter().position(|new| key_of_limit(new) == key_of_limit(old)) {
+            let mut limit = limits.remove(index);
+            limit["per"] = old["per"].clone();
+            ordered.push(limit);
+        }
+    }
+    ordered.extend(limits);
+    ordered
+}
+
+/// The number of rounds that must stay as they are.
+fn begun_rounds(stored: &Stored) -> u32 {
+    if stored.spec.has(Rule::Corrections) { stored.committed_rounds.unwrap_or(0) } else { 0 }
+}
+
+fn text(value: &Value) -> Option<&str> {
+    if let Value::Text(text) = value { Some(text) } else { None }
 }
 
 /// The rounds to store. `None` if the stored ones stay.
@@ -81,7 +89,7 @@ fn changed_rounds(
     if new.midnight_zone.as_deref().map(Zone::name_in) == old.midnight_zone.as_deref().map(Zone::name_in) {
         new.midnight_zone.clone_from(&old.midnight_zone);
     }
-    // A weekday that is taken out must be stored, even if none of the present days is one.
+    // A new day off must be stored, even if none of the present days is one.
     let has_new_schedule = new.daily.as_ref().zip(old.daily.as_ref()).is_some_and(|(new, old)| new != old);
     if new.is_equivalent(old) && !has_new_schedule {
         return None;

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 
 use dibs_api::Time;
 use dibs_model::{CampaignSpec, Timestamp, allotment::Times};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 /// By name, value and field.
 type Table<T> = BTreeMap<String, BTreeMap<String, BTreeMap<String, T>>>;
 
 /// Converts the times, and leaves out `null` and values without a time. The model checks the rest.
-pub(super) fn for_log(given: Value) -> Result<Value, String> {
-    let given: Table<Option<String>> = serde_json::from_value(given).map_err(
+pub(crate) fn for_log(given: &Value) -> Result<Value, String> {
+    let given: Table<Option<String>> = Table::deserialize(given).map_err(
         |_| r#"expected an object such as {"course":{"full":{"opens_at":"2027-05-02T10:00:00+09:00"}}}"#,
     )?;
     let mut converted = json!({});
@@ -26,15 +27,9 @@ pub(super) fn for_log(given: Value) -> Result<Value, String> {
     Ok(converted)
 }
 
-/// Whether the setting, as the log has it, gives some value an expiry.
-pub(super) fn has_expiry(text: &str) -> bool {
-    let table: Table<i64> = serde_json::from_str(text).unwrap_or_default();
-    table.values().flat_map(BTreeMap::values).any(|times| times.contains_key("valid_until"))
-}
-
 /// Rejects times that contradict those of the campaign. A running campaign can end early, so only its changed
 /// values are checked.
-pub(super) fn check(
+pub(crate) fn check(
     spec: &CampaignSpec,
     before: Option<&CampaignSpec>,
     now: Timestamp,

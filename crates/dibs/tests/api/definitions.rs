@@ -1,0 +1,170 @@
+//! A campaign keeps the words in which it was planned.
+
+mod histories;
+
+use serde_json::{Value, json};
+
+use crate::support::{
+    commands::expect_exit,
+    contract::Api,
+    server::{Server, run_dibs},
+};
+
+const LUNCH: &str = r#"
+id = "lunch"
+zone = "Asia/Seoul"
+rounds = { daily = ["10:00"], from = 2060-05-01, days = 7, except = [2060-05-05] }
+limits = [{ per = ["round"], max = 100 }, { per = ["user", "round"], max = 1 }]
+valid_days = 3
+"#;
+
+fn apply_toml(api: &Api<'_>, file: &[u8]) -> Value {
+    api.call("POST", "/v1/apply", &[("content-type", "application/toml; charset=utf-8")], file).json()
+}
+
+fn advance(api: &Api<'_>, local: &str) {
+    api.post("/v1/clock/advance", &json!({"to": format!("2060-{local}:00+09:00")})).expect_status(200);
+}
+
+fn kinds_of(mistakes: &Value) -> Vec<&str> {
+    mistakes.as_array().unwrap().iter().map(|mistake| mistake["kind"].as_str().unwrap()).collect()
+}
+
+#[test]
+fn one_zone_gives_days_that_end_at_midnight_and_a_holiday_without_wins() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    assert_eq!(apply_toml(&api, LUNCH.as_bytes())["result"], "created");
+
+    advance(&api, "05-04T23:59");
+    assert_eq!(api.claim("lunch", "kim").expect_status(201)["valid_until"], "2060-05-06T15:00:00.000Z");
+    for closed in ["05-05T09:00", "05-05T12:00", "05-06T09:00"] {
+        advance(&api, closed);
+        assert_eq!(
+            api.claim("lunch", "lee").expect_problem(425, "not_open")["opens_at"],
+            "2060-05-06T01:00:00.000Z"
+        );
+    }
+    advance(&api, "05-08T00:00");
+    api.claim("lunch", "lee").expect_problem(410, "closed");
+}
+
+#[test]
+fn the_server_reads_a_file_as_it_was_saved() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    apply_toml(&api, LUNCH.as_bytes());
+
+    let saved = format!("\u{feff}{}", LUNCH.replace('\n', "\r\n"));
+    let utf16 = Vec::from_iter(saved.encode_utf16().flat_map(u16::to_le_bytes));
+    for file in [saved.as_bytes(), &utf16] {
+        assert_eq!(apply_toml(&api, file)["result"], "unchanged");
+    }
+
+    let mut definition = api.get("/v1/campaigns/lunch").expect_status(200)["definition"].take();
+    definition["id"] = "lunch".into();
+    let json = format!("\u{feff}{definition:#}");
+    assert_eq!(api.call("POST", "/v1/apply", &[], json.as_bytes()).expect_status(200)["result"], "unchanged");
+    assert!(apply_toml(&api, b"id = 'lunch'\nstock =")["detail"].as_str().unwrap().contains("line 2"));
+}
+
+#[test]
+fn a_repeated_name_is_rejected_at_any_depth() {
+    let server = Server::start(&[]);
+    let limits = r#"[{"per":["store"],"max":{"gangnam":20,"gangnam":500}}]"#;
+    let body = format!(r#"{{"id":"c","choices":{{"store":["gangnam"]}},"limits":{limits}}}"#);
+    let problem = Api::new(&server.address).call("POST", "/v1/campaigns", &[], body.as_bytes()).json();
+    assert_eq!(problem["detail"], "limits.0.max.gangnam: the body has it twice");
+
+    let output = run_dibs(&["campaign", "create", "c", "--limits", limits, "--url", &server.url()]);
+    assert!(expect_exit(&output, 2).contains("gangnam twice"));
+}
+
+#[test]
+fn the_command_line_takes_no_zone_from_its_machine() {
+    let server = Server::start(&[]);
+    let url = server.url();
+    let dibs = |line: &str| {
+        run_dibs(&Vec::from_iter(["campaign", "--url", &url].into_iter().chain(line.split(' '))))
+    };
+    let create = r#"create c --daily 10:00 --days 3 --from 2060-05-01 --limits [{"per":["round"],"max":5}]"#;
+    assert!(expect_exit(&dibs(create), 2).contains("--zone"));
+
+    expect_exit(&dibs(&format!("{create} --zone Asia/Seoul --except 2060-05-02")), 0);
+    expect_exit(&dibs("change c --days 4 --zone UTC"), 0);
+    let starts = || Api::new(&server.address).get("/v1/campaigns/c").json()["rounds"]["at"].take();
+    assert_eq!(starts(), json!([1, 3, 4].map(|day| format!("2060-05-0{day}T10:00:00.000Z"))));
+    expect_exit(&dibs("change c --except="), 0);
+    assert_eq!(starts().as_array().unwrap().len(), 4);
+}
+
+#[test]
+fn an_end_that_staff_have_written_holds_and_the_days_behind_it_are_reported() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    apply_toml(&api, LUNCH.as_bytes());
+    advance(&api, "05-02T11:00");
+    api.claim("lunch", "kim").expect_status(201);
+    api.post("/v1/campaigns/lunch/change", &json!({"closes_at": "2060-05-02T12:00:00+09:00"}))
+        .expect_status(200);
+    advance(&api, "05-02T13:00");
+
+    let later = LUNCH.replace("10:00", "11:00");
+    let headers = [("content-type", "application/toml")];
+    let dry_run = api.call("POST", "/v1/apply?dry_run=true", &headers, later.as_bytes()).expect_status(200);
+    assert_eq!(kinds_of(&dry_run["plan"]["mistakes"]), ["rounds_after_end", "differs_from_file"]);
+    assert_eq!(apply_toml(&api, later.as_bytes())["result"], "changed");
+    advance(&api, "05-03T11:30");
+    api.claim("lunch", "lee").expect_problem(410, "closed");
+
+    api.post("/v1/campaigns/lunch/change", &json!({"unset": ["closes_at"]})).expect_status(200);
+    api.claim("lunch", "lee").expect_status(201);
+}
+
+#[test]
+fn a_refusal_names_the_setting_that_must_change_too() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    apply_toml(&api, format!("{LUNCH}valid_until = 2060-05-08T00:00:00+09:00").as_bytes());
+    advance(&api, "05-02T11:00");
+    api.claim("lunch", "kim").expect_status(201);
+
+    let rounds = json!({"daily": ["10:00"], "from": "2060-05-01", "days": 9, "except": ["2060-05-05"]});
+    let problem = api.post("/v1/campaigns/lunch/change", &json!({"rounds": rounds})).expect_status(422);
+    assert_eq!((&problem["field"], &problem["blocked_by"]), (&json!("rounds"), &json!("valid_until")));
+}
+
+#[test]
+fn the_plan_promises_the_times_that_the_next_winner_gets() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    let short_rounds = json!({"daily": ["10:00"], "from": "2060-05-01", "days": 2, "open_seconds": 1_620});
+    let cases = [
+        json!({"hold_for_round": true, "valid_days": 3}),
+        json!({"valid_for_round": true}),
+        json!({"hold_until": "2060-05-01T10:20:00+09:00", "valid_until": "2060-05-01T11:00:00+09:00"}),
+    ];
+
+    let mut plans = Vec::new();
+    for (id, mut definition) in cases.into_iter().enumerate() {
+        let common = json!({"id": format!("c{id}"), "zone": "Asia/Seoul", "rounds": short_rounds, "hold_seconds": 5_400,
+            "limits": [{"per": ["round"], "max": 5}]});
+        definition.as_object_mut().unwrap().extend(common.as_object().unwrap().clone());
+        plans.push(
+            api.post("/v1/campaigns?dry_run=true", &definition).expect_status(200)["plan"]["next_win"].take(),
+        );
+        api.post("/v1/campaigns", &definition).expect_status(201);
+    }
+
+    advance(&api, "05-01T10:00");
+    for (id, planned) in plans.iter().enumerate() {
+        let win = api.claim(&format!("c{id}"), "kim").expect_status(201);
+        let path = format!("/v1/campaigns/c{id}/claims/kim/confirm");
+        let coupon = api.post(&path, &json!({"rank": 1, "order": "A-1"})).expect_status(200);
+        assert_eq!(
+            (&planned["confirm_by"], &planned["valid_until"]),
+            (&win["confirm_by"], &coupon["valid_until"]),
+            "{id}"
+        );
+    }
+}

@@ -1,0 +1,73 @@
+//! The request of `change`, which replaces each setting that it names.
+
+use dibs_api::settings::UNSET;
+use dibs_model::Setting;
+use serde::Deserialize;
+use serde_json::{Map, Value as Json};
+
+use crate::{Definition, Invalid, Stored, definition::parse_setting, definition_of, values::as_written};
+
+/// New values for some settings of a definition.
+#[derive(Debug, Default)]
+pub struct Edit {
+    set: Definition,
+    unset: Vec<Setting>,
+}
+
+impl Edit {
+    /// Reads a [`ChangeCampaign`](dibs_api::settings::ChangeCampaign).
+    pub fn read(mut fields: Map<String, Json>) -> Result<Edit, Invalid> {
+        let names = Option::<Vec<String>>::deserialize(fields.remove(UNSET).unwrap_or_default())
+            .map_err(|_| Invalid::new(UNSET, "unset must be a list of the names of settings"))?;
+        let set = Definition::of_fields(fields)?;
+
+        let mut unset = Vec::new();
+        for name in names.unwrap_or_default() {
+            let setting = parse_setting(&name)?;
+            if setting == Setting::Draft {
+                return Err(Invalid::new(UNSET, "unset cannot have draft. Publish the campaign instead"));
+            }
+            if set.has(setting) {
+                return Err(Invalid::new(&name, format!("{name} has a value, and is in unset too")));
+            }
+            unset.push(setting);
+        }
+        Ok(Edit { set, unset })
+    }
+
+    /// The edit that publishes a draft.
+    pub fn publication() -> Edit {
+        Edit { set: Definition([(Setting::Draft, false.into())].into()), unset: Vec::new() }
+    }
+
+    /// The settings to which it gives a value.
+    pub fn named(&self) -> Vec<Setting> {
+        self.set.0.keys().copied().collect()
+    }
+
+    /// The definition of a campaign after this edit.
+    pub fn apply_to(&self, stored: &Stored) -> Definition {
+        let mut definition = definition_of(stored);
+        for setting in &self.unset {
+            definition.set(*setting, None);
+        }
+
+        // A new source of codes replaces the old one.
+        if self.set.has(Setting::CodePattern) || self.set.get(Setting::ImportedCodes) == Some(&true.into()) {
+            definition.set(Setting::CodePattern, None);
+            definition.set(Setting::ImportedCodes, None);
+        }
+
+        let current = stored.spec.values();
+        for (&setting, json) in &self.set.0 {
+            // A program may send back the rounds or limits of a response, which have the past in them.
+            let is_sent_back = matches!(setting, Setting::Rounds | Setting::Limits)
+                && definition.has(setting)
+                && *json == as_written(setting, &current[&setting]);
+            if !is_sent_back {
+                definition.set(setting, Some(json.clone()));
+            }
+        }
+        definition
+    }
+}

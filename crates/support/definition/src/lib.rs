@@ -1,0 +1,39 @@
+//! A campaign as people write it, and its way to the spec that the log needs
+//! (docs/decisions/0066).
+//!
+//! People write a [`Definition`]: "daily at 10:00 in Seoul, seven days, 100 a day". The log needs a
+//! [`CampaignSpec`](dibs_model::CampaignSpec): instants, numbers and flags, with the past in them.
+//! [`compile`] gives the spec of a definition, and [`definition_of`] gives the definition back. Start there.
+//!
+//! An [`Edit`] and [`merge_file`] turn one definition into the next. This crate does no I/O and reads no
+//! clock.
+
+mod calendar;
+pub mod checks;
+mod choice_times;
+mod compile;
+mod defaults;
+mod definition;
+mod edit;
+mod file;
+mod invalid;
+mod merge;
+mod older;
+mod past;
+mod stored;
+mod toml_file;
+mod values;
+mod written;
+
+pub use self::{
+    calendar::{zone_for_log, zone_of_rounds},
+    compile::{compile, compile_creation},
+    defaults::Context,
+    definition::Definition,
+    edit::Edit,
+    file::{Merged, PreviousFile, merge_file},
+    invalid::Invalid,
+    stored::Stored,
+    toml_file::toml_as_json,
+    written::definition_of,
+};

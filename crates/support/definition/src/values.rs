@@ -1,0 +1,68 @@
+//! Converts the value of one setting between the JSON that people write and the form of the log. Rounds
+//! depend on other settings, so `calendar` converts them.
+
+use dibs_api::{Time, settings::json_of};
+use dibs_model::{
+    Setting, Timestamp, Zone,
+    campaign::{Kind, Value},
+};
+use serde::{Deserialize, de::DeserializeSeed};
+use serde_json::{Map, Value as Json, json};
+
+use crate::{Invalid, calendar::zone_for_log, choice_times};
+
+/// The value as the log has it. `null` stands for no deadline, pace or stock.
+pub(crate) fn for_log(setting: Setting, json: &Json) -> Result<Value, Invalid> {
+    convert(setting, json).map_err(|why| Invalid::within(setting, why))
+}
+
+fn convert(setting: Setting, json: &Json) -> Result<Value, String> {
+    let kind = setting.info().kind;
+    if json.is_null() {
+        return kind.null().ok_or_else(|| "it cannot be null".into());
+    }
+
+    Ok(match (setting, kind) {
+        (Setting::Zone | Setting::ValidZone, _) if json == "" => Value::text(""),
+        (Setting::Zone, _) => Value::text(Zone::name_in(&zone_for_log(read(json)?)?)),
+        (Setting::ValidZone, _) => Value::text(zone_for_log(read(json)?)?),
+        (Setting::ChoiceTimes, _) => Value::json(&choice_times::for_log(json)?),
+        (_, Kind::Time | Kind::End) => Value::Time(Time::parse(read(json)?)?),
+        (_, Kind::Labels) => Value::text(join_labels(read(json)?)?),
+        (_, Kind::Object) => Value::json(&read::<Map<String, Json>>(json)?.into()),
+        _ => kind.deserialize(json).map_err(|error| error.to_string())?.expect("it is not null"),
+    })
+}
+
+fn read<'j, T: Deserialize<'j>>(json: &'j Json) -> Result<T, String> {
+    T::deserialize(json).map_err(|error| error.to_string())
+}
+
+fn join_labels(labels: Vec<&str>) -> Result<String, String> {
+    let mut joined: Vec<&str> = Vec::new();
+    for label in labels.into_iter().map(str::trim) {
+        if label.is_empty() || label.contains(',') {
+            return Err("a label must not be empty, and cannot have a comma".into());
+        }
+        if !joined.contains(&label) {
+            joined.push(label);
+        }
+    }
+    Ok(joined.join(","))
+}
+
+/// The JSON that gives this value of the log. A response writes an empty value as `null`, which a request
+/// would take for no value.
+pub(crate) fn as_written(setting: Setting, value: &Value) -> Json {
+    if *value != Value::text("") {
+        return json_of(setting, value.clone());
+    }
+    match (setting, setting.info().kind) {
+        (Setting::Limits | Setting::Labels, _) => json!([]),
+        (_, Kind::Json | Kind::Object) => json!({}),
+        _ => json!(""),
+    }
+}
+
+/// The opening of a campaign that opens at once.
+pub(crate) const AT_ONCE: Timestamp = Timestamp(0);
