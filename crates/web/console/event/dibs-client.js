@@ -176,6 +176,7 @@ export class Dibs extends EventTarget {
     if (isWaiting(answer) && !this.#isRoundOver) return 'waitlisted';
     if (['held', 'queued'].includes(answer?.state)) return this.stateOf(answer);
     if (answer?.state && !this.#isOutdated) return this.stateOf(answer);
+    if (campaign?.backend_only && !this.#hasLink) return 'not_configured';
     if (this.#refusal) return this.#refusal;
     if (!campaign || this.#isUnsure) return 'loading';
     if (this.choiceOpensAt) return 'scheduled';

@@ -5,7 +5,7 @@
 //
 // The main button is always last, and has the brand colour only if it leads to a coupon. Every function takes a view:
 // see dibs-view.js. The view of the preview has no `has` and no `next`.
-import { dailyWords, endWords, hourWords, periodWords, timeWords } from './dibs-schedule.js';
+import { dailyWords, endWords, holidayWords, hourWords, periodWords, timeWords } from './dibs-schedule.js';
 
 const HOUR = 3_600_000;
 // More values than this get a field to search them.
@@ -157,7 +157,7 @@ function terms(view, names = ['period', 'daily', 'entry', 'stock', 'limit', 'pay
   const deadline = !rules.has_rounds && view.campaign?.draw_until;
   const rows = {
     period: periodWords(view, rules),
-    daily: dailyWords(view, rules),
+    daily: join([dailyWords(view, rules), holidayWords(view, rules)], ' · '),
     entry: deadline
       ? fill(t.upTo, { time: endWords(view, deadline) })
       : willDraw && fill(t.enterWithin, { time: duration(t, rules.draw_seconds) }),

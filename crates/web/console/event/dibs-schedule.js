@@ -4,7 +4,7 @@
 // With `now`, the next two days are "today" and "tomorrow".
 /** @typedef {{ lang: string, now?: number }} Reader */
 // `closes_at` is when the last claim can win. `daily` has the openings of one day, if all days have the same.
-/** @typedef {{ opens_at?: Time, closes_at?: Time, daily?: Time[], rounds?: { weekdays?: string[] } }} Schedule */
+/** @typedef {{ opens_at?: Time, closes_at?: Time, daily?: Time[], rounds?: { weekdays?: string[], except?: string[] } }} Schedule */
 
 const DAY = 86_400_000;
 export const WEEKDAYS = ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun'];
@@ -48,6 +48,13 @@ export function weekdayWords(reader, { rounds }) {
   if (days[4] === 'fri' && days.length === 5) return isKorean ? '월~금' : 'Monday to Friday';
   const names = days.map((day) => weekdayName(reader, day));
   return isKorean ? `매주 ${names.join('·')}` : `Every ${names.join(', ')}`;
+}
+
+/** `5월 5일(일) 제외`. @param {Reader} reader @param {Schedule} schedule */
+export function holidayWords({ lang }, { rounds }) {
+  const days = rounds?.except?.map((date) => dayWords({ lang }, `${date}T12:00`)).join(', ');
+  if (!days) return '';
+  return lang === 'ko' ? `${days} 제외` : `not on ${days}`;
 }
 
 /** `월~금 오전 10시`. @param {Reader} reader @param {Schedule} schedule */

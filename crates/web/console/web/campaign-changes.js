@@ -56,7 +56,7 @@ function valueLine(name, change) {
   if (/_(at|from)$/.test(field)) return line(name, change, (time) => (Date.parse(time) ? timeWords(time) : ''));
   if (field.endsWith('_seconds')) return line(name, change, (seconds) => seconds && spanWords(seconds));
   if (field.endsWith('_days')) return line(name, change, (days) => days && spanWords(days * 86_400));
-  if (field.endsWith('_zone')) return line(name, change, (zone) => zoneWords(zone) ?? zone);
+  if (field.endsWith('zone')) return line(name, change, (zone) => zoneWords(zone) ?? zone);
   if (field === 'stock') return line(name, change, plain, t.sumOfRows);
   if (field === 'pace_per_minute') return line(name, change, paceText, t.unlimited);
   if (field === 'unused_coupons') return line(name, change, (rule) => t.unused[rule], t.unused.keep);

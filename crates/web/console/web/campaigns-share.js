@@ -3,12 +3,13 @@
 /** @import { Words } from './campaign-state.js' */
 /** @import { Data } from './campaign/data.js' */
 /** @import { Part } from './campaign/page.js' */
-import { copy, download, find } from './actions.js';
+import { ask, copy, download, find } from './actions.js';
 import { api, campaignPath, params } from './api.js';
 import { needsFacts } from './campaign-facts.js';
 import { textOf } from './campaign-texts.js';
 import { Links } from './campaigns-links.js';
 import { timeWords } from './dates.js';
+import { acceptingSender } from './hazards.js';
 import { html, Icon } from './html.js';
 import { canOperate, me } from './ui.js';
 
@@ -118,6 +119,11 @@ function TryIt(t, { campaign, sample }) {
     </section>`;
 }
 
+/** @param {Words} t */
+const OpenToCustomers = (t) => html`
+  <p>${t.onlyBackend}</p>
+  ${canOperate() && html`<p><button class="button" data-do="openToCustomers">${t.openToCustomers}</button></p>`}`;
+
 /** @type {Part} */
 export function Share(t, data) {
   const { campaign, share } = data;
@@ -131,6 +137,9 @@ export function Share(t, data) {
       <div>${Published(t, data)}${TryIt(t, data)}${canOperate() && Links(data)}</div>
       <div class="soft"><p>${t.onlyLinks}</p>${me.users === 'body' ? html`<p>${t.noLogin}</p>` : Preview}</div>`;
   }
+  if (me.has_login && !campaign.customers_claim) {
+    return html`<div>${Published(t, data)}${OpenToCustomers(t)}${canOperate() && LinksBesideLogin(t, data)}</div>`;
+  }
   return html`
     <div>
       ${Published(t, data)}${share.link ? Link(t, data) : NoAddress(t)}${Preview}
@@ -139,7 +148,7 @@ export function Share(t, data) {
     ${share.link && Messenger(t, data)}`;
 }
 
-/** @typedef {(button: HTMLElement, t: Words, page: { data: Data, draw: () => void }) => void | Promise<void>} Action */
+/** @typedef {(button: HTMLElement, t: Words, page: { data: Data, draw: () => void, load: (isQuiet: boolean) => Promise<void> }) => void | Promise<void>} Action */
 
 /** @type {Action} */
 export async function tryAsCustomer(button, t, page) {
@@ -149,6 +158,16 @@ export async function tryAsCustomer(button, t, page) {
   page.data.sample = await readShare({ url: url ?? new URL(`../e/${id}#token=${token}`, location.href).href });
   page.draw();
   find('#sample').focus();
+}
+
+/** @type {Action} */
+export async function openToCustomers(button, t, page) {
+  const { campaign } = page.data;
+  const question = { title: t.askOpenToCustomers, body: html`<p>${t.openingEffect}</p>`, yes: t.openToCustomers };
+  if (!(await ask(question))) return;
+
+  await acceptingSender()(`${campaignPath(campaign.id)}/change`, { body: { customers_claim: true } });
+  await page.load(true);
 }
 
 /** @type {Action} */

@@ -14,7 +14,7 @@ import { forgetCodes, readCodes } from './campaigns-codes.js';
 import { drawUnverified, sendSignature } from './campaigns-draw.js';
 import { changeLinks, linkActions, readLinks } from './campaigns-links.js';
 import { List, readList, readMore } from './campaigns-list.js';
-import { copyLink, saveQr, tryAsCustomer } from './campaigns-share.js';
+import { copyLink, openToCustomers, saveQr, tryAsCustomer } from './campaigns-share.js';
 import { words } from './campaigns-words.js';
 import { askToGrant } from './coupon-grant.js';
 import { html } from './html.js';
@@ -120,6 +120,7 @@ mount({
     drawUnverified,
     grant,
     more,
+    openToCustomers,
     rehearse,
     copyLink,
     saveQr,

@@ -1,8 +1,10 @@
 // Fills the form: for a new event, from a stored one, or from a copy. What no question shows is carried along.
 import { WEEKDAYS } from './dibs-schedule.js';
 import { randomKey, serverNow } from './api.js';
+import { zone as browserZone } from './dates.js';
 import { cellText, newTimes, parseTime, TIME_FIELDS } from './editor-choice-times.js';
 import {
+  choiceKey,
   factTimesOf,
   limitKeys,
   PAGE_LISTS,
@@ -10,17 +12,14 @@ import {
   PAGE_VALUES,
   PERIOD_DAYS,
   isDivided,
-  sumOfShares,
   timeTargets,
   valuesText,
 } from './editor-definition.js';
 import { splitByRound } from './editor-round-quantities.js';
 import { listText } from './editor-table.js';
-import { hasKeys, limitsAfter, ownerOf, withLastingLimits } from './rules-limits.js';
+import { hasKeys, ownerOf } from './rules-limits.js';
 import {
   addDays,
-  dailyPattern,
-  dayAfter,
   daysBetween,
   localDate,
   localTime,
@@ -51,46 +50,59 @@ export const newChoice = (name = '') => ({ id: randomKey(), name, values: [newVa
 export const newLimit = () => ({ keys: [], facts: '', max: '1', own: '', countsWins: false });
 export const newCondition = () => ({ fact: '', test: 'oneOf', values: '', min: '', max: '', callingCode: '82' });
 
-function scheduleAnswers(campaign) {
-  const { rounds } = campaign;
-  const atOnce = opensAtOnce(campaign);
-  const first = atOnce ? `${addDays(today(), 1)}T10:00` : localTime(campaign.opens_at);
-  // Without an end, the last round of a list stays open. Daily rounds of the form always end.
-  const endsEarly = rounds?.open_seconds || rounds?.midnight_zone;
-  const pattern = (rounds?.midnight_zone ? rounds.daily : endsEarly || campaign.closes_at) && dailyPattern(rounds);
-  const isOwn = ([key, period]) =>
-    !campaign.limits?.some(({ per }) => per.includes(key)) ||
-    !(key in PERIOD_DAYS && isSame(period, periodOfDays(campaign, PERIOD_DAYS[key])));
-  const answers = {
-    repeat: pattern ? 'daily' : rounds?.at ? 'listed' : rounds ? 'every' : 'once',
-    atOnce,
-    start: first.slice(0, 10),
-    end: addDays(first.slice(0, 10), 6),
-    times: [first.slice(11)],
-    ...pattern,
-    weekdays: rounds?.weekdays ?? WEEKDAYS,
-    listed: rounds?.at?.map(localTime) ?? [first],
-    every: span(rounds?.every_seconds ?? 3600),
-    count: rounds?.every_seconds ? text(rounds.count) : '4',
-    openFor: span(rounds?.open_seconds, 3600),
-    untilNext: Boolean(rounds) && !endsEarly,
-    midnight: {
-      zone: rounds?.midnight_zone,
-      hasLength: Boolean(rounds?.open_seconds),
-      isSkipped: Boolean(rounds?.weekdays) && !endsEarly,
-    },
-    periods: Object.fromEntries(Object.entries(rounds?.periods ?? {}).filter(isOwn)),
+// What the definition says about zones and midnight, beyond the answers that the form shows.
+function storedCalendar({ zone, valid_zone: validZone, rounds = {} }, { rounds: inEffect }) {
+  const shownZone = rounds.zone ?? (zone || validZone || browserZone());
+  const isMidnightImplied = rounds.daily && !rounds.open_seconds && rounds.midnight_zone === shownZone;
+  return {
+    shownZone,
+    zone,
+    validZone,
+    hasZoneInRounds: Boolean(rounds.zone),
+    hasWeekdays: Boolean(rounds.weekdays),
+    hasLength: Boolean(rounds.open_seconds),
+    midnightZone: isMidnightImplied ? undefined : rounds.midnight_zone,
+    lastsUntilNext: Boolean(rounds.daily) && !inEffect?.midnight_zone && !inEffect?.open_seconds,
   };
-  for (const name of MOMENTS) answers[name] = campaign[name] ? localTime(campaign[name]) : '';
-  // The end of the last daily round moves with the last day.
-  const endsByItself = pattern && !endsEarly && answers['closes_at'] === dayAfter(pattern);
-  return endsByItself ? { ...answers, closes_at: '' } : answers;
+}
+
+function scheduleAnswers(definition, campaign) {
+  const rounds = definition.rounds ?? {};
+  const repeat = rounds.daily ? 'daily' : rounds.at ? 'listed' : rounds.every_seconds ? 'every' : 'once';
+  const opening = repeat === 'once' ? definition.opens_at : campaign.opens_at;
+  const atOnce = opensAtOnce({ opens_at: opening });
+  const first = atOnce ? `${addDays(today(), 1)}T10:00` : localTime(opening);
+  const start = rounds.from ?? first.slice(0, 10);
+  const stored = storedCalendar(definition, campaign);
+
+  const isOwn = ([key, period]) =>
+    !definition.limits?.some(({ per }) => per.includes(key)) ||
+    !(key in PERIOD_DAYS && isSame(period, periodOfDays({ rounds, opens_at: opening }, PERIOD_DAYS[key])));
+  const answers = {
+    repeat,
+    atOnce,
+    stored,
+    zone: stored.shownZone,
+    start,
+    end: addDays(start, (rounds.days ?? 7) - 1),
+    // A time field needs 09:00 for the 9:00 of a file, and shows seconds only if there are some.
+    times: rounds.daily?.map((time) => time.padStart(5, '0').replace(/^(\d\d:\d\d):00$/, '$1')) ?? [first.slice(11)],
+    weekdays: rounds.weekdays ?? WEEKDAYS,
+    except: [...(rounds.except ?? [])],
+    listed: rounds.at?.map(localTime) ?? [first],
+    every: span(rounds.every_seconds ?? 3600),
+    count: rounds.every_seconds ? text(rounds.count) : '4',
+    openFor: span(rounds.open_seconds, 3600),
+    untilNext: stored.lastsUntilNext,
+    periods: Object.fromEntries(Object.entries(rounds.periods ?? {}).filter(isOwn)),
+  };
+  for (const name of MOMENTS) answers[name] = definition[name] ? localTime(definition[name]) : '';
+  return answers;
 }
 
 // `keepsKeys` makes a new name a text of the page, and no change of the rules.
 function stockAnswers(campaign, nameOf, keepsKeys) {
-  const { rounds } = campaign;
-  const limits = keepsKeys ? limitsAfter(campaign) : (campaign.limits ?? []);
+  const { rounds, limits = [] } = campaign;
   const lists = Object.entries(campaign.choices ?? {}).map(([key, values]) => [key, values.map(String)]);
   const choices = Object.fromEntries(lists);
   const keys = [...(rounds ? ['round'] : []), ...Object.keys(choices)];
@@ -184,14 +196,12 @@ function audienceAnswers(campaign) {
   return { ...answers, factTimes: factTimesOf(answers) };
 }
 
-function validityAnswers(campaign) {
-  const { valid_days: days, valid_until: until, valid_for_round: isForRound, remind_days: remind } = campaign;
-  const choiceTimes = Object.values(campaign.choice_times ?? {}).flatMap(Object.values);
+function validityAnswers({ valid_days: days, valid_until: until, valid_for_round: isForRound, remind_days: remind }) {
   const usual = until ? undefined : { 0: 'none', 7: '7', 30: '30' }[days ?? 0];
   return {
     validity: isForRound ? 'round' : (usual ?? 'other'),
     valid_days: text(days),
-    remind_days: days || until || choiceTimes.some((row) => row.valid_until) ? String(remind ?? 0) : '',
+    remind_days: String(remind ?? ''),
   };
 }
 
@@ -225,19 +235,23 @@ function kindOf({ draw, hold_seconds: hold, rounds, choices }) {
   return draw ? 'draw' : hold ? 'pay' : rounds ? 'daily' : choices ? 'choice' : 'once';
 }
 
-/** @returns {any} */
+/** Reads what was written. A question that needs an answer shows the value in effect instead. @returns {any} */
 export function answersOf(campaign, page, keepsKeys = false) {
+  const { definition = {} } = campaign;
   const lang = page.language ?? document.documentElement.lang;
   const nameOf = (key) => textOf(page.names?.[key], lang);
-  const { rest, ...stock } = stockAnswers(withLastingLimits(campaign), nameOf, keepsKeys);
-  const frame = { ...scheduleAnswers(campaign), ...stock };
+  // A written `{}` means no rounds.
+  const written = { ...definition, rounds: campaign.rounds && definition.rounds, per_user_limit: campaign.per_user_limit };
+  const { rest, ...stock } = stockAnswers(written, nameOf, keepsKeys);
+  const frame = { ...scheduleAnswers(definition, campaign), ...stock };
   return {
     ...frame,
-    ...limitAnswers(campaign, rest, frame),
-    ...audienceAnswers(campaign),
-    ...validityAnswers(campaign),
+    ...limitAnswers(written, rest, frame),
+    ...audienceAnswers(definition),
+    ...validityAnswers(definition),
     wholeDays: Boolean(campaign.valid_zone),
-    valid_zone: campaign.valid_zone,
+    store_choice: stock.choices.find((choice) => choiceKey(choice) === definition.store_choice)?.id ?? '',
+    claimant: campaign.customers_claim ? 'customers' : 'backend',
     ...pageAnswers(campaign, page, lang),
     kind: kindOf(campaign),
     id: campaign.id,
@@ -257,7 +271,7 @@ export function answersOf(campaign, page, keepsKeys = false) {
     unused_coupons: campaign.unused_coupons ?? 'keep',
     max_redemptions: text(campaign.max_redemptions),
     codes: campaign.imported_codes ? 'file' : 'auto',
-    code_pattern: campaign.code_pattern ?? '',
+    code_pattern: definition.code_pattern ?? '',
     ...dataAnswers(campaign.data ?? {}),
     note: campaign.note ?? '',
     labels: campaign.labels?.join(', ') ?? '',
@@ -275,28 +289,33 @@ export function newAnswers(kind, latest, storeName) {
     daily: { repeat: 'daily', share: '100', stock: '', limitPer: 'round', validity: '7' },
     choice: { choices: [newChoice(storeName)], share: '20', stock: '' },
     draw: { entry: span(1800), stock: '30' },
-    pay: { hold: span(600), service_confirms: true },
+    pay: { hold: span(600) },
   };
-  const plain = answersOf({ id: '', title: '', stock: 100, per_user_limit: 1, service_cancels: true }, shop);
-  const fresh = { kind, suffix: suffix(), urlPrefix: urlPrefixOf(latest), atOnce: false, validity: '30' };
+  const defaults = { stock: 100, per_user_limit: 1, service_confirms: true, service_cancels: true };
+  const plain = answersOf({ id: '', title: '', ...defaults }, shop);
+  const fresh = { kind, suffix: suffix(), urlPrefix: urlPrefixOf(latest), atOnce: false, validity: '30', wholeDays: true };
   return { ...plain, ...fresh, ...ofKind[kind] };
 }
 
 // Moves all dates by whole weeks, until the first one is in the future.
 export function copiedAnswers(campaign, page) {
-  const answers = answersOf(campaign, { ...page, description: undefined, url: undefined });
-  // A copy usually gets other dates, so its total follows them.
-  if (campaign.stock === sumOfShares(answers)) answers.stock = '';
+  const answers = answersOf(campaign, { ...page, url: undefined });
+  // The copy is a new event, so its days end at midnight. It needs no second zone for its rounds.
+  const { stored } = answers;
+  Object.assign(stored, { lastsUntilNext: false, hasZoneInRounds: stored.hasZoneInRounds && Boolean(stored.zone) });
+  if (stored.validZone === stored.shownZone && !stored.hasZoneInRounds) stored.validZone = undefined;
+
   const rows = timeTargets(answers).map(({ times }) => times);
   const ofValues = rows.flatMap((row) => TIME_FIELDS.map((name) => parseTime(row[name])));
   const dates = [...ofValues, !answers.atOnce && answers.start, ...MOMENTS.map((name) => answers[name])]
     .filter(Boolean)
     .sort();
   const weeks = dates.length ? Math.max(1, Math.floor(daysBetween(dates[0].slice(0, 10), today()) / 7) + 1) : 0;
-  const zone = campaign.rounds?.zone ?? campaign.rounds?.midnight_zone ?? campaign.valid_zone;
-  const moved = (local) => local && moveByDays(local, weeks * 7, zone);
+  const moved = (local) => local && moveByDays(local, weeks * 7, answers.zone);
   for (const name of MOMENTS) answers[name] = moved(answers[name]);
   for (const row of rows) for (const name of TIME_FIELDS) row[name] = cellText(moved(parseTime(row[name])));
   for (const name of ['start', 'end']) answers[name] = addDays(answers[name], weeks * 7);
+  // A holiday belongs to its date.
+  answers.except = answers.except.filter((date) => date >= answers.start);
   return { ...answers, listed: answers.listed.map(moved), id: '', suffix: suffix(), urlPrefix: urlPrefixOf(page) };
 }

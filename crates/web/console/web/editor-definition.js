@@ -1,16 +1,14 @@
 // Turns the answers of the form into the definition and the page that the API takes. The server checks the rules.
 import { WEEKDAYS } from './dibs-schedule.js';
-import { daysBetween, namedCount, firstOpenDay, periodOfDays, timeIn } from './rules-rounds.js';
+import { daysBetween, namedCount, nearestOpenDay, periodOfDays, timeIn } from './rules-rounds.js';
 import { textOf } from './campaign-texts.js';
-import { zone as browserZone } from './dates.js';
 import { choiceTimesOf, hasTimes, newTimes } from './editor-choice-times.js';
 import { maxByRound, ownRoundsWithin } from './editor-round-quantities.js';
 import { hasQuantity, parseList } from './editor-table.js';
 import { parseExact } from './exact-json.js';
-import { description, isSame, sum } from './rules.js';
+import { isSame } from './rules.js';
 import { hasLongYear } from './times.js';
 
-const AT_ONCE = new Date(0).toISOString();
 const INTEGER = /^(0|-?[1-9]\d*)$/;
 const CHOICE_NAMES = { store: { ko: '매장', en: 'Store' }, item: { ko: '상품', en: 'Item' } };
 const CHOICE_KEYS = new Map(
@@ -52,47 +50,85 @@ export function limitKeys(answers) {
 
 const dayCount = ({ start, end }) => Math.max(0, daysBetween(start, end) + 1 || 0);
 
-// The zone in which rounds without a length end at midnight. Only daily rounds have one by default.
-export const midnightZone = ({ repeat, midnight, zone }) =>
-  midnight.zone ?? (repeat === 'daily' ? (zone ?? browserZone()) : undefined);
+// A stored event can have its zone in its rounds. Otherwise the answer is the zone of the whole event.
+const hasZoneInRounds = ({ repeat, stored }) => repeat === 'daily' && stored.hasZoneInRounds;
+const daysOf = ({ validity, valid_days: days }) => Number(validity === 'other' ? days : validity) || 0;
 
-// With days off, the server ends rounds at midnight, unless the stored event has days off and stays open through them.
-export const canLastUntilNext = ({ repeat, weekdays, midnight }) =>
-  repeat !== 'daily' || weekdays.length === WEEKDAYS.length || Boolean(midnight.isSkipped);
+function zoneOf(answers) {
+  const { repeat, stored, wholeDays, zone } = answers;
+  if (hasZoneInRounds(answers)) return stored.zone;
+  const countsWholeDays = daysOf(answers) > 0 && wholeDays && !stored.validZone;
+  return repeat === 'daily' || countsWholeDays || stored.zone ? zone : undefined;
+}
+
+// An empty zone means days of 24 hours.
+function validZoneOf(answers) {
+  const { stored, wholeDays, zone } = answers;
+  if (!daysOf(answers)) return undefined;
+  if (!wholeDays) return zoneOf(answers) ? '' : undefined;
+  if (stored.validZone) return stored.validZone === stored.shownZone ? zone : stored.validZone;
+  return zoneOf(answers) ? undefined : zone;
+}
+
+// Whether rounds can either end at midnight or last until the next one. New daily rounds cannot last.
+export const canLastUntilNext = ({ repeat, stored, weekdays, except }) =>
+  repeat === 'daily'
+    ? stored.lastsUntilNext && !except.length && (stored.hasWeekdays || weekdays.length === WEEKDAYS.length)
+    : Boolean(stored.midnightZone);
 
 // A length replaces midnight, unless the stored event has both.
 function roundEndOf(answers) {
-  const { openFor, midnight, untilNext } = answers;
-  if (!seconds(openFor)) return untilNext && canLastUntilNext(answers) ? {} : { midnight_zone: midnightZone(answers) };
-  return { open_seconds: seconds(openFor), midnight_zone: midnight.hasLength ? midnight.zone : undefined };
+  const { openFor, repeat, stored, untilNext, zone } = answers;
+  if (seconds(openFor)) {
+    return { open_seconds: seconds(openFor), midnight_zone: stored.hasLength ? stored.midnightZone : undefined };
+  }
+  if (!canLastUntilNext(answers)) return { midnight_zone: stored.midnightZone };
+  return untilNext ? {} : { midnight_zone: repeat === 'daily' ? zone : stored.midnightZone };
 }
 
+// A list of rounds opens with its first one, so it needs no `opens_at`.
 export function scheduleOf(answers) {
   const { repeat, start, times } = answers;
   const end = roundEndOf(answers);
-  const closing = instant(answers.closes_at);
+  const common = { zone: zoneOf(answers), closes_at: instant(answers.closes_at) ?? undefined };
   const first = instant(`${start}T${times[0]}`);
-  if (repeat === 'once') return { opens_at: answers.atOnce ? AT_ONCE : first, closes_at: closing, rounds: {} };
+  if (repeat === 'once') return { ...common, opens_at: answers.atOnce ? undefined : first, rounds: {} };
   if (repeat === 'every') {
     const every = { every_seconds: seconds(answers.every), count: Number(answers.count) || undefined };
-    return { opens_at: first, closes_at: closing, rounds: { ...every, ...end } };
+    return { ...common, opens_at: first, rounds: { ...every, ...end } };
   }
   if (repeat === 'listed') {
     const at = answers.listed
       .map((local) => instant(local))
       .filter(Boolean)
       .sort();
-    return { opens_at: at[0] ?? null, closes_at: closing, rounds: { at, ...end } };
+    return { ...common, opens_at: undefined, rounds: { at, ...end } };
   }
-  const [daily, zone] = [times.filter(Boolean).sort(), answers.zone ?? browserZone()];
+
   const chosen = WEEKDAYS.filter((day) => answers.weekdays.includes(day));
-  const weekdays = chosen.length < WEEKDAYS.length ? chosen : undefined;
-  const rounds = { daily, zone, from: start, days: dayCount(answers), weekdays, ...end };
-  // If nothing else ends the last round, the server chooses a closing time.
+  const holidays = answers.except.filter(Boolean);
+  const rounds = {
+    daily: times.filter(Boolean).sort(),
+    zone: hasZoneInRounds(answers) ? answers.zone : undefined,
+    from: start,
+    days: dayCount(answers),
+    weekdays: chosen.length < WEEKDAYS.length ? chosen : undefined,
+    except: holidays.length ? holidays : undefined,
+  };
+  return { ...common, opens_at: undefined, rounds: { ...rounds, ...end } };
+}
+
+// The schedule in the form of a response, for putting it into words.
+export function shownScheduleOf(answers) {
+  const { opens_at: opening, closes_at: closing, rounds } = scheduleOf(answers);
+  if (!rounds.daily) return { opens_at: opening ?? rounds.at?.[0], closes_at: closing, rounds };
+
+  const { zone } = answers;
+  const hasOtherEnd = rounds.open_seconds || (answers.untilNext && canLastUntilNext(answers));
   return {
-    opens_at: instant(`${firstOpenDay(start, weekdays)}T${daily[0]}`, answers.zone),
-    closes_at: closing ?? (isEmpty(end) ? undefined : null),
-    rounds,
+    opens_at: instant(`${nearestOpenDay(rounds.from, rounds)}T${rounds.daily[0]}`, zone),
+    closes_at: closing,
+    rounds: { ...rounds, zone, midnight_zone: rounds.midnight_zone ?? (hasOtherEnd ? undefined : zone) },
   };
 }
 
@@ -132,17 +168,6 @@ function shareOf(answers) {
   return [{ per: [...keys, ...round], max: Object.fromEntries([...by, ...own, ...others]) }];
 }
 
-// The stock that the shares add up to. 0 if they do not tell it.
-export function sumOfShares(answers) {
-  const rounds = hasRounds(answers) ? roundCount(answers) : 1;
-  if (rounds === Infinity) return 0;
-
-  const totals = quantitiesOf(answers).map(
-    ({ usual, exceptions }) => usual * (rounds - exceptions.length) + sum(exceptions.map(([, own]) => own)),
-  );
-  return answers.choices.slice(1).reduce((product, choice) => product * namedValues(choice).length, sum(totals));
-}
-
 function limitOf(row, keys) {
   const per = [...row.keys.filter((id) => keys.has(id)).map((id) => keys.get(id)), ...split(row.facts, ',')];
   const own = parseList(row.own).map(({ name, max }) => [name, Number(max)]);
@@ -163,7 +188,8 @@ function limitsOf(answers) {
   };
 }
 
-function periodsOf(answers, schedule, limits) {
+function periodsOf(answers, limits) {
+  const schedule = shownScheduleOf(answers);
   const isUsed = (key) => limits.some(({ per }) => per.includes(key));
   const isChoice = (key) => answers.choices.some((choice) => choiceKey(choice) === key);
   const used = Object.entries(PERIOD_DAYS).filter(([key]) => isUsed(key) && !isChoice(key) && schedule.opens_at);
@@ -223,7 +249,7 @@ export function hasDatedSlots({ choices }) {
 
 function validityOf(answers) {
   const { validity } = answers;
-  const days = Number(validity === 'other' ? answers.valid_days : validity) || 0;
+  const days = daysOf(answers);
   const until = validity === 'other' ? instant(answers.valid_until) : null;
   const choiceTimes = choiceTimesOf(timeTargets(answers));
   const expires =
@@ -237,7 +263,7 @@ function validityOf(answers) {
     valid_days: days,
     valid_until: until,
     valid_from: instant(answers.valid_from),
-    valid_zone: days && answers.wholeDays ? (answers.valid_zone ?? answers.zone ?? browserZone()) : null,
+    valid_zone: validZoneOf(answers),
     valid_for_round: validity === 'round',
     remind_days: expires && answers.remind_days !== '' ? Number(answers.remind_days) : undefined,
     unused_coupons: answers.unused_coupons,
@@ -282,13 +308,18 @@ export function idOf({ id, title, kind, start, suffix }) {
   return id.trim() || [name?.slice(0, 30) ?? kind, start.replaceAll('-', ''), suffix].filter(Boolean).join('-');
 }
 
+function storeChoiceOf({ choices, store_choice: id }) {
+  const choice = choices.find((one) => one.id === id);
+  return choice && choiceKey(choice);
+}
+
 export const isDivided = (answers) => hasRounds(answers) || answers.choices.length > 0;
 
-// Every setting has a value here, also if it is empty. So the difference of two definitions is a change.
+// Every setting has a key here, so the difference of two definitions is a change. `undefined` leaves it to the server.
 export function definitionOf(answers) {
   const schedule = scheduleOf(answers);
   const { limits, per_user_limit } = limitsOf(answers);
-  const periods = hasRounds(answers) ? periodsOf(answers, schedule, limits) : {};
+  const periods = hasRounds(answers) ? periodsOf(answers, limits) : {};
   return {
     id: idOf(answers),
     title: answers.title.trim() || answers.benefit.trim(),
@@ -296,6 +327,7 @@ export function definitionOf(answers) {
     ...schedule,
     rounds: { ...schedule.rounds, ...withoutEmpty({ periods }) },
     choices: Object.fromEntries(answers.choices.map((one) => [choiceKey(one), namedValues(one).map(valueKey)])),
+    store_choice: storeChoiceOf(answers),
     limits,
     per_user_limit,
     max_quantity: Number(answers.max_quantity),
@@ -305,6 +337,7 @@ export function definitionOf(answers) {
     hold_seconds: seconds(answers.hold),
     hold_until: instant(answers.hold_until),
     hold_for_round: hasRounds(answers) && answers.hold_for_round,
+    customers_claim: answers.claimant === 'customers',
     service_confirms: answers.service_confirms,
     service_cancels: answers.service_cancels,
     cancel_until: instant(answers.cancel_until),
@@ -322,8 +355,16 @@ export function definitionOf(answers) {
 }
 
 // A definition as a new campaign needs it.
-export const stated = (definition) =>
-  withoutEmpty({ ...definition, opens_at: definition.opens_at === AT_ONCE ? null : definition.opens_at });
+export const stated = withoutEmpty;
+
+// The definition in the form of a response, for putting it into words.
+export function rulesOf(answers) {
+  const validZone = daysOf(answers) && answers.wholeDays ? validZoneOf(answers) || answers.zone : undefined;
+  const definition = definitionOf(answers);
+  const schedule = shownScheduleOf(answers);
+  const rounds = withoutEmpty({ ...schedule.rounds, periods: definition.rounds.periods });
+  return withoutEmpty({ ...definition, ...schedule, rounds, valid_zone: validZone });
+}
 
 export const difference = (before, after) =>
   Object.fromEntries(Object.entries(after).filter(([name, value]) => !isSame(value, before[name])));
@@ -340,7 +381,8 @@ export function gapOf(answers) {
     title: !answers.title.trim() && !answers.benefit.trim(),
     start: hasDate && (!answers.start || hasLongYear(answers.start)),
     end: repeat === 'daily' && !dayCount(answers),
-    weekdays: repeat === 'daily' && !namedCount({ ...scheduleOf(answers).rounds, daily: times }),
+    weekdays: repeat === 'daily' && !namedCount({ ...scheduleOf(answers).rounds, daily: times, except: undefined }),
+    except: repeat === 'daily' && answers.except.some((date) => !date || hasLongYear(date)),
     'times.0': hasDate && (repeat === 'daily' ? times : times.slice(0, 1)).includes(''),
     'listed.0': repeat === 'listed' && answers.listed.some((local) => !local || hasLongYear(local)),
     choices:
@@ -405,9 +447,5 @@ export function offerOf(answers) {
     offer[field] = lines.map((line, i) => (textOf(origins[i], lang) === line ? origins[i] : edited(origins[i], line)));
   }
   if (answers.urlPrefix) offer.url ??= answers.urlPrefix + idOf(answers);
-  if (!gapOf(answers)) {
-    const rules = { stock: sumOfShares(answers), ...stated(definitionOf(answers)) };
-    offer.description ??= description(rules, offer, answers.descriptionOffset);
-  }
   return offer;
 }

@@ -31,20 +31,20 @@ import {
   idOf,
   isDivided,
   isDrawn,
-  midnightZone,
   missingTableData,
   personPeriod,
-  scheduleOf,
-  stated,
+  shownScheduleOf,
 } from './editor-definition.js';
 import { changesAhead, isCommitted, isFixed } from './editor-locks.js';
-import { Choices, ChoiceTimes, Conditions, Limits, personPeriods, roundWord, Times, Weekdays } from './editor-rows.js';
+import { Choices, ChoiceTimes, Conditions, Holidays, Limits, personPeriods, roundWord, Times, Weekdays } from './editor-rows.js';
 import { count, html, Icon } from './html.js';
 import { endsAtMidnight, spanWords } from './rules.js';
 import { me } from './ui.js';
 
 // What the colour picker shows while the page has no colour of its own.
 const NO_COLOR = '#007a4b';
+
+const hasLogin = () => me.users !== 'body' && !me.links_only;
 
 const Warning = (text) => html`<p class="warning">${Icon('alert')}${text}</p>`;
 
@@ -82,9 +82,8 @@ function shopFields(form) {
     sign_in_page: Text(form, 'sign_in_page', { type: 'url' }),
   };
   const hasPages = !me.backend_only;
-  const hasLogin = me.users !== 'body' && !me.links_only;
   work.unsetShopFields ??= Object.keys(fields).filter(
-    (name) => hasPages && !answers[name] && (name !== 'sign_in_page' || hasLogin),
+    (name) => hasPages && !answers[name] && (name !== 'sign_in_page' || hasLogin()),
   );
 
   const pick = (isOpen) =>
@@ -129,13 +128,14 @@ function Opening(form) {
     daily: () => [
       Pair(When(form, 'start', 'date'), When(form, 'end', 'date')),
       Weekdays(form),
+      Holidays(form),
       Times(form, 'times', 'time'),
     ],
     every: () => [First(), Pair(Span(form, 'every'), Amount(form, 'count', t.units.rounds))],
     listed: () => [Times(form, 'listed', 'datetime-local')],
   };
   const asksForEnd =
-    hasRounds(answers) && midnightZone(answers) && !Number(answers.openFor.amount) && canLastUntilNext(answers);
+    hasRounds(answers) && !Number(answers.openFor.amount) && canLastUntilNext(answers);
   // One element, so that the fields below keep their place and their caret when the checkbox disappears.
   return html`<div class="fields">${parts[answers.repeat]()}${asksForEnd && Check(form, 'untilNext')}</div>`;
 }
@@ -146,7 +146,7 @@ function Validity(form) {
   const isForRound = answers.validity === 'round';
   const offersRound = isForRound || (hasRounds(answers) && !isRoundFixed);
   const others = isForRound && isRoundFixed ? [] : ['7', '30', 'none', 'other'];
-  const labels = { ...t.options.validity, ...(endsAtMidnight(scheduleOf(answers)) && { round: t.untilMidnight }) };
+  const labels = { ...t.options.validity, ...(endsAtMidnight(shownScheduleOf(answers)) && { round: t.untilMidnight }) };
   return [
     Options(form, 'validity', { values: offersRound ? ['round', ...others] : others, labels }),
     answers.validity === 'other' &&
@@ -163,10 +163,20 @@ function FairStart(form) {
   return Check({ ...form, answers: { fairStart: isDrawn(answers) } }, 'fairStart', label);
 }
 
+const ZONES = Intl.supportedValuesOf('timeZone');
+
+// The browser's list lacks some names that a file can have, such as UTC.
+function Zone(form) {
+  const { repeat, wholeDays, zone, stored } = form.answers;
+  const names = new Set([zone, stored.shownZone, 'UTC', ...ZONES]);
+  const options = [...names].sort().map((name) => [name, name]);
+  return (repeat === 'daily' || wholeDays) && Menu(form, 'zone', options);
+}
+
 function Schedule(form) {
   const { t, answers } = form;
-  const opening = Date.parse(stated(definitionOf(answers)).opens_at);
-  const isNew = !form.work.isPublished || 'opens_at' in form.work.changes;
+  const opening = Date.parse(shownScheduleOf(answers).opens_at);
+  const isNew = !form.work.isPublished || opening !== Date.parse(form.work.campaign.opens_at);
   const isPast = !isFixed(form, 'opens_at') && isNew && opening < serverNow();
   const lacksPayPage = Number(answers.hold.amount) > 0 && !answers.pay.trim();
   const Payment = [
@@ -188,6 +198,7 @@ function Schedule(form) {
     Validity(form),
     More(form, 'schedule', [
       Pair(hasRounds(answers) && Span(form, 'openFor'), When(form, 'closes_at', 'datetime-local')),
+      Zone(form),
       answers.kind !== 'draw' && me.draws_by_itself && Span(form, 'entry'),
       !me.draws_by_itself && !isDrawn(answers) && !isFixed(form, 'entry') && html`<p class="hint">${t.needsBeacon}</p>`,
       answers.kind !== 'pay' && Payment,
@@ -212,7 +223,7 @@ function Stock(form) {
   }
   const names = answers.choices.map(({ name }) => name).filter(Boolean);
   const label = t.share(names.join('·'), hasRounds(answers) && roundWord(answers));
-  const placeholder = form.work.sum ? count(form.work.sum) : '';
+  const placeholder = form.work.plan.total ? count(form.work.plan.total) : '';
   return Pair(Amount(form, 'share', coupons, { label }), Amount(form, 'stock', coupons, { placeholder }));
 }
 
@@ -237,6 +248,11 @@ function Cancelling(form) {
   ];
 }
 
+function StoreChoice(form) {
+  const named = form.answers.choices.filter(({ name }) => name.trim()).map(({ id, name }) => [id, name]);
+  return Menu(form, 'store_choice', [['', form.t.storeByName], ...named]);
+}
+
 function Quantities(form) {
   const { t, answers } = form;
   const [first] = answers.choices;
@@ -257,6 +273,7 @@ function Quantities(form) {
     answers.pace_per_minute === '0' && Warning(t.holdsAll),
     More(form, 'limits', [
       first && !changesAhead(form, 'choices') && Add(form, 'choices', t.add.choices),
+      first && StoreChoice(form),
       personPeriod(answers) !== 'event' && Amount(form, 'limitInAll', t.units.coupons),
       Amount(form, 'max_quantity', t.units.coupons),
       Amount(form, 'pace_per_minute', t.units.people),
@@ -272,6 +289,7 @@ const Audience = (form) =>
   Group(
     form,
     'audience',
+    hasLogin() && Options(form, 'claimant'),
     Options(form, 'audience'),
     form.answers.audience === 'grade' && Text(form, 'grade'),
     (form.answers.require.length > 0 || !isFixed(form, 'require')) && More(form, 'audience', Conditions(form)),
@@ -321,6 +339,7 @@ export function questionOf(field, answers) {
     limits: answers.limits.length ? 'limits' : isDivided(answers) ? 'share' : 'limit',
     require: answers.require.length ? 'require' : 'grade',
     names: 'choices',
+    customers_claim: 'claimant',
     service_cancels: 'cancelling',
     claim_again_after_cancel: 'cancelling',
     valid_for_round: 'validity',

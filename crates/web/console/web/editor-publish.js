@@ -2,6 +2,7 @@
 import { ask, find, say } from './actions.js';
 import { Problem, serverNow } from './api.js';
 import { describePage, describeSettings } from './campaign-changes.js';
+import { nameIn, SETTINGS } from './campaign-changes-words.js';
 import { lacksFacts, noFacts } from './campaign-facts.js';
 import { lacksPayPage, noPayPage } from './campaign-texts.js';
 import { ChangeRows, warningTexts } from './change-preview.js';
@@ -27,9 +28,11 @@ function obstacleText({ obstacles, taken }, more) {
   return obstacles[`${obstacle}.${field}`] ?? (obstacle === 'taken' ? taken(count(units)) : obstacles[obstacle]);
 }
 
+const labelOf = (t, setting) => [t.questions[setting] ?? nameIn(SETTINGS, setting)].flat()[0];
+
 // Coupons keep their kind of expiry, so the server names the settings that extend them.
 function extensionText(t, settings) {
-  const labels = settings.map((setting) => [t.questions[setting]].flat()[0]);
+  const labels = settings.map((setting) => labelOf(t, setting));
   return labels.length ? t.extendWith(labels) : t.cannotExtend;
 }
 
@@ -43,6 +46,7 @@ export function explain(t, work, problem) {
   const text = (words) => {
     const { refusals, invalid } = words;
     if (more.extend_with) return extensionText(words, more.extend_with);
+    if (more.blocked_by) return words.blockedBy(labelOf(words, more.blocked_by));
     if (misfit) return `${misfit.slot.label}: ${misfit.expiresFirst ? words.expiresBeforeSlot : invalid.choice_times}`;
     if (name === 'time_missing') return words.timeMissing(more.label, words.columns[String(more.column)]);
     if (name === 'after_last_round') return words.afterLastRound(timeWords(String(more.end)));
@@ -50,7 +54,8 @@ export function explain(t, work, problem) {
     const ofField = isInvalid && (invalid[field] ?? (field && invalid.other));
     return obstacleText(words, more) || refusals[name] || ofField || problemText(problem);
   };
-  const question = misfit?.expiresFirst ? 'validity' : questionOf(more.extend_with?.[0] ?? field, work.answers);
+  const toChange = more.extend_with?.[0] ?? more.blocked_by ?? field;
+  const question = misfit?.expiresFirst ? 'validity' : questionOf(toChange, work.answers);
   // Only loading the event brings a removed value back.
   const isConflict = name.endsWith('_meanwhile') || (name === 'too_late' && field === 'choices');
   showProblem(t, work, { question, text, isConflict });
@@ -125,6 +130,7 @@ function publicationEffects(t, work, campaign) {
     t.effects.fixed,
     campaign.pace_per_minute === 0 && t.holdsAll,
     me.users === 'body' && !me.backend_only && t.noButton,
+    me.users !== 'body' && !me.links_only && !campaign.customers_claim && t.effects.backendOnly,
     campaign.draw_seconds && !me.draws_by_itself && t.manualDraw,
   ];
 }

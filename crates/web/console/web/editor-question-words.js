@@ -25,7 +25,8 @@ const ko = {
     end: '종료일',
     every: '오픈 간격',
     count: ['회차 수', '비워 두면 종료 시각까지 반복합니다.'],
-    openFor: ['회차마다 여는 시간', '비워 두면 다음 회차까지 엽니다. 매일 오픈은 기본적으로 자정에 마감합니다.'],
+    openFor: ['회차마다 여는 시간', '비워 두면 다음 회차까지 엽니다. 매일 오픈은 늦어도 자정에 마감합니다.'],
+    zone: ['기준 시간대', '매일 오픈하는 시각과 날짜, 쿠폰이 만료되는 자정의 기준입니다.'],
     untilNext: ['자정이 지나도 다음 회차까지 열기', '선택하지 않으면 수량이 남아도 그날 자정에 마감합니다.'],
     closes_at: ['종료 시각', '이때부터 쿠폰을 받을 수 없습니다.'],
     fairStart: [
@@ -57,6 +58,8 @@ const ko = {
     choose: '고객이 고르는 것',
     choices: ['고를 수 있는 목록', '비워 둔 줄에는 기본 수량을 적용합니다.'],
     weekdays: '여는 요일',
+    except: '쉬는 날',
+    store_choice: ['사용 매장을 정하는 항목', '쿠폰은 고객이 고른 매장에서만 쓸 수 있습니다.'],
     choice_times: [
       '항목별 일정',
       '필요한 칸만 달력에서 고르거나 2027-03-08 14:00처럼 써 주세요. 목록과 함께 붙여 넣어도 됩니다. 이벤트 전체의 일정과 사용 기한 안에서 적용됩니다.',
@@ -84,6 +87,7 @@ const ko = {
     'limits.max': '최대 수량',
     'limits.own': ['값마다 다른 수량', '한 줄에 하나씩. 예: seoul, 300'],
     'limits.countsWins': '수량 대신 받은 횟수로 세기',
+    claimant: ['신청을 받는 곳', '이벤트 페이지를 고르면 로그인한 고객이 쇼핑몰의 확인 없이 직접 신청합니다. 개인 링크는 어느 쪽이든 쓸 수 있습니다.'],
     audience: '받을 수 있는 고객',
     grade: ['등급 이름', '쇼핑몰에서 쓰는 등급 이름과 같아야 합니다. 여러 개는 쉼표로 구분합니다.'],
     require: ['그 밖의 조건', '모든 조건에 맞는 고객만 받습니다. 항목 이름은 개발팀에 확인해 주세요.'],
@@ -112,6 +116,7 @@ const ko = {
       shopRebook: '쇼핑몰만 취소, 재신청 가능',
       shop: '쇼핑몰만 취소, 재신청 불가',
     },
+    claimant: { backend: '쇼핑몰 앱·사이트', customers: '이벤트 페이지' },
     audience: { all: '회원 누구나', grade: '특정 등급만' },
     codes: { auto: '자동 생성', file: '제휴사 파일' },
     language: { '': '기본 설정', ko: '한국어', en: '영어' },
@@ -182,6 +187,7 @@ const ko = {
     limits:
       '수량과 한도를 확인해 주세요. 한도마다 세는 기준이 있고, 모든 값에 1장 이상의 수량이 있어야 합니다. 표에서 줄여 둔 날짜가 있다면, 새 수량은 줄인 장수 이상이어야 합니다.',
     pace_per_minute: '0부터 600,000까지의 정수를 입력하거나 비워 주세요.',
+    except: '쉬는 날의 날짜를 입력하거나 그 줄을 지워 주세요.',
     weekdays: '기간 안에 있는 요일을 하나 이상 골라 주세요.',
     choice_times:
       '마감은 시작보다 늦어야 하고, 이벤트의 일정과 쿠폰 사용 기한 안에 받고 쓸 수 있어야 합니다. 추첨이 있으면 이벤트나 회차와 함께 열어야 합니다.',
@@ -225,8 +231,9 @@ const en = {
     count: ['Number of rounds', 'If empty, rounds repeat until the closing time.'],
     openFor: [
       'Length of each round',
-      'If empty, a round is open until the next one. Daily rounds end at midnight by default.',
+      'If empty, a round is open until the next one. Daily rounds end at midnight at the latest.',
     ],
+    zone: ['Time zone', 'It holds for daily times and dates, and for the midnight at which coupons expire.'],
     untilNext: [
       'Stay open past midnight, until the next opening',
       'Otherwise claims end at midnight, even with coupons left.',
@@ -261,6 +268,8 @@ const en = {
     choose: 'What customers choose',
     choices: ['Options', 'Empty rows use the default quantity.'],
     weekdays: 'Days of the week',
+    except: 'Days off',
+    store_choice: ['Choice that names the store', 'A coupon can be used only at the store that its winner chose.'],
     choice_times: [
       'Times per option',
       'Pick the times that you need, type them as 2027-03-08 14:00, or paste them with the list. The event’s own times and validity still apply.',
@@ -285,6 +294,7 @@ const en = {
     'limits.max': 'At most',
     'limits.own': ['Own quantities', 'One on each line, such as: seoul, 300'],
     'limits.countsWins': 'Count wins instead of coupons',
+    claimant: ['Where customers claim', 'On the event page, signed-in customers claim without your shop’s own checks. Personal links work either way.'],
     audience: 'Who can take part',
     grade: ['Grades', 'As your shop names them. Separate several with commas.'],
     require: ['Further conditions', 'A customer must meet all of them. Your developers know the names of the facts.'],
@@ -313,6 +323,7 @@ const en = {
       shopRebook: 'Only the shop cancels; rebooking allowed',
       shop: 'Only the shop cancels; no rebooking',
     },
+    claimant: { backend: 'In your app or site', customers: 'On the event page' },
     audience: { all: 'Every member', grade: 'Some grades' },
     codes: { auto: 'Generated', file: "A partner's file" },
     language: { '': 'Default', ko: 'Korean', en: 'English' },
@@ -378,6 +389,7 @@ const en = {
     limits:
       'Check the quantities and limits. Each needs something to count per, and a quantity for every value. If you have lowered a day in the table, the new quantity cannot be less than what you took from it.',
     pace_per_minute: 'Enter a whole number from 0 to 600,000, or leave it empty.',
+    except: 'Enter the date of each day off, or remove its row.',
     weekdays: 'Choose at least one weekday between the first and the last day.',
     choice_times:
       'Each end must follow its start, and fit the event’s times and validity. With a draw, an option opens with the event or a round.',

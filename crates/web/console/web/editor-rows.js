@@ -23,6 +23,15 @@ export function Times(form, name, type) {
   return html`<div class="field">${answers[name].map(Row)}${Add(form, name, t.add[name])}</div>`;
 }
 
+export function Holidays(form) {
+  const { t, answers } = form;
+  const Row = (_, i) => {
+    const label = t.nthHoliday(i + 1);
+    return html`<div class="time-row">${When(form, `except.${i}`, 'date', { label, hint: '' })}${Remove(form, `except.${i}`, label)}</div>`;
+  };
+  return Compound(form, 'except', html`${answers.except.map(Row)}${Add(form, 'except', t.add.except)}`);
+}
+
 export function Weekdays(form) {
   const Day = (day) => html`
     <label class="check">

@@ -4,27 +4,24 @@
 import { adoptRevision, api, campaignPath, Problem, randomKey, revisionOf } from './api.js';
 import { differences, withValues } from './campaign-changes.js';
 import {
+  canLastUntilNext,
   definitionOf,
   difference,
-  isDivided,
   offerOf,
   PAGE_LISTS,
   PAGE_TEXTS,
   PAGE_VALUES,
+  rulesOf,
   scheduleOf,
   stated,
-  sumOfShares,
   unclearList,
 } from './editor-definition.js';
-import { correctedLimits } from './editor-limits.js';
-import { isCommitted } from './editor-locks.js';
+import { LivePlan, planDraft } from './editor-plan.js';
 import { acceptingSender, dryRun } from './hazards.js';
-import { readPlan } from './plan.js';
 import { withLastingLimits } from './rules-limits.js';
 import { description, isSame } from './rules.js';
 
 const COUPON_SETTINGS = ['valid_from', 'valid_until', 'valid_days', 'max_redemptions'];
-const SUM_SETTINGS = ['opens_at', 'closes_at', 'rounds', 'choices', 'limits', 'valid_until', 'stock'];
 // The answers that fit any rules, so they can be carried over to a colleague's version of the event.
 const TEXTS = [...Object.values(PAGE_TEXTS), ...PAGE_LISTS, ...PAGE_VALUES, 'title', 'note', 'labels'];
 
@@ -36,21 +33,11 @@ const isUnanswered = ({ status }) => status === 0 || status >= 500;
 /** @type {(fields: string[], a: Record<string, unknown>, b: Record<string, unknown>) => boolean} */
 const differsIn = (fields, a, b) => fields.some((field) => !isSame(a[field], b[field]));
 
-/** @param {Schemas['CampaignPlan'] | undefined} plan */
-const unitsOf = (plan) => plan?.terms.find(({ kind }) => kind === 'units')?.value.units;
-
 /** Points a rejection of the page to its question. The page has a `title` of its own. @param {Problem} problem */
 function pageProblem(problem) {
   if (problem.status === 413) return refusal('conditions', 'page_too_large');
   return problem.more.field === 'title' ? refusal('pageTitle') : problem;
 }
-
-// What the server would make of a new draft with these settings.
-export const planDraft = (settings = {}) =>
-  api('campaigns?dry_run=true', {
-    method: 'POST',
-    body: { ...stated(settings), id: randomKey(), stock: 1, draft: true },
-  });
 
 export class Work {
   /** The campaign as the server last returned it. @type {Campaign | undefined} */
@@ -91,15 +78,8 @@ export class Work {
   skippedRows = new Map();
   /** @type {{ state: string, dark?: boolean }} */
   preview = { state: 'open', dark: undefined };
+  plan = new LivePlan();
   #savedAnswers;
-  // As of the latest check.
-  #isCommitted = false;
-  /** The server's latest sum of the rounds and values. @type {number | undefined} */
-  #sum;
-  /** The definition whose sum was requested last. @type {Record<string, unknown>} */
-  #summed = {};
-  /** The answers as of the latest save of the definition. @type {unknown} */
-  #savedForm;
   /** The answers as of the latest save of the page. @type {Record<string, string>} */
   #savedTexts = {};
   /** @type {ReturnType<typeof definitionOf> | undefined} */
@@ -112,8 +92,6 @@ export class Work {
   #storedPage = {};
   /** Repeats a write that has had no answer, and takes in its result. @type {(() => Promise<void>) | undefined} */
   #unanswered;
-  /** The latest schedule that the server has seen, and its answer. @type {{ schedule: object, answer: Campaign } | undefined} */
-  #plan;
 
   /** @param {any} answers @param {Campaign | undefined} campaign @param {Campaign['can_change']} canChange */
   constructor(answers, campaign, canChange = {}) {
@@ -124,12 +102,9 @@ export class Work {
     this.canChange = canChange;
     this.#savedAnswers = JSON.stringify(answers);
     if (!campaign) return;
-    this.#plan = { schedule: scheduleOf(answers), answer: campaign };
     this.#storedPage = answers.page;
     this.#savedTexts = { ...answers };
     this.#savedDefinition = definitionOf(answers);
-    this.#savedForm = structuredClone(answers);
-    this.#isCommitted = isCommitted(canChange);
     this.#savedOffer = { ...offerOf(answers), description: answers.page.description };
   }
 
@@ -156,40 +131,25 @@ export class Work {
     return this.newFile ? (this.newFile.found?.count ?? 0) + (this.isPublished ? stored : 0) : stored;
   }
 
+  // The body of the change that a save sends.
   get changes() {
-    const changes = difference(this.#savedDefinition ?? {}, definitionOf(this.answers));
-    // The first round has begun, so other times do not move the opening.
-    if (this.canChange.rounds === 'from_next_round') delete changes.opens_at;
-    return changes;
+    const edited = Object.entries(difference(this.#savedDefinition ?? {}, definitionOf(this.answers)));
+    const changes = Object.fromEntries(edited.filter(([, value]) => value !== undefined));
+    const unset = edited.filter(([, value]) => value === undefined).map(([name]) => name);
+
+    // The form has no question for an opening beside a list of rounds, so one from a file must not stay.
+    const isListed = ['daily', 'listed'].includes(this.answers.repeat);
+    const hasOwnOpening = this.campaign?.definition?.opens_at && this.canChange.opens_at === 'freely';
+    if (isListed && hasOwnOpening && 'rounds' in changes) unset.push('opens_at');
+    return unset.length ? { ...changes, unset: [...new Set(unset)] } : changes;
   }
 
-  get #followsSum() {
-    return this.answers.stock === '' && isDivided(this.answers);
-  }
-
-  // Only the server knows past rounds, and the rows that have their own quantity.
-  get #hasSumOnServer() {
-    return this.#followsSum && (this.#isCommitted || Boolean(this.campaign?.adjusted));
-  }
-
-  // The total that an empty field stands for.
-  get sum() {
-    return this.#hasSumOnServer ? (this.#sum ?? this.campaign?.stock) : sumOfShares(this.answers);
-  }
-
-  // Returns whether there is a new sum to show. Saving reports a rejection.
-  async refreshSum() {
-    const definition = definitionOf(this.answers);
-    if (!this.#hasSumOnServer || !differsIn(SUM_SETTINGS, definition, this.#summed)) return false;
-    this.#summed = definition;
-    try {
-      const plan = await readPlan(/** @type {Campaign} */ (this.campaign), await this.#changesToSend());
-      if (this.#summed === definition) this.#sum = unitsOf(plan);
-      return this.#summed === definition;
-    } catch (problem) {
-      if (!(problem instanceof Problem)) throw problem;
-      return false;
-    }
+  refreshPlan() {
+    return this.plan.refresh(() => ({
+      definition: definitionOf(this.answers),
+      changes: this.changes,
+      campaign: this.campaign,
+    }));
   }
 
   get pageChanges() {
@@ -222,14 +182,11 @@ export class Work {
     return !isSame(before, after) || this.trialChanges.some(({ field }) => COUPON_SETTINGS.includes(field));
   }
 
-  // The definition, with its end if the server has told it.
+  // The definition in the form of a response, with the total and the end of the server's plan.
   get preliminary() {
-    const known = isSame(this.#plan?.schedule, scheduleOf(this.answers)) && this.#plan?.answer;
-    return {
-      ...stated(definitionOf(this.answers)),
-      ...(this.#followsSum && { stock: this.sum }),
-      ...(known && { closes_at: known.closes_at, ends_at: known.ends_at }),
-    };
+    const rules = rulesOf(this.answers);
+    const { total, endsAt } = this.plan;
+    return { ...rules, stock: rules.stock ?? total, counts: { quantity: total }, ends_at: endsAt };
   }
 
   /** Until the first save. @param {string} lang @param {(lang: string) => Record<string, string>} choiceNames */
@@ -265,12 +222,12 @@ export class Work {
   // The question before a change names what the trial run says, so its refusal comes first. For a draft, the save reports it.
   async askOutline() {
     const [path, body] = this.campaign
-      ? [`${this.#path}/change`, await this.#changesToSend()]
+      ? [`${this.#path}/change`, this.changes]
       : ['campaigns', { ...stated(definitionOf(this.answers)), draft: true }];
     const answer = await dryRun(path, body).catch((problem) => {
       if (this.isPublished && Object.keys(body).length) throw problem;
     });
-    if (this.#followsSum) this.#sum = unitsOf(answer?.plan);
+    await this.refreshPlan();
     this.outline = answer?.plan;
     this.trialChanges = answer?.trial.changes ?? [];
 
@@ -281,7 +238,7 @@ export class Work {
 
     const after = {
       ...withValues(this.campaign, this.trialChanges, 'to'),
-      ...(this.#followsSum && { stock: this.sum }),
+      ...(this.answers.stock === '' && { stock: this.plan.total }),
       daily_schedule: answer?.daily_schedule,
       adjusted: this.changePreview?.adjusted,
     };
@@ -341,7 +298,6 @@ export class Work {
     if (hasOtherRules || differsIn(parts, page, this.#storedPage)) throw refusal('', 'changed_meanwhile');
     this.#storedPage = page;
     this.won = campaign.won;
-    this.#isCommitted = isCommitted(campaign.can_change);
   }
 
   /** Sends a write with a key of its own, until it has an answer. So the form always knows what it has changed.
@@ -358,19 +314,14 @@ export class Work {
     await attempt();
   }
 
-  async #planSchedule() {
-    const schedule = scheduleOf(this.answers);
-    const answer = await planDraft(schedule);
-    this.#plan = { schedule, answer };
-    return answer;
-  }
-
   // The server accepts a closing time after the last round, but ends the event with that round.
   async #checkEnd() {
     const isChanged = ['opens_at', 'closes_at', 'rounds'].some((field) => field in this.changes);
-    if (!isChanged || this.answers.repeat === 'once') return;
-    const { closes_at: closing, ends_at: end } = await this.#planSchedule();
-    if (closing && closing !== end) throw refusal('closes_at', 'after_last_round', { end });
+    if (!isChanged || this.answers.repeat === 'once' || !this.answers.closes_at) return;
+    if (this.answers.untilNext && canLastUntilNext(this.answers)) return;
+
+    const { closes_at: closing, ends_at: end } = await planDraft({ ...scheduleOf(this.answers), stock: 1 });
+    if (closing !== end) throw refusal('closes_at', 'after_last_round', { end });
   }
 
   async #create() {
@@ -395,35 +346,9 @@ export class Work {
     if (wanted !== definition.id) throw refusal('', 'created_earlier');
   }
 
-  async #changesToSend() {
-    const [definition, { changes }] = [definitionOf(this.answers), this];
-    if (this.#isCommitted && this.#savedForm && ('limits' in changes || 'choices' in changes)) {
-      const stored = /** @type {any} */ (this.campaign);
-      changes.limits = correctedLimits(this.answers, stored, this.#savedForm);
-      if (isSame(changes.limits, stored.limits ?? [])) delete changes.limits;
-    }
-    // The server would derive this one from the others. After the first win, it keeps it.
-    const isDerived = 'limits' in changes || 'max_quantity' in changes;
-    if (isDerived && this.canChange.per_user_limit === 'freely') changes.per_user_limit = definition.per_user_limit;
-    // The server would derive these from a time to pay, too.
-    if ('hold_seconds' in changes || 'cancel_until' in changes) {
-      for (const flag of /** @type {const} */ (['service_confirms', 'service_cancels'])) {
-        if (this.canChange[flag] === 'freely') changes[flag] = definition[flag];
-      }
-    }
-    // An empty field means the default pattern, but an absent setting would stay.
-    if ('code_pattern' in changes && !definition.imported_codes)
-      changes.code_pattern ??= (await planDraft()).code_pattern;
-    // Daily rounds would replace the closing time, and only the server knows the end of their last day.
-    if (this.answers.repeat === 'daily' && ('rounds' in changes || 'closes_at' in changes)) {
-      changes.closes_at = (await this.#planSchedule()).closes_at ?? null;
-    }
-    return changes;
-  }
-
   async #change() {
-    const form = structuredClone(this.answers);
-    const [definition, changes] = [definitionOf(this.answers), await this.#changesToSend()];
+    const definition = definitionOf(this.answers);
+    const { changes } = this;
     const unchangedSince = this.campaign;
     const send = acceptingSender(this.isPublished ? this.hazards : undefined);
     await this.#write(async (key) => {
@@ -431,16 +356,12 @@ export class Work {
         this.campaign = await send(`${this.#path}/change`, { body: changes, key, unchangedSince });
       }
       this.#savedDefinition = definition;
-      this.#savedForm = form;
     });
   }
 
   async #savePage() {
     const offer = offerOf(this.answers);
-    // The server has rewritten the rules, and only a description of its form is known as generated later.
-    if ((this.#isCommitted || this.campaign?.adjusted) && !this.answers.description.trim()) {
-      offer.description = description(this.campaign, offer, this.answers.descriptionOffset);
-    }
+    offer.description ??= description(this.campaign, offer, this.answers.descriptionOffset);
     const changes = difference(this.#savedOffer, offer);
     if (!Object.keys(changes).length) return;
     // The call replaces the whole page, and a colleague may have changed another part.

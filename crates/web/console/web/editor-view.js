@@ -2,7 +2,7 @@
 import { find, say } from './actions.js';
 import { serverNow } from './api.js';
 import { common } from './common-words.js';
-import { gapOf, offerOf, sumOfShares } from './editor-definition.js';
+import { gapOf, offerOf } from './editor-definition.js';
 import { Form } from './editor-form.js';
 import { flag, html, Icon, Switch } from './html.js';
 import { previewStates, showPreview } from './preview.js';
@@ -49,7 +49,7 @@ function Actions(t, work) {
 }
 
 // An event with a missing date or a blank condition has no rules to tell.
-const hasRules = (answers) => [undefined, 'data'].includes(gapOf({ ...answers, title: '-' }));
+export const hasRules = (answers) => [undefined, 'data'].includes(gapOf({ ...answers, title: '-' }));
 
 function Readback(t, work, campaign, offer) {
   const Part = (part) =>
@@ -64,13 +64,13 @@ function Readback(t, work, campaign, offer) {
     ${problem?.isConflict && html`<button class="button quiet" data-do="loadLatest">${t.loadLatest}</button>`}`;
 }
 
-function drawPreview(t, { preview, answers }, definition, offer) {
+function drawPreview(t, { preview, plan }, definition, offer) {
   const lists = Object.entries(definition.choices ?? {}).filter(([, values]) => values.length);
   const campaign = {
     opens_at: new Date(serverNow()).toISOString(),
     ...definition,
     choices: Object.fromEntries(lists),
-    shares_stock: definition.stock < sumOfShares(answers),
+    shares_stock: definition.stock < plan.sumOfRows,
   };
   const states = previewStates(campaign);
   const state = states.includes(preview.state) ? preview.state : states[0];
@@ -82,7 +82,7 @@ function drawPreview(t, { preview, answers }, definition, offer) {
       <label class="check"><input type="checkbox" name="dark" ${flag('checked', dark)}>${t.dark}</label>`,
   );
   const page = JSON.parse(JSON.stringify(offer));
-  showPreview(find('#phone'), { id: campaign.id, campaign, offer: page, state, dark });
+  showPreview(find('#phone'), { id: campaign.id, campaign, offer: page, win: plan.nextWin, state, dark });
 }
 
 // Shows everything that follows from the answers.
@@ -97,6 +97,7 @@ export function reflect(t, work) {
   find('#kind').textContent = kindName(t, work.answers);
   patch(find('#actions'), Actions(t, work));
   patch(find('#readback'), Readback(t, work, campaign, offer));
+  find('#readback').setAttribute('aria-busy', String(work.plan.isOutdated));
   if (hasRules(work.answers)) drawPreview(t, work, campaign, offer);
 }
 

@@ -71,6 +71,8 @@ const ko = {
   openingDay: '오픈일',
   opensAt: (zone) => `오픈 시각 (${zone.replace(/^(대한민국|한국) .*/, '한국 시간')})`,
   nthOpening: (n) => (n === 1 ? '첫 번째 오픈' : `${n}번째 오픈`),
+  nthHoliday: (n) => `쉬는 날 ${n}`,
+  storeByName: '이름이 매장·지점·점포인 항목',
   nthLimit: (n) => `한도 ${n}`,
   nthCondition: (n) => `조건 ${n}`,
   stock: '수량',
@@ -81,6 +83,7 @@ const ko = {
   amountOf: (name) => `${name} 수량`,
   add: {
     times: '오픈 시각 추가',
+    except: '쉬는 날 추가',
     listed: '회차 추가',
     choices: '고를 것 하나 더',
     limits: '한도 추가',
@@ -200,6 +203,7 @@ const ko = {
     opens: (time) => `${time}부터 신청을 받습니다.`,
     valueOpensNow: (name) => `${name}: 저장하는 즉시 오픈하며, 당첨자가 나오면 오픈 시각을 다시 늦출 수 없습니다.`,
     reopens: (n) => `남은 ${n}장으로 다시 엽니다.`,
+    backendOnly: '고객은 쇼핑몰의 앱이나 사이트에서 신청합니다. 개인 링크가 없으면 이벤트 페이지에 버튼이 나오지 않습니다.',
     opensNow: '게시하는 즉시 오픈합니다.',
     codes: (n) => `제휴사 번호 ${n}개를 파일의 순서대로 드립니다.`,
     fixed:
@@ -209,6 +213,7 @@ const ko = {
   },
   oneLanguage: (lang) =>
     `지금은 ${lang === 'ko' ? '한국어' : '영어'} 문구를 고치고 있습니다. 줄을 지우면 다른 언어의 그 줄도 지워집니다. 다른 언어의 문구는 콘솔의 언어를 바꾸고 새로고침하면 고칠 수 있습니다.`,
+  blockedBy: (label) => `‘${label}’ 때문에 바꿔도 효과가 없습니다. 이 값도 함께 바꿔 주세요.`,
   extendWith: (labels) =>
     `당첨자가 나온 뒤에는 지금의 기한을 늘릴 수만 있습니다. 다른 기한은 추가하지 말고 ‘${labels.join('’, ‘')}’ 값을 늘려 주세요.`,
   cannotExtend: '그날이나 그 회차에만 쓰는 쿠폰은 기한을 늘릴 수 없습니다. 이벤트를 복사해 새로 열어 주세요.',
@@ -241,9 +246,7 @@ const ko = {
   taken: (n) => `고객이 이미 ${n}장을 받았거나 신청했습니다. ${n}장 이상으로 입력해 주세요.`,
   // By the server's `obstacle`, or by that and the field.
   obstacles: {
-    expires_first: '쿠폰 사용 기한이 먼저 끝납니다. 사용 마감 시각도 함께 늦춰 주세요.',
-    no_effect:
-      '다른 일정이나 한도 때문에 바꿔도 효과가 없습니다. 종료 시각, 회차, 사용 기한, 한도를 함께 확인해 주세요.',
+    no_effect: '이렇게 바꿔도 고객에게 달라지는 것이 없습니다. 원래 값으로 되돌려 주세요.',
     only_more: '이미 고객에게 적용된 조건이라 늘리거나 추가할 수만 있습니다.',
     closed: '종료된 이벤트라서 바꿀 수 없습니다. 원래 값으로 되돌려 주세요.',
     draw_pending: '추첨이 끝난 뒤에 바꿀 수 있습니다.',
@@ -319,6 +322,8 @@ const en = {
   openingDay: 'Day',
   opensAt: (zone) => `Opening time (${zone})`,
   nthOpening: (n) => `Opening ${n}`,
+  nthHoliday: (n) => `Day off ${n}`,
+  storeByName: 'The one called store, shop or branch',
   nthLimit: (n) => `Limit ${n}`,
   nthCondition: (n) => `Condition ${n}`,
   stock: 'Quantity',
@@ -328,6 +333,7 @@ const en = {
   amountOf: (name) => `${name} quantity`,
   add: {
     times: 'Add a time',
+    except: 'Add a day off',
     listed: 'Add a round',
     choices: 'Add another choice',
     limits: 'Add a limit',
@@ -448,6 +454,7 @@ const en = {
     valueOpensNow: (name) =>
       `${name} opens as soon as you save. After its first win, you cannot move its opening back.`,
     reopens: (n) => `The event reopens with ${n} left.`,
+    backendOnly: 'Customers claim in your app or site. The event page has no button without a personal link.',
     opensNow: 'The event opens as soon as you publish it.',
     codes: (n) => `Partner codes, given out in the order of the file: ${n}.`,
     fixed: 'You can correct the event until its first win or entry. Afterwards, changes apply to future claims.',
@@ -456,6 +463,7 @@ const en = {
   },
   oneLanguage: (lang) =>
     `You are editing the ${lang === 'ko' ? 'Korean' : 'English'} texts. The others stay, unless you delete their line. To edit them, switch the console’s language and reload.`,
+  blockedBy: (label) => `“${label}” keeps your change from having an effect. Change it too.`,
   extendWith: (labels) =>
     `After the first win, you can only extend the expiry that coupons have. Extend “${labels.join('” and “')}”, and add no other expiry.`,
   cannotExtend: 'Coupons that expire with their day or round cannot be extended. Copy the event instead.',
@@ -488,9 +496,7 @@ const en = {
   taken: (n) => `Existing claims already take ${n}. Enter at least ${n}.`,
   // By the server's `obstacle`, or by that and the field.
   obstacles: {
-    expires_first: 'The coupons expire before that. Extend “Valid until” too.',
-    no_effect:
-      'Another time or limit keeps this from having an effect. Check the closing time, rounds, validity and limits.',
+    no_effect: 'Customers would notice nothing of this change. Put the old value back.',
     only_more: 'Customers rely on this, so it can only grow.',
     closed: 'The event has ended, so this cannot change. Put the old value back.',
     draw_pending: 'This can change after the draw.',

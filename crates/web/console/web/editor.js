@@ -1,5 +1,4 @@
 // Making an event: choose a kind, answer a few questions, keep a draft, publish. Also changes and copies one.
-/** @import { Rules } from './rules-limits.js' */
 import { ask, find, say } from './actions.js';
 import { api, campaignPath, optional, params, Problem } from './api.js';
 import { answersOf, copiedAnswers, newAnswers, newChoice, newCondition, newLimit, newValue } from './editor-answers.js';
@@ -9,31 +8,30 @@ import { read, write } from './editor-controls.js';
 import {
   factTimesOf,
   FAIR_START_SECONDS,
-  gapOf,
   hasDatedSlots,
   hasRounds,
   isDivided,
   isDrawn,
-  sumOfShares,
   timeTargets,
 } from './editor-definition.js';
 import { CANCELLING, questionOf } from './editor-form.js';
 import { isCommitted } from './editor-locks.js';
 import { uploadPicture } from './editor-picture.js';
+import { planDraft } from './editor-plan.js';
 import { explain, finish, saveDraft } from './editor-publish.js';
-import { planDraft, refusal, Work } from './editor-save.js';
+import { refusal, Work } from './editor-save.js';
 import { Kinds, loadEvents, offeredKinds, Past } from './editor-start.js';
 import { listText, parseTable, tableText } from './editor-table.js';
-import { Editor, jump, reflect } from './editor-view.js';
+import { Editor, hasRules, jump, reflect } from './editor-view.js';
 import { words } from './editor-words.js';
 import { html } from './html.js';
-import { lasting, limitsAfter } from './rules-limits.js';
-import { addDays, daysBetween, opensAtOnce } from './rules-rounds.js';
+import { addDays, daysBetween } from './rules-rounds.js';
 import { canOperate, mount } from './ui.js';
 
 const NEW_ROWS = {
   times: () => '',
   listed: () => '',
+  except: () => '',
   choices: () => newChoice(),
   values: newValue,
   limits: newLimit,
@@ -45,7 +43,8 @@ const NEW_ROWS = {
 let current;
 
 async function startWork(answers, campaign) {
-  const work = new Work(answers, campaign, (campaign ?? (await planDraft())).can_change);
+  const work = new Work(answers, campaign, (campaign ?? (await planDraft({ stock: 1 }))).can_change);
+  await work.refreshPlan();
   // What an earlier event has set there must not go unseen.
   if (answers.limits.length) work.openSections.add('more-limits');
   if (answers.require.length) work.openSections.add('more-audience');
@@ -54,33 +53,18 @@ async function startWork(answers, campaign) {
   return work;
 }
 
-// Publishing replaces "at once" by its own time, so only the history tells.
-function wasOpenedAtOnce({ opens_at: opening, rounds, draw }, history) {
-  if (rounds || draw) return false;
-  const isPublication = (changes) => changes.some(({ field }) => field === 'draft');
-  const setsOpening = ({ field, from, to }) =>
-    field === 'opens_at' && to === opening && opensAtOnce({ opens_at: from });
-  return history?.changes.some(({ changes = [] }) => isPublication(changes) && changes.some(setsOpening));
-}
-
-// A copy gets the latest numbers, without what was added to one round or taken from it.
-async function readForCopy(campaign) {
-  const rules = { ...lasting(campaign), adjusted: undefined };
-  const history = await optional(`${campaignPath(campaign.id)}/changes`);
-  if (wasOpenedAtOnce(campaign, history)) rules.opens_at = undefined;
-
-  // After a correction, the rounds that had begun have the numbers that were wrong.
-  const isCorrected = history?.changes.some(
-    ({ change, at, changes }) =>
-      change === 'change' && at >= campaign.opens_at && changes?.some(({ field }) => field === 'limits'),
-  );
-  return isCorrected && campaign.limits ? { ...rules, limits: limitsAfter(rules) } : rules;
+// A copy usually gets other dates, so a total that is only the sum follows them.
+async function startCopy(campaign, page) {
+  const answers = copiedAnswers(campaign, page);
+  const work = await startWork(answers);
+  const isSum = isDivided(answers) && Number(answers.stock) >= (work.plan.sumOfRows ?? Infinity);
+  return isSum ? startWork({ ...answers, stock: '' }) : work;
 }
 
 async function loadStored(id, isCopy) {
   const path = campaignPath(id);
   const [campaign, page] = await Promise.all([api(path), api(`${path}/page`)]);
-  if (isCopy) return startWork(copiedAnswers(await readForCopy(campaign), page));
+  if (isCopy) return startCopy(campaign, page);
   const work = await startWork(answersOf(campaign, page, isCommitted(campaign.can_change)), campaign);
   if (campaign.imported_codes) work.storedCodes = await optional(`${path}/codes?limit=1`);
   return work;
@@ -113,21 +97,24 @@ async function load(asked) {
 
 const needsPayment = ({ hold }) => Number(hold.amount) > 0;
 
-async function showSum(work) {
-  if ((await work.refreshSum()) && work === current) reflect(words[document.documentElement.lang], work);
+async function showPlan(work) {
+  await work.refreshPlan();
+  if (work === current) reflect(words[document.documentElement.lang], work);
 }
 
 // Applies a change of the answers, and keeps the others in step with it.
 function change(t, work, apply) {
   const { answers } = work;
-  const before = { start: answers.start, isDivided: isDivided(answers), total: sumOfShares(answers) };
+  const before = { start: answers.start, isDivided: isDivided(answers), total: work.plan.total };
   const neededPayment = needsPayment(answers);
   apply(answers);
   answers.factTimes = factTimesOf(answers);
-  if (needsPayment(answers) !== neededPayment) answers.service_confirms = !neededPayment;
-  if (needsPayment(answers) && !neededPayment && !answers.cancel_until) answers.service_cancels = true;
+  if (needsPayment(answers) && !neededPayment) {
+    answers.service_confirms = true;
+    answers.service_cancels ||= !answers.cancel_until;
+  }
   if (isDivided(answers) && !before.isDivided) Object.assign(answers, { share: answers.stock, stock: '' });
-  if (!isDivided(answers) && before.isDivided) answers.stock ||= answers.share || String(before.total);
+  if (!isDivided(answers) && before.isDivided) answers.stock ||= answers.share || String(before.total ?? '');
   if (isDrawn(answers) && work.canChange.opens_at === 'freely') answers.atOnce = false;
   // A partner decides when its codes expire.
   const hasOwnExpiry = hasDatedSlots(answers) || answers.codes === 'file';
@@ -137,8 +124,8 @@ function change(t, work, apply) {
     answers.end = addDays(answers.start, 6);
   }
   Object.assign(work, { problem: undefined, isJustSaved: false });
+  if (hasRules(answers)) void showPlan(work);
   reflect(t, work);
-  if (!gapOf(answers)) void showSum(work);
 }
 
 // Another word for the first choice keeps its values.

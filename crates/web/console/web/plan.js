@@ -1,9 +1,7 @@
 // What the server has understood of an event, and its mistakes.
-/** @import { Campaign, Schemas } from './api-types.js' */
-import { campaignPath } from './api.js';
+/** @import { Schemas } from './api-types.js' */
 import { nameOf } from './campaign-texts.js';
 import { findingText } from './findings.js';
-import { dryRun } from './hazards.js';
 import { html, Icon } from './html.js';
 import { words } from './plan-words.js';
 import { countsInDays } from './rules.js';
@@ -40,8 +38,3 @@ export const Plan = (plan, page, campaign = {}) =>
       <ul class="effects">${plan.terms.map((term) => html`<li>${sentence(term, page, campaign)}</li>`)}</ul>
     </details>
     </div>`;
-
-/** The plan after these changes. The title keeps the request from being empty. @param {Campaign} campaign */
-export async function readPlan({ id, title }, changes = {}) {
-  return (await dryRun(/** @type {const} */ (`${campaignPath(id)}/change`), { title, ...changes })).plan;
-}

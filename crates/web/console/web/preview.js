@@ -2,7 +2,7 @@
 import { api, serverNow } from './api.js';
 import { textOf } from './campaign-texts.js';
 import { html } from './html.js';
-import { dailyOpenings, nextOpening, shownSchedule } from './rules-rounds.js';
+import { holidaysOf, shownSchedule } from './rules-rounds.js';
 
 // The server sends these from the folder above the console.
 const fileOf = (name) => new URL(`../${name}`, import.meta.url).href;
@@ -11,7 +11,6 @@ const [{ draw, countdown, inOrder, paintSymbols }, { default: words }] = await P
 );
 
 const CODE = '7K2M-Q9XD-4HPA';
-const DAY = 86_400_000;
 let symbols;
 
 export function previewStates({ draw_seconds: drawSeconds, hold_seconds: holdSeconds, hold_until: holdUntil }) {
@@ -35,6 +34,7 @@ function offerOf(campaign, offer, language) {
     rules: {
       ...campaign,
       ...shownSchedule(campaign),
+      rounds: campaign.rounds && { ...campaign.rounds, except: holidaysOf(campaign.rounds) },
       has_rounds: Boolean(campaign.rounds),
       per_user_limit: campaign.per_user_limit ?? (namesUser ? 0 : (campaign.max_quantity ?? 1)),
       limits: limits
@@ -61,30 +61,24 @@ function optionsOf({ choices = {}, limits = [], choice_times: times = {} }) {
   return order.length ? { order, choices, remaining: byName(leftOf), opens_at: byName(openingsOf) } : undefined;
 }
 
-function viewOf({ id, campaign, offer, state }) {
+// `win` has the times of the server's plan. It is absent while the definition is incomplete, or has ended.
+function viewOf({ id, campaign, offer, win, state }) {
   const language = offer.language ?? document.documentElement.lang;
-  const opensAt = Math.max(dailyOpenings(campaign)?.times[0] || Date.parse(campaign.opens_at) || 0, serverNow());
-  const now = state === 'scheduled' ? Math.min(serverNow(), opensAt - 3_600_000) : opensAt;
-  const after = (ms) => new Date(opensAt + ms).toISOString();
+  const opensAt = Date.parse(win?.claimed_at) || serverNow();
+  const wonAt = Date.parse(win?.won_at) || opensAt;
+  const now = { scheduled: Math.min(serverNow(), opensAt - 3_600_000), open: opensAt, entered: opensAt }[state] ?? wonAt;
   const options = optionsOf(campaign);
-  const choice = Object.fromEntries(options?.order.map((name) => [name, options.choices[name][0]]) ?? []);
-  const nextRound = nextOpening(campaign, opensAt);
-  const drawEnd = campaign.draw_seconds && after(campaign.draw_seconds * 1_000);
-  const validities = [
-    campaign,
-    { valid_until: campaign.valid_days && after(campaign.valid_days * DAY) },
-    ...Object.entries(choice).map(([name, value]) => campaign.choice_times?.[name]?.[value]),
-  ];
-  const sorted = (field) => validities.flatMap((times) => times?.[field] || []).sort();
+  const choice = win?.choice ?? {};
+  const drawEnd = win?.draw_until;
   const answer = {
     rank: 1,
     code: CODE,
     choice,
-    redeemed_at: after(0),
-    draw: { seed_at: drawEnd, until: drawEnd },
-    confirm_by: campaign.hold_until ?? after((campaign.hold_seconds ?? 0) * 1_000),
-    valid_from: sorted('valid_from').at(-1),
-    valid_until: sorted('valid_until')[0],
+    redeemed_at: new Date(now).toISOString(),
+    draw: { seed_at: win?.won_at, until: drawEnd },
+    confirm_by: win?.confirm_by,
+    valid_from: win?.valid_from,
+    valid_until: win?.valid_until,
   };
   // The losers of a draw wait for coupons that come back.
   const loser = state === 'not_drawn' && {
@@ -100,10 +94,10 @@ function viewOf({ id, campaign, offer, state }) {
     ...loser,
     symbols,
     others: [],
-    nextRoundAt: nextRound && new Date(nextRound).toISOString(),
+    nextRoundAt: win?.next_round_at,
     offer: offerOf(campaign, offer, language),
     campaign: {
-      opens_at: after(0),
+      opens_at: new Date(opensAt).toISOString(),
       draw: drawEnd && 'open',
       draw_until: drawEnd,
       remaining: campaign.rounds ? undefined : campaign.stock,

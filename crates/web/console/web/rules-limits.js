@@ -100,24 +100,6 @@ export function listedIn({ per, max }, rules, wanted) {
 }
 
 /**
- * Gives the counters that have the given values another maximum.
- * @param {Limit} limit @param {Rules} rules @param {Keys} given @param {number} most @returns {Limit}
- */
-export function withNumber(limit, rules, given, most) {
-  /** @type {(max: Max, keys: string[]) => Max} */
-  const put = (max, keys) => {
-    const open = keys.find((key) => Object.hasOwn(given, key));
-    if (max === most || !open) return most;
-    const key = typeof max === 'object' ? ownerOf(max, keys, rules) : open;
-    const object = typeof max === 'object' ? max : { '*': max };
-    const names = Object.hasOwn(given, key) ? [given[key]] : entriesOf(object).map(([name]) => name);
-    const changed = names.map((name) => [name, put(entryOf(object, name) ?? 0, without(keys, key))]);
-    return { by: key, ...object, ...Object.fromEntries(changed) };
-  };
-  return { ...limit, max: put(limit.max, limit.per) };
-}
-
-/**
  * Removes the maximums of some values of a choice.
  * @param {Limit} limit @param {Rules} rules @param {string} choice @param {string[]} values @returns {Limit}
  */
@@ -157,16 +139,7 @@ export const adjusted = (campaign) =>
   campaign.adjusted ? { ...campaign, limits: campaign.adjusted.limits } : campaign;
 
 /**
- * The same without what holds for one round or period only.
- * @template {Adjustable} T @param {T} campaign @returns {T}
- */
-export function lasting(campaign) {
-  if (!campaign.adjusted) return campaign;
-  return { ...campaign, limits: campaign.adjusted.lasting_limits, stock: campaign.adjusted.lasting_stock };
-}
-
-/**
- * The lasting limits with the whole stock, as the editor and the link preview show them.
+ * The event with the own quantities that hold for all rounds, as a link preview shows it.
  * @template {Adjustable} T @param {T} campaign @returns {T}
  */
 export const withLastingLimits = (campaign) =>

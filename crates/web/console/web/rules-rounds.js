@@ -18,16 +18,27 @@ export const daysBetween = (first, last) => Math.round((Date.parse(last) - Date.
 // The most openings of one day that a schedule lists, as on the server.
 const DAILY_TIMES = 4;
 
-/** Which of the 7 days from a date have rounds, as distances from it. @param {string} date @param {1 | -1} direction */
-function openDays(date, weekdays = WEEKDAYS, direction = 1) {
-  const first = new Date(date).getUTCDay() + 6;
-  return [...WEEKDAYS.keys()].filter((i) => weekdays.includes(WEEKDAYS[(first + direction * i) % 7]));
+/** @param {string} date @param {Rounds} rounds */
+const isOnWeekday = (date, { weekdays = WEEKDAYS }) => weekdays.includes(WEEKDAYS[(new Date(date).getUTCDay() + 6) % 7]);
+/** @param {string} date @param {Rounds} rounds */
+const hasRoundsOn = (date, rounds) => isOnWeekday(date, rounds) && !rounds.except?.includes(date);
+
+/** The nearest day with rounds, from a date on or up to it. @param {string} date @param {Rounds} rounds @param {1 | -1} direction */
+export function nearestOpenDay(date, rounds, direction = 1) {
+  // Each holiday can cost a week.
+  const most = Number.isNaN(Date.parse(date)) ? 0 : 7 * (1 + (rounds.except?.length ?? 0));
+  for (let distance = 0; distance < most; distance++) {
+    const day = addDays(date, direction * distance);
+    if (hasRoundsOn(day, rounds)) return day;
+  }
+  return date;
 }
 
-/** The first day with rounds from a date on. @param {string} date */
-export function firstOpenDay(date, weekdays = WEEKDAYS) {
-  const [distance] = openDays(date, weekdays);
-  return distance ? addDays(date, distance) : date;
+/** The dates of `except` that would have rounds without it. @param {Rounds} rounds */
+export function holidaysOf(rounds) {
+  const { from = '', days = 0, except = [] } = rounds;
+  const isWithin = (/** @type {string} */ date) => date >= from && daysBetween(from, date) < days;
+  return [...new Set(except)].filter((date) => isWithin(date) && isOnWeekday(date, rounds)).sort();
 }
 
 /** What the clocks of a zone show at a time, as if it were UTC. @param {number} time @param {string} timeZone */
@@ -60,8 +71,9 @@ export function moveByDays(local, days, zone) {
 export const opensAtOnce = ({ opens_at: time }) => !time || Date.parse(time) === 0;
 
 /** The times that rounds name: those of the first of several days, or their list. @param {Rounds} [rounds] */
-export function namedTimes({ at, daily, from = '', days = 0, weekdays } = {}) {
-  const first = daily?.map((time) => `${firstOpenDay(from, weekdays)}T${time}`);
+export function namedTimes(rounds = {}) {
+  const { at, daily, from = '', days = 0 } = rounds;
+  const first = daily?.map((time) => `${nearestOpenDay(from, rounds)}T${time}`);
   return days > 1 ? first : (at ?? first);
 }
 
@@ -86,11 +98,12 @@ export function dailyOpenings({ rounds, opens_at: opening = '', closes_at: closi
   const pattern = dailyPattern(rounds);
   const isRegular = rounds?.every_seconds === 86_400 && !opensAtOnce({ opens_at: opening });
   if (!pattern && !isRegular) return undefined;
-  const first = firstOpenDay(pattern?.start ?? '', rounds?.weekdays);
+  const first = nearestOpenDay(pattern?.start ?? '', rounds ?? {});
   const times = pattern?.times.map((time) => timeIn(`${first}T${time}`, pattern.zone)) ?? [Date.parse(opening)];
   const planned = pattern ? daysBetween(first, pattern.end) + 1 : (rounds?.count ?? Infinity);
   const days = Math.min(planned, Math.ceil((Date.parse(closing) - times[0]) / DAY_MS) || Infinity);
-  const [idle = 0] = rounds?.weekdays ? openDays(addDays(first, days - 1), rounds.weekdays, -1) : [];
+  const lastDay = rounds?.daily && addDays(first, days - 1);
+  const idle = lastDay ? daysBetween(nearestOpenDay(lastDay, rounds, -1), lastDay) : 0;
   return { times, last: days < Infinity ? Math.max(...times) + (days - 1 - idle) * DAY_MS : undefined };
 }
 
@@ -139,29 +152,13 @@ export function latestEnd({ open_seconds: open = Infinity, midnight_zone: zone }
   return Math.min(start + open * 1000, nextDay ? timeIn(`${nextDay}T00:00`, zone) : Infinity);
 }
 
-/** The end of a definition that the server has not seen, in ms. @param {Timed} campaign */
-function plannedEnd(campaign) {
-  const { rounds = {}, opens_at: opening = '', closes_at: closing = '' } = campaign;
-  const { every_seconds: every = NaN, count = NaN, open_seconds: open, midnight_zone: zone } = rounds;
-  const listed = namedTimes(rounds)?.at(-1);
-  const last =
-    dailyOpenings(campaign)?.last ?? (listed ? Date.parse(listed) : Date.parse(opening) + (count - 1) * every * 1000);
-  const pattern = rounds.daily && !open && !zone && !closing && dailyPattern(rounds);
-  const ends = [
-    Date.parse(pattern ? dayAfter(pattern) : closing),
-    last + every * 1000,
-    last && latestEnd(rounds, last),
-  ].filter(Number.isFinite);
-  return ends.length ? Math.min(...ends) : undefined;
-}
-
 /** The schedule of a campaign or a definition, as the event page gets it. @param {Timed} campaign */
 export function shownSchedule(campaign) {
   const { rounds, closes_at: closing, ends_at: end } = campaign;
   const times = dailyOpenings(campaign)?.times;
   // Rounds without a count go on for centuries.
   const isEndless = rounds?.every_seconds && !rounds.count && !closing;
-  const own = (!isEndless && (Date.parse(end ?? '') || plannedEnd(campaign))) || Infinity;
+  const own = (!isEndless && Date.parse(end ?? closing ?? '')) || Infinity;
   const last = Math.min(own, spanOfChoices(campaign).end);
   return {
     opens_at: Math.max(times?.[0] ?? 0, Date.parse(firstOpening(campaign))) || undefined,
@@ -175,9 +172,22 @@ export function shownSchedule(campaign) {
 export const periodText = (campaign) => periodWords(reader(), shownSchedule(campaign));
 
 /** The number of rounds that a definition names, if it names one. @param {Rounds} rounds */
-export function namedCount({ at, count, daily, from = '', days = 0, weekdays }) {
+export function namedCount(rounds) {
+  const { at, count, daily, from = '', days = 0 } = rounds;
   if (!daily) return at?.length ?? count;
-  return daily.length * openDays(from, weekdays).reduce((total, first) => total + Math.ceil((days - first) / 7), 0);
+  if (Number.isNaN(Date.parse(from))) return 0;
+
+  const firstWeek = [...WEEKDAYS.keys()].filter((distance) => isOnWeekday(addDays(from, distance), rounds));
+  const dayCount = firstWeek.reduce((total, first) => total + Math.ceil((days - first) / 7), 0);
+  return daily.length * (dayCount - holidaysOf(rounds).length);
+}
+
+/** The first round of each so many days, counted from the first day. @param {Rounds} rounds @param {number} length */
+function firstRoundsOf(rounds, length) {
+  const { days = 0 } = rounds;
+  const starts = Array.from({ length: Math.ceil(days / length) }, (_, period) => period * length);
+  const firsts = starts.map((earlier) => 1 + (namedCount({ ...rounds, days: earlier }) ?? 0));
+  return [...new Set(firsts)].filter((first) => first <= (namedCount(rounds) ?? 0));
 }
 
 /**
@@ -187,35 +197,12 @@ export function namedCount({ at, count, daily, from = '', days = 0, weekdays }) 
 export function periodOfDays({ rounds, opens_at: opening }, days) {
   const seconds = days * 86_400;
   if (rounds.every_seconds && seconds % rounds.every_seconds === 0) return seconds / rounds.every_seconds;
+  // A holiday makes its week shorter than the others.
+  if (days > 1 && holidaysOf(rounds).length) return firstRoundsOf(rounds, days);
   const pattern = dailyPattern(rounds);
   if (pattern) return pattern.times.length * Math.ceil((days * new Set(rounds.weekdays ?? WEEKDAYS).size) / 7);
   const periods = namedTimes(rounds)?.map((time) =>
     Math.floor(daysBetween(localDate(opening), localDate(time)) / days),
   );
   return periods?.flatMap((period, i) => (period === periods[i - 1] ? [] : [i + 1]));
-}
-
-/** The first opening of daily rounds after a time, in ms. @param {Rounds} rounds @param {number} time */
-function nextDailyOpening({ daily = [], zone, from = '', days = 0, weekdays }, time) {
-  // The zone of the rounds can be a day or two behind that of the browser.
-  const first = Math.max(0, daysBetween(from, localDate(time)) - 2);
-  for (let day = first; day < days; day++) {
-    const date = addDays(from, day);
-    if (firstOpenDay(date, weekdays) !== date) continue;
-    const opening = daily.map((hour) => timeIn(`${date}T${hour}`, zone)).find((start) => start > time);
-    if (opening) return opening;
-  }
-  return undefined;
-}
-
-/** When the next round of a definition opens after a time, in ms, if there is one. @param {Timed} campaign @param {number} time */
-export function nextOpening({ rounds = {}, opens_at: opening = '', closes_at: closing = '' }, time) {
-  const { at, daily, every_seconds: every, count = Infinity } = rounds;
-  let next = daily ? nextDailyOpening(rounds, time) : at?.map(Date.parse).find((start) => start > time);
-  if (every) {
-    const first = Date.parse(opening) || time;
-    const begun = Math.max(0, Math.floor((time - first) / (every * 1000)) + 1);
-    if (begun < count) next = first + begun * every * 1000;
-  }
-  return next && !(next >= Date.parse(closing)) ? next : undefined;
 }

@@ -1,7 +1,7 @@
 // The rules of an event in words. `campaign` is an answer of the API, or a definition.
 import { nameOf, textOf } from './campaign-texts.js';
 import { dayWords, endWords, reader, timeWords, zoneWords } from './dates.js';
-import { dailyWords, weekdayWords } from './dibs-schedule.js';
+import { dailyWords, holidayWords, weekdayWords } from './dibs-schedule.js';
 import { count } from './html.js';
 import { paceText, paceWords } from './pace-words.js';
 import { isPeriod, limitsAfter, numbersOf, ownerOf, withLastingLimits } from './rules-limits.js';
@@ -10,6 +10,7 @@ import {
   dailyPattern,
   dayAfter,
   firstOpening,
+  holidaysOf,
   localTime,
   namedCount,
   namedTimes,
@@ -119,7 +120,7 @@ function supplyClauses(campaign, page, t) {
   const total = shares.length ? t.total(stock) : t.limit(rounds && t.wholeEvent, '', all);
   return [
     ...shares.map(clause('share')),
-    ...(shares.some((limit) => addsUp(limit, campaign)) ? [] : [[{ text: total, field: 'stock' }]]),
+    ...(stock === undefined || shares.some((limit) => addsUp(limit, campaign)) ? [] : [[{ text: total, field: 'stock' }]]),
     ...limits.filter(({ per }) => !isShare(per, campaign) && !per.includes('user')).map(clause('limits')),
   ];
 }
@@ -206,10 +207,9 @@ function supplyParts(campaign, page) {
   const [share] = sharedLimits(campaign);
   if (!share) return [{ text: t.coupons([campaign.stock]), field: 'stock' }];
 
-  return t.main.withTotal(
-    { text: shareWords(share, campaign, (key) => keyName(key, page)), field: 'share' },
-    { text: totalWords(campaign), field: 'stock' },
-  );
+  const each = { text: shareWords(share, campaign, (key) => keyName(key, page)), field: 'share' };
+  // The editor has no total until the server accepts the definition.
+  return campaign.stock === undefined ? [each] : t.main.withTotal(each, { text: totalWords(campaign), field: 'stock' });
 }
 
 function wholeSentences(campaign, page) {
@@ -244,7 +244,7 @@ export function termsOf(campaign, page) {
   const isInTable = ({ per }) => per.every((key) => key === 'round' || Object.hasOwn(rules.choices ?? {}, key));
   const others = limitsAfter(rules).filter((limit) => !isInTable(limit) && !limit.per.includes('user'));
   return {
-    schedule: [opening, seconds && sentenceWords().entries(spanWords(seconds))].filter(Boolean).join(' · '),
+    schedule: [opening, holidayWords(reader(), { rounds: { except: holidaysOf(rules.rounds ?? {}) } }), seconds && sentenceWords().entries(spanWords(seconds))].filter(Boolean).join(' · '),
     limits: [
       personClauses(rules, page, t).map(plain).join(', '),
       ...others.map((limit) => limitWords(limit, rules, page, t)),
@@ -283,13 +283,14 @@ export function details(campaign, page) {
   const pattern = dailyPattern(rounds);
   return [
     shownSchedule(campaign).closes_at && periodText(campaign),
+    holidayWords(reader(), { rounds: { except: holidaysOf(withDailySchedule(campaign).rounds ?? {}) } }),
     pattern?.zone && zoneWords(pattern.zone) !== zoneWords() && t.inZone(zoneWords(pattern.zone)),
     rounds?.count && !countsInDays(campaign) && t.rounds(rounds.count),
     rounds?.open_seconds && (countsInDays(campaign) ? t.openEachDay : t.openFor)(spanWords(rounds.open_seconds)),
     rounds?.midnight_zone && t.untilMidnight,
     pattern && extensionWords(campaign, pattern, t),
     ...Object.entries(choices).map(([key, values]) => t.choice(key, keyName(key, page), values.length)),
-    !sentenceParts(campaign, page).some(({ field }) => field === 'stock') && t.total(campaign.stock),
+    campaign.stock !== undefined && !sentenceParts(campaign, page).some(({ field }) => field === 'stock') && t.total(campaign.stock),
     campaign.max_quantity > 1 && t.atOneTime(campaign.max_quantity),
     campaign.pace_per_minute !== undefined && `${paceWords().title}: ${paceText(campaign.pace_per_minute)}`,
     campaign.waitlist && t.waitlist(campaign.waitlist, campaign.offer_seconds && spanWords(campaign.offer_seconds)),
@@ -344,7 +345,7 @@ function scheduleAt(campaign, utcOffset) {
 }
 
 function cardPhrases(stored, page, utcOffset) {
-  const campaign = scheduleAt(stored, utcOffset);
+  const campaign = scheduleAt(withDailySchedule(stored), utcOffset);
   const t = phrases();
   const [{ text: opening }] = openingParts(campaign, t);
   const isAhead = /draft|scheduled/.test(campaign.state ?? 'draft') && !campaign.reopens_at && !opensAtOnce(campaign);
@@ -409,6 +410,8 @@ export function descriptionOrigin(campaign, page) {
     { ...one, adjusted: undefined },
     // A store can be ended without the console.
     { ...one, stopped_parts: undefined },
+    // 0.8.0 described moved daily rounds as a list.
+    { ...one, daily_schedule: undefined },
   ]);
   const texts = versions.flatMap((version) => [description(version, page), formerDescription(version, page)]);
   const stored = withoutYears(page.description);

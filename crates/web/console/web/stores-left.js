@@ -32,7 +32,8 @@ export async function readStores(campaign, known) {
 }
 
 /** @param {Stores} stores */
-const keyOf = ({ left: { order }, page }) => storeChoice(order, page) ?? order[0];
+const keyOf = ({ left, page, campaign }) =>
+  storeChoice({ choices: left.choices, store_choice: campaign.store_choice }, page) ?? left.order[0];
 
 /** @type {Record<string, (name: string, day?: string) => string>} */
 const titles = {

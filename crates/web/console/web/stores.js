@@ -3,14 +3,16 @@
 
 const STORE_NAMES = ['store', 'shop', 'branch', '매장', '지점', '점포'];
 
-/** @param {string[]} keys the names of the choices @param {Schemas['EventPage'] | undefined} page */
-export function storeChoice(keys, page) {
+/** @param {{ choices?: object, store_choice?: string }} campaign @param {Schemas['EventPage'] | undefined} page */
+export function storeChoice({ choices = {}, store_choice: declared }, page) {
+  if (declared) return declared;
+
   /** @param {string} key @returns {unknown[]} */
   const spellings = (key) => {
     const name = page?.names?.[key] ?? key;
     return [key, ...(typeof name === 'object' ? Object.values(name) : [name])];
   };
-  return keys.find((key) =>
+  return Object.keys(choices).find((key) =>
     spellings(key).some((text) => STORE_NAMES.includes(String(text).toLowerCase().replace(/\s/g, ''))),
   );
 }

@@ -11,8 +11,9 @@ import { store, stored } from './till-device.js';
 let listed = [];
 
 /** @param {Offer} offer @returns {string[]} */
-export function storesOf({ campaign: { choices = {} }, page }) {
-  const key = storeChoice(Object.keys(choices), page);
+export function storesOf({ campaign, page }) {
+  const { choices = {} } = campaign;
+  const key = storeChoice(campaign, page);
   return key ? choices[key].map((value) => nameOf(page, value)) : [];
 }
 
@@ -24,8 +25,9 @@ const ownValues = () => JSON.parse(stored('values') || '{}');
 export const isOwnStore = (id, value) => Object.hasOwn(ownValues(), id) && ownValues()[id] === value;
 
 /** Notes which value has the name of the till's store, and follows a renaming of that value. @param {Offer} offer */
-export function rememberStore({ campaign: { id, choices = {} }, page }) {
-  const key = storeChoice(Object.keys(choices), page);
+export function rememberStore({ campaign, page }) {
+  const { id, choices = {} } = campaign;
+  const key = storeChoice(campaign, page);
   if (!key || !stored('store')) return;
   const value = choices[key].find((one) => nameOf(page, one) === stored('store'));
   if (value !== undefined) store('values', JSON.stringify({ ...ownValues(), [id]: String(value) }));

@@ -1,0 +1,85 @@
+// What the server makes of the form's answers: the total, the end, and the times of the next win.
+/** @import { Campaign, Schemas } from './api-types.js' */
+import { api, campaignPath, Problem, randomKey } from './api.js';
+import { stated } from './editor-definition.js';
+import { dryRun } from './hazards.js';
+
+/** The settings that a plan's sums and times depend on. */
+const PLANNED = [
+  ...['zone', 'opens_at', 'closes_at', 'rounds', 'choices', 'choice_times', 'limits', 'stock', 'require'],
+  ...['per_user_limit', 'max_quantity', 'draw_seconds', 'draw_beacon', 'hold_seconds', 'hold_until', 'hold_for_round'],
+  ...['valid_from', 'valid_until', 'valid_days', 'valid_zone', 'valid_for_round'],
+];
+
+/** @param {Record<string, any>} settings */
+const plannedPart = (settings) => Object.fromEntries(Object.entries(settings).filter(([name]) => PLANNED.includes(name)));
+
+/** What the server would make of a new draft with these settings. Without `data`, it does not read the shop's table. */
+export const planDraft = (settings = {}) =>
+  api('campaigns?dry_run=true', { method: 'POST', body: { ...stated(settings), id: randomKey(), draft: true } });
+
+export class LivePlan {
+  /** Absent while the server rejects the answers. @type {Schemas['CampaignPlan'] | undefined} */
+  #plan;
+  /** The settings that were asked about last. */
+  #asked = '';
+  /** Ends with the response to that question. @type {Promise<void> | undefined} */
+  #pending;
+
+  get isOutdated() {
+    return this.#pending !== undefined;
+  }
+
+  get total() {
+    return this.#term('units')?.units;
+  }
+
+  /** The sum of all rounds and values. */
+  get sumOfRows() {
+    return this.#term('units')?.limits_total;
+  }
+
+  get endsAt() {
+    return this.#term('closes')?.at;
+  }
+
+  get nextWin() {
+    return this.#plan?.next_win;
+  }
+
+  /** @param {string} kind */
+  #term(kind) {
+    return this.#plan?.terms.find((term) => term.kind === kind)?.value;
+  }
+
+  /**
+   * Asks until the plan is that of the latest answers, with one request at a time.
+   * @param {() => { definition: object, changes: object, campaign?: Campaign }} read
+   */
+  async refresh(read) {
+    this.#pending ??= this.#catchUp(read).finally(() => (this.#pending = undefined));
+    await this.#pending;
+  }
+
+  /** @param {() => { definition: object, changes: object, campaign?: Campaign }} read */
+  async #catchUp(read) {
+    for (;;) {
+      const { definition, changes, campaign } = read();
+      const settings = plannedPart(definition);
+      if (JSON.stringify(settings) === this.#asked) return;
+      this.#asked = JSON.stringify(settings);
+
+      // The title keeps a change from being empty.
+      const response = campaign
+        ? dryRun(/** @type {const} */ (`${campaignPath(campaign.id)}/change`), { title: campaign.title, ...changes })
+        : planDraft(settings);
+      this.#plan = await response.then(({ plan }) => plan, ignoreRejection);
+    }
+  }
+}
+
+/** Saving reports it, at its question. @param {unknown} problem */
+function ignoreRejection(problem) {
+  if (!(problem instanceof Problem)) throw problem;
+  return undefined;
+}
