@@ -173,6 +173,22 @@ await test('Change leads to the store, previews its new quantity, and offers to 
   await page.finish();
 });
 
+await test('a row with its own quantity is marked, and follows its limit again', async () => {
+  await createDaily('follow', { from: '06-01', days: 3 });
+  await write('campaigns/follow/quantity', { date: '2060-06-02', quantity: 0 });
+  const page = await visit('campaigns#campaign=follow');
+  const marked = page.getByRole('row', { name: /따로 정한 수량/ });
+  await see(marked, '6월 2일');
+  await inspectBoth(page, 'days-own-quantity');
+
+  await marked.getByRole('button', { name: '한도 따르기' }).click();
+  await see(page.getByRole('dialog'), '0 → 6');
+  await press(page.getByRole('dialog'), '한도 따르기');
+  await marked.waitFor({ state: 'hidden' });
+  equal(await quantitiesOf('follow'), [6, 6, 6]);
+  await page.finish();
+});
+
 for (const draft of [true, false]) {
   await test(`Change alters one day of one store before the opening (draft: ${draft})`, async () => {
     const id = `ahead-${draft}`;

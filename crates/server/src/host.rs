@@ -16,7 +16,7 @@ use dibs_cluster::DatabaseLog;
 use dibs_flow::{BoxFuture, Flow};
 use dibs_ledger::{
     AnyLedger, Coupon, EventKind, Insertion, KeyRows, Ledger, Metered, OpenError, OwnRows, Poison,
-    TableComparison, TableKey, event_id,
+    ReferenceProblem, TableComparison, TableKey, event_id,
 };
 use dibs_log::folder::{LOCK_FILE, OTHER_NODES_FILE, TOPICS_FILE};
 use dibs_model::{Offset, Rank, Timestamp};
@@ -132,6 +132,10 @@ impl ShopTable for TableInLedger {
 
     fn unique_keys(&self) -> BoxFuture<'_, Result<Vec<(String, TableKey)>, Unavailable>> {
         Box::pin(async move { self.ledger.find_unique_keys().await.map_err(Unavailable::new) })
+    }
+
+    fn check_references(&self, coupon: Coupon) -> BoxFuture<'_, Result<Vec<ReferenceProblem>, Unavailable>> {
+        Box::pin(async move { self.ledger.check_references(coupon).await.map_err(Unavailable::new) })
     }
 
     fn try_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Result<(), RowError>> {

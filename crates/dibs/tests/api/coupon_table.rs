@@ -6,6 +6,7 @@ use rusqlite::Connection as Db;
 use serde_json::{Value, json};
 
 use crate::support::{
+    checks::{Kind, check, see_in},
     commands::{erase, expect_exit, run_json, stderr, stdout},
     contract::Api,
     ledger::{CREATE, SETTINGS, shop},
@@ -67,7 +68,9 @@ fn a_refused_coupon_waits_with_its_reason_across_a_restart_until_the_cause_is_go
     let folder = tempfile::tempdir().unwrap();
     let (db, file) = shop(folder.path());
     let mut server = Server::start_in(folder.path(), &["--coupon-table", &file]);
+    db.execute_batch("INSERT INTO policy VALUES (18)").unwrap();
     run(&server, r#"campaign create late --stock 9 --data {"policy_id":18}"#);
+    db.execute_batch("DELETE FROM policy WHERE id = 18").unwrap();
     run(&server, r#"campaign create c --stock 9 --data {"policy_id":17}"#);
     let code = run(&server, "claim late 1")["code"].as_str().unwrap().to_owned();
     run(&server, &format!("coupon redeem {code} --by till"));
@@ -87,6 +90,39 @@ fn a_refused_coupon_waits_with_its_reason_across_a_restart_until_the_cause_is_go
     wait_until("it is issued", || (issuance()["state"] == "issued").then_some(()));
     wait_for_rows(&db, "member_id, status", "2 ISSUED, 1 USED");
     assert_eq!(run(&server, "audit")["named"], json!([]));
+}
+
+#[test]
+fn data_that_breaks_a_foreign_key_is_rejected_at_a_write_and_at_publication() {
+    let folder = tempfile::tempdir().unwrap();
+    let (db, file) = shop(folder.path());
+    let server = Server::start_in(folder.path(), &["--coupon-table", &file]);
+    let api = Api::new(&server.address);
+    let policy = |id: u64| json!({"policy_id": id});
+
+    let wrong = json!({"id": "c", "stock": 9, "data": policy(71)});
+    let problem = api.post("/v1/campaigns", &wrong).expect_status(422);
+    assert_eq!(problem["field"], "data");
+    assert!(problem["detail"].as_str().unwrap().contains("policy has no row with id = 71"), "{problem}");
+    api.post("/v1/campaigns/c/apply", &wrong).expect_status(422);
+    let seen = see_in(&problem.to_string(), Kind::ParentMissing);
+
+    // A draft can wait for its policy.
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9, "data": policy(71), "draft": true}))
+        .expect_status(201);
+    api.post("/v1/campaigns/c/publish", &Value::Null).expect_status(422);
+    db.execute_batch("INSERT INTO policy VALUES (71)").unwrap();
+    seen.ends_in(&api.post("/v1/campaigns/c/publish", &Value::Null).expect_status(200).to_string());
+
+    // Without its policy, the campaign stays editable, but takes no other wrong one.
+    db.execute_batch("DELETE FROM policy WHERE id = 71").unwrap();
+    assert_eq!(check(&server, "c", Kind::ParentMissing)["severity"], "critical");
+    for (change, status) in
+        [(json!({"title": "t"}), 200), (json!({"data": policy(72)}), 422), (json!({"data": policy(17)}), 200)]
+    {
+        api.post("/v1/campaigns/c/change", &change).expect_status(status);
+    }
+    assert!(check(&server, "c", Kind::ParentMissing).is_null());
 }
 
 #[test]

@@ -90,10 +90,41 @@ fn a_queued_win_survives_a_crash_and_gets_code_row_and_event_at_its_turn() {
 }
 
 #[test]
+fn valid_days_count_from_the_admission() {
+    const DAY: i64 = 86_400;
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    let campaign = json!({"id": "summer", "stock": 1, "valid_days": 1, "unused_coupons": "return", "pace_per_minute": 0});
+    api.post("/v1/campaigns", &campaign).expect_status(201);
+    assert!(check(&server, "summer", Kind::Pace).is_null());
+    api.claim("summer", "kim").expect_status(201);
+
+    api.advance(3 * DAY);
+    let win = || api.get("/v1/campaigns/summer/claims/kim").expect_status(200);
+    assert_eq!([&win()["state"], &win()["valid_until"]], [&json!("queued"), &Value::Null]);
+
+    let earliest = api.time_in(DAY);
+    set_pace(&api, Some(60));
+    let coupon = wait_for_turn(&api, "kim");
+    assert_eq!(coupon["state"], "won");
+    assert!(
+        (earliest..=api.time_in(DAY)).contains(&coupon["valid_until"].as_str().unwrap().to_owned()),
+        "{coupon}"
+    );
+
+    api.advance(DAY / 2);
+    assert_eq!(win()["state"], "won");
+    api.advance(DAY);
+    assert_eq!(win()["state"], "expired");
+}
+
+#[test]
 fn the_checks_warn_if_coupons_expire_before_their_turn() {
     let server = Server::start(&[]);
     let api = Api::new(&server.address);
-    api.post("/v1/campaigns", &json!({"id": "summer", "stock": 10_000, "valid_days": 1})).expect_status(201);
+    let tomorrow = jiff::Timestamp::now() + jiff::SignedDuration::from_hours(24);
+    let campaign = json!({"id": "summer", "stock": 10_000, "valid_until": format!("{tomorrow:.3}")});
+    api.post("/v1/campaigns", &campaign).expect_status(201);
     for (pace, warns) in [(Some(6), true), (Some(8), false), (Some(0), true), (None, false)] {
         set_pace(&api, pace);
         assert_eq!(!check(&server, "summer", Kind::Pace).is_null(), warns, "{pace:?}");

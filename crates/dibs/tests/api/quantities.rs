@@ -1,5 +1,6 @@
 //! Quantity, won, used and left, day by day.
 
+mod following;
 mod histories;
 mod marketer;
 mod reports;

@@ -12,6 +12,7 @@
 mod column;
 mod comparison;
 mod count;
+mod foreign_keys;
 mod identity;
 mod key;
 mod layout;
@@ -32,6 +33,8 @@ mod written;
 
 pub use comparison::TableComparison;
 pub use count::{CouponRows, KeyRows, OwnRows};
+pub use foreign_keys::ReferenceProblem;
+pub(crate) use foreign_keys::foreign_key_query;
 pub use key::{CampaignKeys, TableKey};
 pub(crate) use layout::{TableLayout, catalog_query};
 pub use missing::Insertion;

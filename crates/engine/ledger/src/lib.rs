@@ -54,8 +54,8 @@ pub use any::AnyLedger;
 pub use audit::{WINDOW_OFFSETS, Window, coupon_hash, window_start};
 pub use change::{Change, Lease, LedgerBatch, MAX_OFFSET, Renumberings, Repeat, Traces};
 pub use coupon_table::{
-    CampaignKeys, Checkout, CouponRows, CouponTable, Insertion, KeyRows, OwnRows, Reading, RowState,
-    TableComparison, TableKey, UncancelledRows, Usage, Withdrawal,
+    CampaignKeys, Checkout, CouponRows, CouponTable, Insertion, KeyRows, OwnRows, Reading, ReferenceProblem,
+    RowState, TableComparison, TableKey, UncancelledRows, Usage, Withdrawal,
 };
 pub use dibs_sql::TransientCause;
 pub use error::{LedgerError, OpenError, Poison, Position};

@@ -109,6 +109,7 @@ async fn take_back(
         by: None,
         redeemed_at: None,
         terms: win.terms.clone(),
+        coupon_expiry: None,
         counts_from_opening: true,
     };
     let command = Command::Recover(Box::new(lost));

@@ -15,6 +15,7 @@
 //! - A *timeline* begins with each restore. See [`Restore::timeline`](crate::Restore::timeline).
 
 mod admission;
+mod admission_times;
 mod brakes;
 mod change_rules;
 mod checks;
@@ -80,6 +81,7 @@ pub use self::{
     withdrawals::Cancellation,
 };
 use self::{
+    admission_times::AdmissionTimes,
     choice_times::Boundaries,
     codes::ImportedCodes,
     coupons::Coupons,
@@ -129,6 +131,7 @@ pub struct Campaign {
     terms: WinTerms,
     counters: Counters,
     pace: Pace,
+    admission_times: AdmissionTimes,
     reservations: Reservations,
     coupons: Coupons,
     orders: Orders,
@@ -171,6 +174,7 @@ encode_fields!(Campaign {
     terms,
     counters,
     pace,
+    admission_times,
     reservations,
     coupons,
     orders,
@@ -216,6 +220,7 @@ impl Campaign {
             ends: Ends::default(),
             winners: Winners::new(seed),
             pace: Pace::default(),
+            admission_times: AdmissionTimes::default(),
             reservations: Reservations::default(),
             coupons: Coupons::default(),
             orders: Orders::default(),
@@ -331,7 +336,7 @@ impl Campaign {
                 Verdict::Done
             }
             Command::Sweep => self.sweep(context, emit),
-            Command::Dequeue => self.dequeue(context, emit),
+            Command::Dequeue { counts_from_admission } => self.dequeue(context, *counts_from_admission, emit),
             Command::Open => self.open(context, emit),
             Command::End => self.end(context, emit),
             Command::Remind => self.remind(context, emit),

@@ -181,6 +181,18 @@ impl<A: Encoded, B: Encoded> Encoded for (A, B) {
     }
 }
 
+impl<A: Encoded, B: Encoded, C: Encoded> Encoded for (A, B, C) {
+    fn encode_into(&self, out: &mut Vec<u8>) {
+        self.0.encode_into(out);
+        self.1.encode_into(out);
+        self.2.encode_into(out);
+    }
+
+    fn read(from: &mut Reader<'_>) -> Option<(A, B, C)> {
+        Some((from.read()?, from.read()?, from.read()?))
+    }
+}
+
 impl<T: Encoded> Encoded for Option<T> {
     fn encode_into(&self, out: &mut Vec<u8>) {
         self.is_some().encode_into(out);

@@ -93,7 +93,10 @@ impl<'c> Request<'c> {
         match &mut command {
             Command::Cancel { by, .. } => *by = None,
             Command::UnredeemFor { sender, .. } => *sender = None,
-            Command::Grant { grant, .. } => grant.counts_from_opening = false,
+            Command::Grant { grant, .. } => {
+                grant.counts_from_opening = false;
+                grant.adds_on_top = false;
+            }
             Command::Change { change, .. } => *change = SpecChange::new(change.values().clone()),
             _ => {}
         }

@@ -216,7 +216,11 @@ pub enum Command<'a> {
     /// Cancels the next coupons of a recall. Dibs sends it.
     Sweep,
     /// Admits the queued wins that the pace allows. Dibs sends it.
-    Dequeue,
+    Dequeue {
+        /// Whether `valid_days` counts from the admission from now on, also for the wins that are queued
+        /// already. The record says so with its rules version.
+        counts_from_admission: bool,
+    },
     /// Records that the opening time has come, that a round has begun or ended, or that unused coupons
     /// return. Dibs sends it, so that others learn of it. Claims do not need it.
     Open,
@@ -267,6 +271,7 @@ pub enum Command<'a> {
 /// The rules version that adds `leave`, `upgrade`, `set_quantity`, cancellations for abuse, and validity that
 /// counts from the opening. Only a record that states it has one of these meanings.
 const RULES_12: u32 = 12;
+const RULES_13: u32 = 13;
 
 impl<'a> Command<'a> {
     /// The rules version that its record states. An older program stops at a version that it does not know.
@@ -278,6 +283,9 @@ impl<'a> Command<'a> {
             | Command::Upgrade
             | Command::Cancel { by: Some(Canceller::StaffForAbuse), .. } => Some(RULES_12),
             Command::Change { change, .. } => change.upgrades().then_some(RULES_12),
+            Command::Dequeue { counts_from_admission } => counts_from_admission.then_some(RULES_13),
+            Command::Grant { grant, .. } if grant.adds_on_top => Some(RULES_13),
+            Command::Recover(win) if win.coupon_expiry.is_some() => Some(RULES_13),
             Command::Grant { grant, .. } => grant.counts_from_opening.then_some(RULES_12),
             Command::Recover(win) => win.counts_from_opening.then_some(RULES_12),
             _ => None,

@@ -3,9 +3,9 @@
 /// Newest version of the rules that `decide` applies. A campaign keeps the version of its `create`, so an old
 /// log always gives the same verdicts. A `create` without a version means version 1.
 ///
-/// What versions 11 and 12 add also reaches older campaigns, through a record that
+/// What versions 11 to 13 add also reaches older campaigns, through a record that
 /// [states](crate::Command::stated_rules) that version.
-pub const RULES: u32 = 12;
+pub const RULES: u32 = 13;
 
 /// A behaviour that only campaigns with newer rules have. docs/decisions/README.md lists the reasons under
 /// "Rules".
@@ -89,6 +89,9 @@ pub enum Rule {
     BeginsUpgraded,
     /// After the first win, a change can make the rounds end at midnight.
     LateMidnight,
+    /// `valid_days` counts from the admission of a queued win. An older campaign gets this with a
+    /// [`dequeue`](crate::Command::Dequeue).
+    ValidFromAdmission,
 }
 
 impl Rule {
@@ -122,6 +125,7 @@ impl Rule {
             | Rule::ReversibleChanges
             | Rule::ReopeningIsRecorded => 10,
             Rule::BeginsUpgraded | Rule::LateMidnight => 12,
+            Rule::ValidFromAdmission => 13,
         }
     }
 }

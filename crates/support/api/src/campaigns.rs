@@ -55,7 +55,7 @@ pub struct Campaign {
     pub remaining: u64,
     /// Won, used and left, as the console shows them. Only for staff, and on the Live screen.
     pub counts: Option<Counts>,
-    /// Only for staff, if a row has its own quantity. Of the writes, only those of settings return it.
+    /// Only for staff, if a row differs from its limit. Of the writes, only those of settings return it.
     pub adjusted: Option<AdjustedLimits>,
     /// Coupons written to the ledger.
     pub issued: u64,
@@ -350,7 +350,7 @@ pub struct Restock {
     #[schemars(range(min = 1, max = limits::STOCK))]
     pub units: u64,
     /// Values of choices, and perhaps `round`. Each limit without a person whose choices are all named grows
-    /// too.
+    /// too. `round` is required if the units would go to a round with a quantity of 0.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub per: BTreeMap<String, Value>,
     /// Hazards that this write may introduce.

@@ -29,8 +29,8 @@ pub struct GrantCoupon {
     /// Confirms that the replaced coupon is gone: your coupon table has lost its row, and nobody has used it
     /// or can use it. It has no effect if the row exists.
     pub old_coupon_is_gone: Option<bool>,
-    /// Adds the units of the coupon to the stock, and to the limits of its choice. Without it, the coupon
-    /// takes free units.
+    /// Adds the units of the coupon to the stock, and on top of the limits of its choice. Without it, the
+    /// coupon takes free units.
     pub add_unit: Option<bool>,
     /// Needed if people on the waitlist are ahead of the user.
     pub skip_waitlist: Option<bool>,

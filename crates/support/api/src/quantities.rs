@@ -72,6 +72,11 @@ pub struct QuantityRow {
     /// that number, and names the row by its `round` and `value`.
     #[serde(default)]
     pub can_change: bool,
+    /// Whether staff have given it its own quantity, so that a new limit leaves it alone. For a round whose
+    /// limit counts by value, it says so of any row in that round. `follow_limit` of the route `quantity` ends
+    /// that.
+    #[serde(default)]
+    pub has_own_quantity: bool,
 }
 
 /// All rounds of one value or of their sum, or all values of one round or of their sum.
@@ -92,9 +97,15 @@ pub struct QuantityTable {
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewQuantity {
-    /// Including the units that are taken. A round or a value with 0 does not open.
+    /// Including the units that are taken. A round or a value with 0 does not open. Required without
+    /// `follow_limit`.
     #[schemars(range(max = limits::STOCK))]
-    pub quantity: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quantity: Option<u64>,
+    /// In place of `quantity`: the row loses its own quantity, and has that of its limit again. A round or a
+    /// date alone means each row in it, unless a limit counts by round alone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub follow_limit: bool,
     /// The row's value, its round, or both, such as `{"store":"gangnam"}` or `{"round":3}`. Without it and
     /// without `date`, the request sets the stock.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -244,7 +244,7 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
         },
         CommandKind::Brake => Command::Brake { brake: random_brake(random), key },
         CommandKind::Sweep => Command::Sweep,
-        CommandKind::Dequeue => Command::Dequeue,
+        CommandKind::Dequeue => Command::Dequeue { counts_from_admission: rank > 3 },
         CommandKind::Grant => {
             let grant = Grant {
                 reason: pick(random, &GrantReason::ALL),
@@ -253,6 +253,7 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
                 adds_unit: random.bool(),
                 skips_waitlist: random.bool(),
                 counts_from_opening: rank > 3,
+                adds_on_top: rank > 4,
             };
             Command::Grant { user, key, grant: grant.into() }
         }
@@ -290,7 +291,10 @@ fn random_brake(random: &mut Rng) -> Brake {
         11 | 12 => {
             let when = per.get("round").map(|_| When::Number(2));
             let per = if when.is_some() { Keys::new() } else { per };
-            Brake::SetQuantity { quantity: random.u64(..8), per, when, zone: None }
+            match random.u64(..8) {
+                7 => Brake::FollowLimit { per, when, zone: None },
+                quantity => Brake::SetQuantity { quantity, per, when, zone: None },
+            }
         }
         _ => Brake::Reduce { units: 1, per },
     }
@@ -309,6 +313,7 @@ fn lost_win(random: &mut Rng, rank: u32) -> LostWin {
         by: random.bool().then(|| "till".into()),
         redeemed_at: Some(BEGIN),
         terms: None,
+        coupon_expiry: (rank > 4).then_some(BEGIN + 2 * DAY_MS),
         counts_from_opening: rank > 3,
     }
 }

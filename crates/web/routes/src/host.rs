@@ -13,7 +13,10 @@ use dibs_api::{
 use dibs_audit::{Audit, AuditError};
 use dibs_flow::{
     BoxFuture,
-    rows::{Checkout, Coupon, CouponTable, Insertion, KeyRows, Metered, OwnRows, TableComparison, TableKey},
+    rows::{
+        Checkout, Coupon, CouponTable, Insertion, KeyRows, Metered, OwnRows, ReferenceProblem,
+        TableComparison, TableKey,
+    },
 };
 use dibs_model::{CampaignSpec, Offset, Rank, Timestamp};
 use dibs_relay::RefusedEvents;
@@ -98,6 +101,9 @@ pub trait ShopTable: Send + Sync {
 
     /// The unique indexes that could be the table's key, with their names.
     fn unique_keys(&self) -> BoxFuture<'_, Result<Vec<(String, TableKey)>, Unavailable>>;
+
+    /// Looks for the parent rows that the table's foreign keys demand of a coupon's `data`.
+    fn check_references(&self, coupon: Coupon) -> BoxFuture<'_, Result<Vec<ReferenceProblem>, Unavailable>>;
 
     /// Writes coupons to the table, and rolls back.
     fn try_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Result<(), RowError>>;

@@ -64,6 +64,12 @@ impl ShopTable for Unused {
     fn unique_keys(&self) -> BoxFuture<'_, Result<Vec<(String, dibs_flow::rows::TableKey)>, Unavailable>> {
         unreachable!()
     }
+    fn check_references(
+        &self,
+        _: Coupon,
+    ) -> BoxFuture<'_, Result<Vec<dibs_flow::rows::ReferenceProblem>, Unavailable>> {
+        unreachable!()
+    }
     fn try_rows(&self, _: Vec<Coupon>) -> BoxFuture<'_, Result<(), RowError>> {
         unreachable!()
     }

@@ -16,7 +16,11 @@ pub(crate) struct QuantityArgs {
     /// ID of the campaign
     id: String,
     /// Number of coupons, including those that are won
-    quantity: u64,
+    #[arg(required_unless_present = "follow_limit")]
+    quantity: Option<u64>,
+    /// Remove the row's own quantity, so that it has that of its limit again
+    #[arg(long, conflicts_with = "quantity")]
+    follow_limit: bool,
     /// Local day of a daily event, such as 2027-05-05, or one of its rounds, such as 2027-05-05T14:00
     #[arg(long, required_unless_present = "per")]
     date: Option<String>,
@@ -32,9 +36,14 @@ pub(crate) struct QuantityArgs {
 }
 
 pub(super) fn run(args: &QuantityArgs, api: &ApiClient) -> anyhow::Result<()> {
-    let QuantityArgs { id, quantity, date, per, accept, dry_run } = args;
-    let request =
-        NewQuantity { quantity: *quantity, per: by_name(per)?, date: date.clone(), accept: Vec::new() };
+    let QuantityArgs { id, quantity, follow_limit, date, per, accept, dry_run } = args;
+    let request = NewQuantity {
+        quantity: *quantity,
+        follow_limit: *follow_limit,
+        per: by_name(per)?,
+        date: date.clone(),
+        accept: Vec::new(),
+    };
     let body = accept.beside(&request);
     let path = format!("/v1/campaigns/{}/quantity", encode_segment(id));
 
@@ -47,5 +56,6 @@ pub(super) fn run(args: &QuantityArgs, api: &ApiClient) -> anyhow::Result<()> {
     }
 
     let campaign = api.post(&path, None, &body)?.read::<Campaign>()?;
-    print_body(api, &campaign.json, |_| format!("Set the quantity in {}.\n{rows}", describe(&campaign.typed)))
+    let done = if *follow_limit { "The row follows its limit" } else { "Set the quantity" };
+    print_body(api, &campaign.json, |_| format!("{done} in {}.\n{rows}", describe(&campaign.typed)))
 }

@@ -52,7 +52,7 @@ fn a_definition_has_its_finding_in_every_view_until_it_is_changed() {
             json!({"valid_until": end, "unused_coupons": "return"}),
             json!({"unused_coupons": "keep"}),
         ),
-        (Kind::Pace, json!({"pace_per_minute": 0, "valid_days": 1}), json!({"pace_per_minute": 600})),
+        (Kind::Pace, json!({"pace_per_minute": 0, "valid_until": end}), json!({"pace_per_minute": 600})),
         (
             Kind::StockInFirstRound,
             json!({"rounds": two_rounds, "accept": ["stock_in_first_round"]}),

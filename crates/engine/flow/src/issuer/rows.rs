@@ -6,7 +6,7 @@ use dibs_coupon::{CodeScheme, Codes};
 use dibs_decide::{Campaign, CampaignIndex, ChangeKind, Event, State, Status, Win};
 pub use dibs_ledger::{
     CampaignKeys, Checkout, Coupon, CouponRows, CouponTable, Insertion, KeyRows, LedgerError, Metered,
-    OwnRows, Reading, RowState, TableComparison, TableKey, Usage,
+    OwnRows, Reading, ReferenceProblem, RowState, TableComparison, TableKey, Usage,
 };
 use dibs_ledger::{
     CampaignState, Change, ChangeDetails, CouponStatus, EventKind, OutboxRow, Renumbering, Repeat,

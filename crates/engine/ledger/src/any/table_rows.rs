@@ -4,14 +4,14 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use dibs_sql::TextRow;
+use dibs_sql::{TextRow, TransientCause};
 use futures_util::{FutureExt, future::BoxFuture};
 
 use super::{AnyLedger, Inner};
 use crate::{
     coupon_table::{
-        Insertion, KeyRows, OwnRows, PLACED, ROWS_PER_STATEMENT, TableComparison, TableKey, TableLayout,
-        catalog_query, read_undecided, read_unique_keys, unique_query,
+        Insertion, KeyRows, OwnRows, PLACED, ROWS_PER_STATEMENT, ReferenceProblem, TableComparison, TableKey,
+        TableLayout, catalog_query, foreign_key_query, read_undecided, read_unique_keys, unique_query,
     },
     error::{LedgerError, Poison},
     ledger::{Ledger, LedgerFuture},
@@ -76,6 +76,31 @@ impl AnyLedger {
             let query = unique_query(settings, layout.dialect());
             let rows = self.query_as_shop(vec![query], QUERY_LIMIT).await?.result?;
             Ok(read_unique_keys(settings, &rows.concat()))
+        })
+    }
+
+    /// Looks for the parent rows that the foreign keys of the shop's table demand of this coupon's `data`.
+    pub fn check_references(&self, coupon: Coupon) -> LedgerFuture<'_, Vec<ReferenceProblem>> {
+        Box::pin(async move {
+            let Some((layout, settings)) = self.layout().await?.zip(self.table_settings()) else {
+                return Ok(Vec::new());
+            };
+            let query = foreign_key_query(settings, layout.dialect());
+            let keys = self.query_as_shop(vec![query], QUERY_LIMIT).await?.result?;
+
+            let mut problems = Vec::new();
+            // Each has its own transaction, so that a denied one does not hide the others.
+            for reference in layout.references(&keys.concat(), &coupon) {
+                match self.query_as_shop(vec![reference.query.clone()], QUERY_LIMIT).await?.result {
+                    Ok(parents) if parents[0].is_empty() => problems.push(reference.not_found()),
+                    Ok(_) => {}
+                    Err(LedgerError::Transient { cause: TransientCause::Denied, .. }) => {
+                        problems.push(reference.denied());
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+            Ok(problems)
         })
     }
 

@@ -5,8 +5,8 @@ use std::assert_matches;
 
 use dibs_conformance::history::coupon;
 use dibs_ledger::{
-    AnyLedger, Change, ChangeDetails, Coupon, CouponStatus, Ledger, LedgerBatch, OpenError, ServerOptions,
-    Withdrawal,
+    AnyLedger, Change, ChangeDetails, Coupon, CouponStatus, Ledger, LedgerBatch, OpenError, ReferenceProblem,
+    ServerOptions, Withdrawal,
 };
 use dibs_model::Timestamp;
 use serde_json::{Value, json};
@@ -356,6 +356,62 @@ async fn check_unique_keys(server: Server) {
     assert!(name.ends_with("_narrow") && key.is_per_user(), "{keys:?}");
 }
 
+async fn check_foreign_keys(server: Server) {
+    // This user has only the grants of the guide on the shop's tables.
+    let place = server.place();
+    let name = &place.name;
+    let mut admin = Admin::connect(server).await;
+    let is_postgres = server == Server::Postgres;
+    let (kind, user) = if is_postgres { ("SCHEMA", "dibs") } else { ("DATABASE", "dibs@'%'") };
+    let shop = format!("{name}_shop");
+    for statement in [
+        format!("CREATE {kind} {shop}"),
+        format!("CREATE TABLE {shop}.member (id bigint PRIMARY KEY)"),
+        format!(
+            "CREATE TABLE {shop}.policy (brand varchar(9), id bigint, rate int, PRIMARY KEY (brand, id))"
+        ),
+        format!("INSERT INTO {shop}.policy VALUES ('tea', 17, 10), ('mug', 71, 10)"),
+        format!(
+            "CREATE TABLE {shop}.wallet (member bigint, brand varchar(9), policy bigint, \
+             FOREIGN KEY (member) REFERENCES {shop}.member (id), \
+             FOREIGN KEY (brand, policy) REFERENCES {shop}.policy (brand, id))"
+        ),
+        format!("GRANT SELECT, INSERT, UPDATE ON {shop}.wallet TO {user}"),
+    ] {
+        admin.run(&statement).await;
+    }
+    if is_postgres {
+        admin.run(&format!("GRANT USAGE ON SCHEMA {shop} TO dibs")).await;
+    }
+
+    let settings = json!({
+        "table": format!("{shop}.wallet"), "key": ["member", "policy"], "checkout_in_shop": false,
+        "columns": { "member": "user", "brand": { "value": "tea" }, "policy": "data.policy" },
+    });
+    let settings = serde_json::from_value(settings).unwrap();
+    let url = place.url().parse().unwrap();
+    let ledger = AnyLedger::open_later_with(&url, &ServerOptions::default(), Some(settings)).unwrap();
+    let check = async |policy: u64| {
+        let data = Some(json!({ "policy": policy }).to_string().into());
+        ledger.check_references(Coupon { data, ..coupon("c", 1, 0, 1) }).await.unwrap()
+    };
+
+    let problems = check(71).await;
+    let [ReferenceProblem::Unread(advice)] = &problems[..] else { panic!("{problems:?}") };
+    let grant = &advice[advice.find("GRANT").unwrap()..];
+    admin.run(&format!("{grant} TO {user}")).await;
+    assert_eq!(check(17).await, []);
+    assert_eq!(
+        check(71).await,
+        [ReferenceProblem::Missing("policy has no row with brand = tea and id = 71".into())]
+    );
+
+    if is_postgres {
+        admin.run(&format!("ALTER TABLE {shop}.policy ENABLE ROW LEVEL SECURITY")).await;
+        assert_matches!(&check(17).await[..], [ReferenceProblem::Unread(_)]);
+    }
+}
+
 async fn check_misfits(server: Server) {
     let place = server.place();
     for (number, misfit) in misfits(server).into_iter().enumerate() {
@@ -453,6 +509,7 @@ async fn the_table_and_its_triggers_are_found_in_the_current_schema_of_a_jdbc_ur
 on_every_server! {
     check_lives as a_coupon_lives_its_whole_life_in_every_table_that_the_start_accepts,
     check_unique_keys as the_unique_indexes_of_mapped_columns_are_found,
+    check_foreign_keys as the_parents_of_data_are_found_with_the_right_to_read_their_key,
     check_misfits as the_start_names_the_column_that_would_refuse_a_part_of_a_life,
     check_values_of_claims_and_campaigns as user_ids_and_data_are_judged_as_the_database_does,
     check_locked_withdrawal as a_row_that_a_checkout_has_locked_is_withdrawn_after_the_others,

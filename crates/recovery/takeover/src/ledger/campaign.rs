@@ -40,8 +40,7 @@ impl LostEnd<'_> {
             let campaign = state.campaign(id.as_str()).expect("it exists now");
             let mut commands = self.prepare(campaign, rows);
             commands.extend(self.keep_codes(campaign, &rows.coupons));
-            let stock = campaign.stock().max(rows.campaign.stock);
-            commands.extend(self.recover_coupons(campaign, &rows.coupons, stock));
+            commands.extend(self.recover_coupons(campaign, rows));
             commands.extend(self.set_phase(&rows.campaign, known_codes.is_none()));
             commands.into_iter().map(|command| (id.as_str(), command)).collect::<Vec<_>>()
         };
@@ -182,13 +181,17 @@ impl LostEnd<'_> {
     /// Example: 100 of 100 units are sold. In the lost records, rank 7 was cancelled and rank 101 won its
     /// unit. Recovering rank 101 first would raise the stock to 101, and the cancellation would then put an
     /// extra unit on sale.
-    fn recover_coupons(&self, campaign: &Campaign, rows: &[Coupon], stock: u64) -> Vec<Command<'static>> {
+    fn recover_coupons(&self, campaign: &Campaign, lost: &LostRows) -> Vec<Command<'static>> {
+        let rows = &lost.coupons;
+        let stock = campaign.stock().max(lost.campaign.stock);
+        let recover = |row: &&Coupon| self.recover_coupon(campaign, row, lost.campaign.valid_days);
+
         // The log has the wins of the `known` rows, and lacks those of the `new` ones.
         let (known, mut new): (Vec<_>, Vec<_>) =
             rows.iter().partition(|row| campaign.win_by_rank(row.rank).is_some());
         let is_cancelled = |row: &Coupon| row.status == CouponStatus::Cancelled;
         new.sort_by_key(|row| !is_cancelled(row));
-        let mut commands: Vec<_> = known.iter().flat_map(|row| self.recover_coupon(campaign, row)).collect();
+        let mut commands: Vec<_> = known.iter().flat_map(recover).collect();
 
         // Count whether the stock has room for the new wins.
         let is_live = |row: &Coupon| campaign.win_by_rank(row.rank).is_some_and(|win| win.status.is_live());
@@ -214,12 +217,17 @@ impl LostEnd<'_> {
         });
         commands.extend(ended.map(|win| cancel(win.user, win.rank)));
 
-        commands.extend(new.iter().flat_map(|row| self.recover_coupon(campaign, row)));
+        commands.extend(new.iter().flat_map(recover));
         commands
     }
 
     /// Returns the commands that bring one coupon in the log to the state of its row in the ledger.
-    fn recover_coupon(&self, campaign: &Campaign, row: &Coupon) -> Vec<Command<'static>> {
+    fn recover_coupon(
+        &self,
+        campaign: &Campaign,
+        row: &Coupon,
+        days_in_ledger: u32,
+    ) -> Vec<Command<'static>> {
         let rank = row.rank;
         let win = campaign.win_by_rank(rank);
         // An erasure may have replaced the user id in only the log or only the ledger.
@@ -256,6 +264,7 @@ impl LostEnd<'_> {
                 by: row.redeemed_by.clone(),
                 redeemed_at: row.redeemed_at.map(|at| at.0),
                 terms: row.terms.as_deref().cloned(),
+                coupon_expiry: expiry_in_log(campaign, row, days_in_ledger),
                 counts_from_opening: true,
             })));
         }
@@ -283,6 +292,19 @@ impl LostEnd<'_> {
             CampaignState::Paused | CampaignState::Closed | CampaignState::Active => None,
         }
     }
+}
+
+/// The expiry of a row under the `valid_days` that the log has. The operator repeats a lost change of them,
+/// which must not count twice.
+fn expiry_in_log(campaign: &Campaign, row: &Coupon, days_in_ledger: u32) -> Option<i64> {
+    const DAY_MS: i64 = 86_400_000;
+
+    let days = campaign.spec().validity.days;
+    if days == 0 || days_in_ledger == 0 {
+        return None;
+    }
+    let lost_days = i64::from(days_in_ledger) - i64::from(days);
+    Some((row.valid_until?.0 - lost_days * DAY_MS).max(0))
 }
 
 fn cancel(user: &str, rank: Rank) -> Command<'static> {

@@ -27,6 +27,9 @@ impl Campaign {
             Brake::SetQuantity { quantity, per, when, zone } => {
                 self.check_quantity(*quantity, per, &self.rounds_to_set(*when, zone.as_ref(), now)?).map(drop)
             }
+            Brake::FollowLimit { per, when, zone } => {
+                self.check_following(per, &self.rounds_to_set(*when, zone.as_ref(), now)?).map(drop)
+            }
             Brake::Resize { difference, per, reach } => {
                 self.check_adjustment(*difference, per, *reach, now).map(drop)
             }
@@ -47,7 +50,7 @@ impl Campaign {
 
         // `per` names the part of the campaign that the history records. It is empty for the whole campaign.
         let no_keys = &Keys::new();
-        // The keys of a `set_quantity` must outlive its arm of the match.
+        // The keys of a row must outlive their arm of the match.
         let row;
         let (is_changed, kind, per) = match brake {
             Brake::StopRedemptions => (self.stop_redemptions(true), ChangeKind::StopRedemptions, no_keys),
@@ -74,9 +77,15 @@ impl Campaign {
                 let effect = self.check_quantity(*quantity, per, &rounds).expect("it was checked");
                 let kind = self.set_quantity(*quantity, effect, zone.as_ref(), now);
 
-                let round = when.map(|_| rounds[0].to_string());
-                row = per.iter().chain(round.as_deref().map(|round| ("round", round))).collect();
+                row = keys_of_row(per, when.map(|_| rounds[0]));
                 (kind.is_some(), kind.unwrap_or(ChangeKind::Change), &row)
+            }
+            Brake::FollowLimit { per, when, zone } => {
+                let rounds = self.rounds_to_set(*when, zone.as_ref(), now).expect("it was checked");
+                let effect = self.check_following(per, &rounds).expect("it was checked");
+
+                row = keys_of_row(per, when.map(|_| rounds[0]));
+                (self.follow_limit(effect, zone.as_ref(), now), ChangeKind::Change, &row)
             }
             Brake::Resize { difference, per, reach } => {
                 self.mark_resized();
@@ -91,4 +100,10 @@ impl Campaign {
         }
         Verdict::Done
     }
+}
+
+/// The name of a row in the history.
+fn keys_of_row(values: &Keys, round: Option<u32>) -> Keys {
+    let round = round.map(|round| round.to_string());
+    values.iter().chain(round.as_deref().map(|round| ("round", round))).collect()
 }

@@ -1,5 +1,5 @@
 //! Reminders and returns of *dated* wins: their choice has its own expiry, or their validity counts from the
-//! opening.
+//! opening or from their admission.
 //!
 //! Other wins expire in the order of the log, so a cursor is enough for them. Dated wins need queues that are
 //! sorted by time.
@@ -57,20 +57,17 @@ impl Campaign {
         let has_own_expiry = self.spec().allotment.has_times()
             && self.winners.get(rank).is_some_and(|win| self.times_of(&win).valid_until != Timestamp::NEVER);
         if has_own_expiry || self.counts_from_opening(rank) {
-            self.dated.wins.insert(rank, None);
-            self.schedule_dated(rank);
+            self.add_dated(rank);
         }
     }
 
-    pub(super) fn schedule_dated(&mut self, rank: Rank) {
-        let win = self.winners.get(rank).expect("a dated win exists");
-        if !win.status.is_live() {
-            return;
-        }
-        let Some(until) = self.valid_until(&win) else { return };
+    pub(super) fn add_dated(&mut self, rank: Rank) {
+        self.dated.wins.insert(rank, None);
+        self.schedule_dated(rank);
+    }
 
-        let validity = Validity { until, ..self.spec().validity };
-        let reminder = validity.reminder(self.validity_start(&win), self.spec().valid_zone.as_ref());
+    pub(super) fn schedule_dated(&mut self, rank: Rank) {
+        let Some((reminder, until)) = self.reminder_and_expiry(rank) else { return };
         if reminder != Timestamp::NEVER && self.dated.wins[&rank] != Some(until) {
             self.dated.reminders.insert((reminder, rank));
         }
@@ -78,6 +75,27 @@ impl Campaign {
         if self.spec().unused_coupons != UnusedCoupons::Keep {
             self.dated.returns.insert((until, rank));
         }
+    }
+
+    /// Removes the reminder and the return of a win, before its expiry moves.
+    pub(super) fn unschedule_dated(&mut self, rank: Rank) {
+        if let Some((reminder, until)) = self.reminder_and_expiry(rank) {
+            self.dated.reminders.remove(&(reminder, rank));
+            self.dated.returns.remove(&(until, rank));
+        }
+    }
+
+    /// `None` if the win has ended, never expires, or has yet to start its validity.
+    fn reminder_and_expiry(&self, rank: Rank) -> Option<(Timestamp, Timestamp)> {
+        let win = self.winners.get(rank).expect("a dated win exists");
+        let start = self.validity_start(&win);
+        if !win.status.is_live() || start == Timestamp::NEVER {
+            return None;
+        }
+
+        let until = self.valid_until(&win)?;
+        let validity = Validity { until, ..self.spec().validity };
+        Some((validity.reminder(start, self.spec().valid_zone.as_ref()), until))
     }
 
     /// Rebuilds the queues after a change of the definition.

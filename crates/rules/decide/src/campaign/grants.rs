@@ -303,7 +303,11 @@ impl Campaign {
         let demand = self.demand_of_grant(grant).expect("it was checked");
 
         if grant.adds_unit {
-            self.add_units_for(round, &demand);
+            if grant.adds_on_top {
+                self.add_units_on_top(round, &demand);
+            } else {
+                self.add_units_for(round, &demand);
+            }
             self.record_change(context, ChangeKind::Restock { units: demand.quantity.into() });
             emit(Event::Campaign);
         }

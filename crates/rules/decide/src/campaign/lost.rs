@@ -357,6 +357,7 @@ impl Campaign {
         if self.spec().hold_seconds == 0 || lost.confirmed {
             self.issue_lost_coupon(context, lost, emit);
         } else {
+            self.recover_validity(lost, context.now);
             self.give_code_to_reservation(lost.rank);
             self.reserve(lost.rank, context.now);
             emit(Event::Hold { rank: lost.rank });
@@ -371,6 +372,7 @@ impl Campaign {
         self.uncount(rank);
         self.winners.set(rank, Status::Won, Some(context.offset));
         self.count(rank);
+        self.recover_validity(lost, context.now);
 
         if self.code_number(rank).is_none() {
             // A receipt has no code, so the rank determines it. A ledger row (`confirmed`) has its code, if

@@ -1,6 +1,6 @@
 //! Paced wins: a win waits in a queue with its units, until `dequeue` admits it (docs/decisions/0050).
 
-use alloc::collections::BTreeMap;
+use alloc::{collections::BTreeMap, vec::Vec};
 
 use dibs_model::{Rank, Timestamp, Verdict, limits::DEQUEUED_WINS};
 
@@ -77,6 +77,11 @@ impl Campaign {
     pub(super) fn enqueue(&mut self, rank: Rank, is_offer: bool) {
         self.pace.queue.insert(self.win_count(), is_offer);
         self.pace.units += self.units_of(rank);
+        self.defer_validity(rank);
+    }
+
+    pub(super) fn queued_ranks(&self) -> Vec<Rank> {
+        self.pace.queue.keys().filter_map(|ordinal| Some(self.winners.nth(*ordinal)?.rank)).collect()
     }
 
     /// Removes a win from the queue. Returns whether it is an offer, or `None` if it was not queued.
@@ -88,7 +93,15 @@ impl Campaign {
 
     /// Admits queued wins in their order, as many as the pace allows now. One command handles at most
     /// [`DEQUEUED_WINS`] of them.
-    pub(super) fn dequeue(&mut self, context: Context<'_>, emit: &mut impl FnMut(Event)) -> Verdict {
+    pub(super) fn dequeue(
+        &mut self,
+        context: Context<'_>,
+        counts_from_admission: bool,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        if counts_from_admission {
+            self.adopt_admission_rule();
+        }
         if !self.is_due_to_dequeue(context.now) {
             return Verdict::Done;
         }
@@ -106,6 +119,7 @@ impl Campaign {
             }
             let is_offer = self.leave_queue(rank).expect("it was first in the queue");
             self.winners.set(rank, self.admitted_status(), Some(context.offset));
+            self.start_validity(rank, context.now);
             self.issue_or_reserve(rank, is_offer, context.now, emit);
         }
 

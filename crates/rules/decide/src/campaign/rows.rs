@@ -1,4 +1,4 @@
-//! `set_quantity`, and what a `change` makes of the rows and the stock (docs/decisions/0063).
+//! `set_quantity`, `follow_limit`, and what a `change` makes of the rows and the stock (docs/decisions/0063).
 
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 
@@ -6,12 +6,12 @@ use dibs_model::{CampaignSpec, Keys, Setting, SpecChange, Timestamp, When, Zone,
 
 use super::{Campaign, futility::Futility, history::ChangeKind, quantities::Quantities};
 
-/// What a `set_quantity` does.
+/// What a `set_quantity` or a `follow_limit` does.
 pub struct QuantityEffect {
     /// The stock afterwards.
     pub stock: u64,
     /// The counters that get the quantity. Empty for the total.
-    counters: Vec<CounterId>,
+    pub counters: Vec<CounterId>,
 }
 
 /// Why a campaign without a stock has no total to add to, take from or set.
@@ -29,6 +29,26 @@ impl Campaign {
         self.quantities.differences().filter(|(_, units)| *units != 0)
     }
 
+    fn has_own_quantity(&self, counter: CounterId) -> bool {
+        // The older rules cannot tell a row that was set back to its limit from one that was never set.
+        self.quantities.has_own(counter)
+            && (self.is_upgraded() || self.quantities.difference(counter) != Some(0))
+    }
+
+    /// The counters of a row that have their own quantity. A round that no limit counts by alone stands for
+    /// all rows in it.
+    pub fn own_counters(&self, values: &Keys, round: u32) -> Result<Vec<CounterId>, String> {
+        let mut counters = match self.spec().allotment.counters_of_row(values, round) {
+            Err(_) if values.is_empty() && round > 0 => {
+                let per_round = self.shared_limits().filter(|(_, limit)| limit.is_per_round());
+                per_round.flat_map(|(index, _)| self.quantities.own_in(index, round)).collect()
+            }
+            counters => counters?,
+        };
+        counters.retain(|counter| self.has_own_quantity(*counter));
+        Ok(counters)
+    }
+
     /// Converts the own quantities when the campaign is upgraded, or when its rounds get their first zone and
     /// so their dates. `None` if they need no conversion.
     pub(super) fn renamed_quantities(&self, zone: Option<&Zone>) -> Option<Quantities> {
@@ -37,9 +57,8 @@ impl Campaign {
             return None;
         }
 
-        // The older rules cannot tell a row that was set back to its limit from one that was never set.
-        let own = self.quantities.differences().filter(|(_, units)| self.is_upgraded() || *units != 0);
-        Some(Quantities::new(
+        let own = self.quantities.differences().filter(|(counter, _)| self.has_own_quantity(*counter));
+        Some(self.quantities.with_own(
             self.spec(),
             zone.cloned(),
             own.map(|(counter, _)| (counter, self.max_of(counter))),
@@ -95,7 +114,11 @@ impl Campaign {
                 self.add_difference(counter, to_rows);
             }
         }
+        self.add_to_stock(to_stock);
+    }
 
+    /// Moves a written stock by a difference. Without one, the stock follows the rows.
+    pub(super) fn add_to_stock(&mut self, to_stock: i64) {
         // A grant's unit must be free even if its row was exceeded before.
         let least = self.used_units() + to_stock.max(0) as u64;
         self.stock = match self.spec().stock {
@@ -148,21 +171,43 @@ impl Campaign {
             return Err(Futility::Taken(least));
         }
 
-        let stock = if is_total { quantity } else { self.stock_with(&counters, quantity) };
+        let stock = if is_total { quantity } else { self.stock_with(&counters, |_| quantity) };
+        self.check_effect(stock, counters)
+    }
+
+    /// Checks a `follow_limit` for these values in these rounds. It cannot take a unit that is not free.
+    pub fn check_following(&self, values: &Keys, rounds: &[u32]) -> Result<QuantityEffect, Futility> {
+        if values.is_empty() && rounds == [0] {
+            return Err(Futility::Keys("the total has no limit to follow. Name a row".into()));
+        }
+        let counters = rounds.iter().map(|round| self.own_counters(values, *round));
+        let counters = counters.collect::<Result<Vec<_>, String>>().map_err(Futility::Keys)?.concat();
+
+        let quantity_of = |counter| self.quantities.without_own_of(self.spec(), counter);
+        if let Some(exceeded) =
+            counters.iter().find(|counter| quantity_of(**counter) < self.used_in(**counter))
+        {
+            return Err(Futility::Taken(self.used_in(*exceeded)));
+        }
+        self.check_effect(self.stock_with(&counters, quantity_of), counters)
+    }
+
+    fn check_effect(&self, stock: u64, counters: Vec<CounterId>) -> Result<QuantityEffect, Futility> {
         if stock > self.stock && !(self.has_ranks_for(stock) && self.has_codes_for(stock - self.stock)) {
             return Err(Futility::StockLimit);
         }
         Ok(QuantityEffect { stock, counters })
     }
 
-    /// The stock if these counters had this quantity.
-    fn stock_with(&self, counters: &[CounterId], quantity: u64) -> u64 {
+    /// The stock if these counters had other quantities.
+    fn stock_with(&self, counters: &[CounterId], quantity_of: impl Fn(CounterId) -> u64) -> u64 {
         if self.spec().stock.is_some() {
             return self.stock;
         }
         let mut changes = BTreeMap::<_, i64>::new();
         for counter @ (limit, period, _) in counters {
-            *changes.entry((*limit, *period)).or_default() += quantity as i64 - self.max_of(*counter) as i64;
+            *changes.entry((*limit, *period)).or_default() +=
+                quantity_of(*counter) as i64 - self.max_of(*counter) as i64;
         }
         let added = |limit, period| {
             self.quantities.added_to(limit, period) + changes.get(&(limit, period)).unwrap_or(&0)
@@ -187,9 +232,7 @@ impl Campaign {
             [] if stock > self.stock => Some(ChangeKind::Restock { units }),
             [] => (units > 0).then_some(ChangeKind::Reduce { units }),
             _ => {
-                let has_it = |counter| {
-                    self.quantities.difference(counter).is_some() && self.max_of(counter) == quantity
-                };
+                let has_it = |counter| self.quantities.has_own(counter) && self.max_of(counter) == quantity;
                 (!counters.iter().copied().all(has_it)).then_some(ChangeKind::Change)
             }
         };
@@ -200,5 +243,26 @@ impl Campaign {
         self.set_stock(stock, now);
         self.upgrade();
         kind
+    }
+
+    /// Applies what [`Campaign::check_following`] has accepted. Returns whether anything has changed.
+    pub(super) fn follow_limit(
+        &mut self,
+        QuantityEffect { stock, counters }: QuantityEffect,
+        zone: Option<&Zone>,
+        now: Timestamp,
+    ) -> bool {
+        if counters.is_empty() {
+            return false;
+        }
+        let renamed = self.renamed_quantities(zone);
+        self.adopt_quantities(renamed);
+
+        for counter in counters {
+            self.quantities.unset(&self.definition.spec, counter);
+        }
+        self.set_stock(stock, now);
+        self.upgrade();
+        true
     }
 }

@@ -58,7 +58,7 @@ impl Parking {
                 | Command::Leave { .. }
                 | Command::Release { .. }
                 | Command::Expire { .. }
-                | Command::Dequeue
+                | Command::Dequeue { .. }
                 | Command::Redeem { .. }
                 | Command::RedeemFor { .. }
         );

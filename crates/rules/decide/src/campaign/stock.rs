@@ -80,6 +80,18 @@ impl Campaign {
         self.spec().allotment.counters_within(reach, per, self.spec().round_to_claim(now))
     }
 
+    /// The round that a restock of the `raised` counters would open, although `per` does not name it.
+    ///
+    /// Example: staff have given 5 May a quantity of 0. A delivery for one store on that day must not open it.
+    pub fn round_opened_by_restock(&self, per: &Keys, raised: &[CounterId], now: Timestamp) -> Option<u32> {
+        // The unit of a grant does not make a holiday a working day.
+        let is_shut = |counter @ (_, period, _): CounterId| {
+            period > 0 && self.max_of(counter) <= self.quantities.on_top(counter)
+        };
+        let opens = per.get("round").is_none() && raised.iter().copied().any(is_shut);
+        opens.then(|| self.spec().round_to_claim(now))
+    }
+
     /// Finds a limit that makes a restock of the `raised` counters useless, because no added unit could be
     /// won. Returns its keys.
     pub fn limit_against_restock(&self, raised: &[CounterId], now: Timestamp) -> Option<&[String]> {
@@ -187,7 +199,20 @@ impl Campaign {
         kind
     }
 
-    /// Raises the stock and each limit without a person by exactly what one win takes.
+    /// Raises the stock and each limit without a person by exactly what one win takes. The rows go on following
+    /// their limits.
+    pub(super) fn add_units_on_top(&mut self, round: u32, demand: &Demand<'_>) {
+        // The older rules would turn the units into an own quantity with their next change.
+        self.upgrade();
+
+        let spec = &self.definition.spec;
+        let axes = spec.allotment.axes().iter();
+        let values = axes.map(|axis| (axis.name(), axis.value_in(demand.combination))).collect();
+        self.quantities.add_on_top(spec, round, &values, demand.quantity.into());
+        self.add_to_stock(demand.quantity.into());
+    }
+
+    /// The same for a stored grant, which gives the rows their own quantities.
     pub(super) fn add_units_for(&mut self, round: u32, demand: &Demand<'_>) {
         let counter = |(index, limit): (u8, &Limit)| {
             (index, limit.period(round), limit.combination(demand.combination))

@@ -37,9 +37,11 @@ impl Campaign {
         self.ends.won_at.get(&win.rank).copied().unwrap_or(win.timestamp)
     }
 
-    /// The time from which `valid_days` counts for this coupon.
+    /// The time from which `valid_days` counts for this coupon. [`Timestamp::NEVER`] until a queued win is
+    /// admitted.
     pub fn validity_start(&self, win: &Win<'_>) -> Timestamp {
-        self.ends.openings.get(&win.rank).copied().unwrap_or_else(|| self.won_at(win))
+        let opening = self.ends.openings.get(&win.rank).copied();
+        self.admission_times.of(win.rank).max(opening).unwrap_or_else(|| self.won_at(win))
     }
 
     pub(super) fn counts_from_opening(&self, rank: Rank) -> bool {
@@ -72,6 +74,7 @@ impl Campaign {
     }
 
     /// First time at which this coupon can no longer be redeemed. `None` if it always can.
+    /// While a win [awaits its validity](Campaign::awaits_validity), it is the latest such time.
     pub fn valid_until(&self, win: &Win<'_>) -> Option<Timestamp> {
         if win.status == Status::Expired
             && let Some(expiry) = self.ends.returned.get(&win.rank)

@@ -282,6 +282,7 @@ impl Campaign {
         // after.
         self.uncount(rank);
         self.winners.set(rank, status, None);
+        self.start_validity(rank, now);
         self.spend_if_it_has_code(rank);
         self.count(rank);
         self.wake_counters_of(rank);

@@ -54,7 +54,7 @@ fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
         | Command::End
         | Command::Remind
         | Command::Sweep
-        | Command::Dequeue
+        | Command::Dequeue { .. }
         | Command::RedeemFor { .. }
         | Command::Checkout { .. }
         | Command::Release { .. }
@@ -202,7 +202,7 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
                     reached.extend(["a unit that is spent afterwards"])
                 }
                 Command::Sweep if !events.is_empty() => reached.extend(["a sweep"]),
-                Command::Dequeue if !events.is_empty() => reached.extend(["an admission"]),
+                Command::Dequeue { .. } if !events.is_empty() => reached.extend(["an admission"]),
                 Command::End if !events.is_empty() => reached.extend(["an end"]),
                 Command::Outage { .. } if campaign.first_deadline() != deadline => {
                     reached.extend(["an outage"])
@@ -239,6 +239,7 @@ fn the_unit_that_was_kept_for_a_reservation_goes_to_the_waitlist() {
         by: None,
         redeemed_at: None,
         terms: None,
+        coupon_expiry: None,
         counts_from_opening: false,
     };
     let commands = [
@@ -441,7 +442,7 @@ proptest! {
                     | Command::Release { .. }
                     | Command::Remind
                     | Command::Sweep
-                    | Command::Dequeue
+                    | Command::Dequeue { .. }
                     | Command::Open
                     | Command::End
                     | Command::SetAside(_)

@@ -99,7 +99,7 @@ impl Field<2> for CodeSource {
 pub struct Validity {
     /// First time at which no coupon can be redeemed any more. [`Timestamp::NEVER`] if there is none.
     pub until: Timestamp,
-    /// Days after the win: local days with a zone, and else of 24 hours each. 0 if they do not matter.
+    /// Days after the win, or after its admission if it was queued: local days with a zone, and else of 24 hours each. 0 if they do not matter.
     pub days: u32,
     /// Days before the expiry of a coupon at which an event reminds of it. 0 if none does.
     pub remind_days: u32,
@@ -110,7 +110,7 @@ impl Validity {
     /// always can.
     pub fn end(&self, won_at: Timestamp, zone: Option<&Zone>) -> Timestamp {
         match zone {
-            _ if self.days == 0 => self.until,
+            _ if self.days == 0 || won_at == Timestamp::NEVER => self.until,
             None => self.until.min(won_at.plus_days(self.days)),
             Some(zone) => self.until.min(zone.end_of_days(won_at, self.days)),
         }

@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 
 use serde::{Deserialize, Serialize};
 
-use super::RULES_12;
+use super::{RULES_12, RULES_13};
 use crate::{Keys, When, Zone, allotment::Reach, ids::check_text, limits};
 
 /// What a `brake` does. Its JSON is a format of the log.
@@ -57,6 +57,17 @@ pub enum Brake {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         zone: Option<Zone>,
     },
+    /// Takes the own quantity from a row, so that it has that of its limit again.
+    FollowLimit {
+        /// The row's values. Without them, it is each row of the rounds.
+        per: Keys,
+        /// The row's rounds.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        when: Option<When>,
+        /// The zone in which the rounds have their dates.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        zone: Option<Zone>,
+    },
     /// Changes a quantity by a difference. Only stored logs have it.
     Resize {
         /// Units to add, or to take out if negative. Only [`Reach::Row`] can add units.
@@ -91,6 +102,7 @@ impl Brake {
         match self {
             Brake::Resize { .. } => Some(11),
             Brake::SetQuantity { .. } => Some(RULES_12),
+            Brake::FollowLimit { .. } => Some(RULES_13),
             _ => None,
         }
     }

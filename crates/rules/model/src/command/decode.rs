@@ -8,7 +8,7 @@ use serde::{
     de::{self, DeserializeSeed, IntoDeserializer, MapAccess, Visitor, value::MapAccessDeserializer},
 };
 
-use super::{Brake, Canceller, Command, CommandKind, Grant, LostWin, RULES_12, canonical};
+use super::{Brake, Canceller, Command, CommandKind, Grant, LostWin, RULES_12, RULES_13, canonical};
 use crate::{
     CampaignSpec, ClaimParams, IdempotencyKey, Keys, Rank, Rule, Salt, Setting, SpecChange, SpecError,
     Timestamp, UserId, Zone,
@@ -203,7 +203,7 @@ impl<'a> RawCommand<'a> {
             CommandKind::Resume => Command::Resume { key: self.key_or_empty(), at: reopening(json)? },
             CommandKind::Brake => Command::Brake { brake: brake(json)?, key: self.key()? },
             CommandKind::Sweep => Command::Sweep,
-            CommandKind::Dequeue => Command::Dequeue,
+            CommandKind::Dequeue => Command::Dequeue { counts_from_admission: self.rules == Some(RULES_13) },
             CommandKind::Open => Command::Open,
             CommandKind::End => Command::End,
             CommandKind::Remind => Command::Remind,
@@ -244,11 +244,12 @@ impl<'a> RawCommand<'a> {
     }
 
     fn counts_from_opening(&self) -> bool {
-        self.rules == Some(RULES_12)
+        matches!(self.rules, Some(RULES_12 | RULES_13))
     }
 
     fn grant(&self, json: &[u8]) -> Result<Grant, Malformed> {
-        Ok(Grant { counts_from_opening: self.counts_from_opening(), ..read_again(json)? })
+        let adds_on_top = self.rules == Some(RULES_13);
+        Ok(Grant { counts_from_opening: self.counts_from_opening(), adds_on_top, ..read_again(json)? })
     }
 
     fn lost_win(&self, json: &[u8]) -> Result<LostWin, Malformed> {
@@ -257,11 +258,18 @@ impl<'a> RawCommand<'a> {
         if self.by.is_some() {
             self.by()?;
         }
-        let win = LostWin { counts_from_opening: self.counts_from_opening(), ..read_again(json)? };
+        let mut win = LostWin { counts_from_opening: self.counts_from_opening(), ..read_again(json)? };
+        if self.rules != Some(RULES_13) {
+            win.coupon_expiry = None;
+        }
         match win.code_number {
             _ if !(1..=limits::PER_USER).contains(&win.quantity()) => Err(missing("quantity")),
             Some(number) if !(1..=limits::STOCK).contains(&number.into()) => Err(missing("code_number")),
-            _ if [Some(win.claimed_at), win.redeemed_at].iter().flatten().any(|at| !TIMES.contains(at)) => {
+            _ if [Some(win.claimed_at), win.redeemed_at, win.coupon_expiry]
+                .iter()
+                .flatten()
+                .any(|at| !TIMES.contains(at)) =>
+            {
                 Err(missing("a time"))
             }
             _ => Ok(win),

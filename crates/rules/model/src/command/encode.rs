@@ -74,7 +74,7 @@ impl Command<'_> {
             | Command::End
             | Command::Remind
             | Command::Sweep
-            | Command::Dequeue
+            | Command::Dequeue { .. }
             | Command::DeleteDraft => object,
             Command::Draw { seed, signature } if signature.is_empty() => object.text("seed", seed),
             Command::Draw { seed, signature } => {

@@ -27,6 +27,10 @@ pub struct Grant {
     /// rules version.
     #[serde(skip)]
     pub counts_from_opening: bool,
+    /// Whether the added units come on top of the limits, so that their rows still follow them. The record
+    /// says so with its rules version, which includes `counts_from_opening`.
+    #[serde(skip)]
+    pub adds_on_top: bool,
 }
 
 /// Why staff issue a coupon. Free text would collect personal data that no erasure finds.

@@ -45,6 +45,10 @@ pub struct LostWin {
     /// Its round, choice and quantity, if it has them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub terms: Option<Terms>,
+    /// When its coupon expires, in ms since the Unix epoch. It tells when a queued win was admitted. Its
+    /// record states a rules version that includes `counts_from_opening`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub coupon_expiry: Option<i64>,
     /// As in a [`Grant`](crate::Grant). A lost win from before the opening was granted.
     #[serde(skip)]
     pub counts_from_opening: bool,

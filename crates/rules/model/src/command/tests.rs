@@ -83,6 +83,7 @@ fn command_json_equals_the_stored_samples() {
         Command::SetAside(LostRanks { to: 101_000, wait: true }),
         Command::Recover(Box::new(LostWin {
             terms: None,
+            coupon_expiry: None,
             counts_from_opening: false,
             user: "u".into(),
             rank: 7,
@@ -125,6 +126,8 @@ fn the_json_of_brakes_is_a_format() {
         r#"{"type":"brake","brake":"reduce","units":5,"per":{}}"#,
         r#"{"type":"sweep"}"#,
         r#"{"type":"dequeue"}"#,
+        r#"{"type":"dequeue","rules":13}"#,
+        r#"{"type":"brake","rules":13,"brake":"follow_limit","per":{"store":"a"}}"#,
     ] {
         assert_eq!(Command::decode(line.as_bytes()).unwrap().to_json(), line.as_bytes());
     }

@@ -284,6 +284,9 @@ kinds! {
         RowsRejected("rows_rejected", Critical, Rejected)
             "The coupons do not fit a column of your coupon table, so winners can get no row."
             "Change the campaign or that column."
+        ParentMissing("parent_missing", Critical, Rejected)
+            "The campaign's data breaks a foreign key of your coupon table, so winners get no row."
+            "Correct the id in data, or first create the row that it refers to."
         KeyShared("key_shared", Critical, Acceptable)
             "A coupon of another campaign can have the same key in your coupon table, and the second gets no row."
             "Give this campaign its own policy with `\"data\": {\"FIELD\": VALUE}`, or add campaign to the key. See \"Change the key\" in docs/coupon-table.md."

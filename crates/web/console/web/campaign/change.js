@@ -1,4 +1,4 @@
-// The dialog that gives one row of the table, or the total, a new quantity.
+// The dialogs that give one row of the table, or the total, a new quantity.
 /** @import { Campaign, Schemas } from '../api-types.js' */
 /** @import { Problem } from '../api.js' */
 /** @import { Row } from '../quantities-texts.js' */
@@ -21,6 +21,51 @@ function explain(campaign, problem, isLower) {
     : explainRefusal(campaign, problem);
 }
 
+/** The `per` that names a row. @param {Row} row @param {string} by */
+const keysOf = ({ round, value }, by) => ({ round, ...(value !== undefined && { [by]: value }) });
+
+/** @param {Campaign} campaign @param {Schemas['EventPage']} page @param {Row} row */
+function RowName(campaign, page, row) {
+  const names = [row.round && openingNames(campaign).long(row), row.value !== undefined && nameOf(page, row.value)];
+  return html`<p class="quote"><b>${campaign.title}</b>${names.filter(Boolean).join(' · ')}</p>`;
+}
+
+/**
+ * Shows what a row would get from its limit, and returns whether it follows that limit now.
+ * @param {{ campaign: Campaign, page: Schemas['EventPage'], row: Row, by?: string }} subject
+ */
+export async function askToFollowLimit({ campaign, page, row, by = '' }) {
+  const t = quantityWords();
+  const path = `${campaignPath(campaign.id)}/quantity`;
+  const body = { follow_limit: true, per: keysOf(row, by) };
+  const key = randomKey();
+  const post = acceptingSender();
+
+  async function predict() {
+    /** @type {{ preview?: Schemas['ChangePreview'] }} */
+    const { preview } = await dryRun(path, body);
+    return { texts: [t.followsLimit], preview };
+  }
+  /** @param {Problem} problem */
+  const explainProblem = (problem) =>
+    problem.more.field === 'follow_limit' ? t.limitTooLow : explain(campaign, problem, false);
+
+  const isDone = await ask({
+    title: t.followQuestion,
+    yes: t.follow,
+    no: t.no,
+    body: html`${RowName(campaign, page, row)}${Effects()}`,
+    onInput: followEffects({ campaign, page, predict, explain: explainProblem, isFixed: true }),
+    async send() {
+      await post(path, { key, body, unchangedSince: campaign });
+      await updateDescription(campaign);
+    },
+    explain: explainProblem,
+  });
+  if (isDone) say(t.followed);
+  return isDone;
+}
+
 /**
  * Asks for the new quantity, shows its dry run, and returns whether it was set.
  * @param {{ campaign: Campaign, page: Schemas['EventPage'], row: Row, by?: string, first?: number }} subject
@@ -29,11 +74,10 @@ function explain(campaign, problem, isLower) {
 export async function askForQuantity({ campaign, page, row, by = '', first = row.quantity ?? 0 }) {
   const t = quantityWords();
   const { quantity: before = 0, round, value } = row;
-  const names = [round && openingNames(campaign).long(row), value !== undefined && nameOf(page, value)];
   const isTotal = !round && value === undefined;
 
   const path = `${campaignPath(campaign.id)}/quantity`;
-  const body = { quantity: first, per: { round, ...(value !== undefined && { [by]: value }) } };
+  const body = { quantity: first, per: keysOf(row, by) };
   // A repeated request has the same key, so it happens once.
   const key = randomKey();
   const totalKey = randomKey();
@@ -65,7 +109,7 @@ export async function askForQuantity({ campaign, page, row, by = '', first = row
     yes: t.yes,
     no: t.no,
     body: html`
-      <p class="quote"><b>${campaign.title}</b>${names.filter(Boolean).join(' · ')}</p>
+      ${RowName(campaign, page, row)}
       ${NumberField('quantity', t.newQuantity, first, isTotal ? 1 : 0)}
       ${Effects()}
       <div id="raise" hidden><label class="check"><input type="checkbox" name="raisesTotal"><span></span></label></div>`,

@@ -7,7 +7,7 @@ import { find, redraw } from '../actions.js';
 import { api, campaignPath, params } from '../api.js';
 import { quantityWords } from '../quantities-words.js';
 import { notice } from '../ui.js';
-import { askForQuantity } from './change.js';
+import { askForQuantity, askToFollowLimit } from './change.js';
 import { keepPagerFocus } from './pager.js';
 import { queryOf, QuantityRows, QuantityTable, rowOfTotal } from './table.js';
 
@@ -136,7 +136,12 @@ async function change(page, buttonId, selection, pick, first) {
   const { quantities } = reportOf(page);
   const by = selection.by ?? quantities.selection.by;
   if (!(await askForQuantity({ campaign, page: page.data.page, row, by, first }))) return undefined;
+  return showChanged(page, buttonId);
+}
 
+/** Loads the changed table, and keeps the focus in its row. @param {Page} page @param {string} buttonId */
+async function showChanged(page, buttonId) {
+  const { quantities } = reportOf(page);
   keepInAddress(quantities);
   quantities.isChoosing = false;
   await page.load();
@@ -161,6 +166,14 @@ export const tableActions = {
     return change(page, id, selection, ({ rows }) =>
       rows.find(({ round, value }) => round === shown.round && value === shown.value),
     );
+  },
+
+  async followLimit({ value: index }, _, page) {
+    const { selection, table } = reportOf(page).quantities;
+    const campaign = await api(campaignPath(page.data.campaign.id));
+    const subject = { campaign, page: page.data.page, row: table.rows[Number(index)], by: selection.by };
+    // The button goes with the row's own quantity.
+    if (await askToFollowLimit(subject)) await showChanged(page, `change-${index}`);
   },
 
   shutRound: ({ id }, _, page) => change(page, id, reportOf(page).quantities.selection, ({ total }) => total, 0),

@@ -128,6 +128,18 @@ export function leadsToParts({ limits = [] }, { selection }, row) {
   return limits.some((limit) => hasKeys(limit, ['round', selection.by ?? '']));
 }
 
+/** Marks a row that a new limit would leave alone. @param {Shown} data @param {Row} row @param {string} name */
+function OwnQuantity(data, row, name) {
+  const t = quantityWords();
+  if (!row.has_own_quantity || row.is_past || row.state === 'ended') return '';
+
+  const index = data.quantities.table.rows.indexOf(row);
+  const Follow = html`
+    <button id="follow-${index}" class="button quiet" data-do="followLimit" value="${index}"
+      aria-label="${t.follow}: ${name}">${t.follow}</button>`;
+  return html`<span class="own">${t.ownQuantity} ${offersChanges(data) && Follow}</span>`;
+}
+
 /** @param {Shown} data @param {Row} row @param {string} name */
 function BodyRow(data, row, name) {
   const t = quantityWords();
@@ -144,7 +156,7 @@ function BodyRow(data, row, name) {
     <tr class="${isCurrent && 'current'}">
       <th scope="row">${hasParts ? html`<button data-do="breakDown" value="${index}">${name}</button>` : name}</th>
       ${Numbers(row)}
-      <td class="remarks">${remarks(data, row)}</td>
+      <td class="remarks">${remarks(data, row)}${OwnQuantity(data, row, name)}</td>
       ${offersChanges(data) && html`<td class="action">${canChange && Change}</td>`}
     </tr>`;
 }

@@ -158,7 +158,7 @@ impl WinView {
                 .confirm_by(win.rank)
                 .map(|at| at.min(campaign.valid_until(&win).unwrap_or(at))),
             redemption: campaign.redemption(win.rank).cloned(),
-            valid_until: campaign.valid_until(&win),
+            valid_until: if campaign.awaits_validity(&win) { None } else { campaign.valid_until(&win) },
             valid_from: campaign.valid_from(&win).map(Time),
             are_redemptions_stopped: win.status == Status::Won && campaign.are_redemptions_stopped(),
             recall_reason: campaign.recall_reason().filter(|_| campaign.is_recalled(&win)).map(Into::into),

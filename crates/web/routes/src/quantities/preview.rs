@@ -83,8 +83,9 @@ impl Version {
 
         let rounds = ResultsBy { by: by.clone(), rows: Some(RowKind::Rounds), value, round: None };
         let values = ResultsBy { by: by.clone(), rows: Some(RowKind::Values), ..ResultsBy::default() };
-        let is_ahead = |((limit, period, _), _): &(CounterId, i64)| {
-            *period >= spec.allotment.limits()[usize::from(*limit)].period(spec.round_to_claim(now))
+        let is_own_and_ahead = |(counter @ (limit, period, _), _): &(CounterId, i64)| {
+            campaign.quantities().has_own(*counter)
+                && *period >= spec.allotment.limits()[usize::from(*limit)].period(spec.round_to_claim(now))
         };
         Ok(Version {
             spec: spec.clone(),
@@ -92,7 +93,7 @@ impl Version {
             reserved: campaign.reserved(),
             stock: campaign.stock(),
             sum_of_rows: campaign.forecast(now).sum_of_rows(Part::default()),
-            own_rows: campaign.quantities().differences().filter(is_ahead).count() as u64,
+            own_rows: campaign.quantities().differences().filter(is_own_and_ahead).count() as u64,
             by,
             rounds: TableBuilder::new(campaign, &rounds, now)?.build(campaign, uses),
             values: TableBuilder::new(campaign, &values, now)?.build(campaign, uses),

@@ -91,6 +91,14 @@ pub(crate) fn own_number(campaign: &Campaign, part: Part) -> Option<u64> {
     counters.ok()?.into_iter().map(|counter| campaign.max_of(counter)).min()
 }
 
+fn has_own_quantity(campaign: &Campaign, part: Part) -> bool {
+    if part == Part::default() {
+        return false;
+    }
+    let values = campaign.spec().allotment.keys_of_part(Part { round: 0, ..part });
+    campaign.own_counters(&values, part.round).is_ok_and(|counters| !counters.is_empty())
+}
+
 /// From the first to the last time at which a part takes claims.
 fn claim_times(campaign: &Campaign, part: Part) -> Range<Timestamp> {
     let spec = campaign.spec();
@@ -168,6 +176,7 @@ impl<'a> RowMaker<'a> {
             unclaimed: None,
             per: None,
             can_change: false,
+            has_own_quantity: has_own_quantity(self.campaign, part),
         };
 
         let claimed = wins.won + wins.pending + wins.released;

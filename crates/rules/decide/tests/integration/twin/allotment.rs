@@ -146,11 +146,12 @@ fn set_quantity() -> impl Strategy<Value = Brake> {
         (keys([("store", "a")]), Some(2)),
         (keys([("item", "bag")]), Some(3)),
     ];
-    (0u64..6, select(rows.to_vec())).prop_map(|(quantity, (per, round))| Brake::SetQuantity {
-        quantity,
-        per,
-        when: round.map(When::Number),
-        zone: None,
+    (option::weighted(0.65, 0u64..6), select(rows.to_vec())).prop_map(|(quantity, (per, round))| {
+        let when = round.map(When::Number);
+        match quantity {
+            Some(quantity) => Brake::SetQuantity { quantity, per, when, zone: None },
+            None => Brake::FollowLimit { per, when, zone: None },
+        }
     })
 }
 
@@ -189,16 +190,16 @@ fn command() -> impl Strategy<Value = Command<'static>> {
         2 => rank().prop_map(|rank| Command::Unredeem { rank, key: "".into() }),
         1 => (1u64..3, per.clone()).prop_map(|(units, per)| Command::Brake { brake: Brake::Reduce { units, per }, key: "".into() }),
         2 => resize(per.clone()).prop_map(|brake| Command::Brake { brake, key: "".into() }),
-        3 => set_quantity().prop_map(|brake| Command::Brake { brake, key: "".into() }),
+        5 => set_quantity().prop_map(|brake| Command::Brake { brake, key: "".into() }),
         2 => stop().prop_map(|brake| Command::Brake { brake, key: "".into() }),
         2 => correction(),
-        5 => (user(), option::of(rank()), params(), any::<[bool; 2]>()).prop_map(|(user, replaces, params, [adds_unit, skips_waitlist])| {
-            let grant = Grant { reason: GrantReason::Other, replaces, params: Some(params), adds_unit, skips_waitlist, counts_from_opening: true };
+        5 => (user(), option::of(rank()), params(), any::<[bool; 3]>()).prop_map(|(user, replaces, params, [adds_unit, skips_waitlist, adds_on_top])| {
+            let grant = Grant { reason: GrantReason::Other, replaces, params: Some(params), adds_unit, skips_waitlist, counts_from_opening: true, adds_on_top };
             Command::Grant { user: user.into(), key: "".into(), grant: grant.into() }
         }),
         1 => (1u64..4, per).prop_map(|(units, per)| Command::Restock { units, key: "".into(), per }),
         1 => Just(Command::Open),
-        5 => Just(Command::Dequeue),
+        5 => Just(Command::Dequeue { counts_from_admission: false }),
     ]
 }
 
@@ -288,6 +289,8 @@ fn schedules_reach_every_answer_and_every_way_back() {
         "a reduction",
         "a resized row",
         "an own quantity",
+        "a row that follows its limit again",
+        "a unit on top of the limits",
         "an own quantity under a new limit",
         "an ended part",
         "a correction",

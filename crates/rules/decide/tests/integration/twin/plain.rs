@@ -31,6 +31,8 @@ struct TwinWin {
     won_at: i64,
     /// The opening from which its validity counts, if it was granted before that.
     opening: Option<i64>,
+    /// When it has left the queue, if its validity counts from then. `i64::MAX` until then.
+    admission: Option<i64>,
     is_reminded: bool,
     /// The ends whose reminder has been due.
     reminded_of: Vec<i64>,
@@ -96,6 +98,7 @@ pub(crate) struct Twin {
     pub(crate) given: Vec<(u64, usize)>,
     removed: Vec<u64>,
     is_upgraded: bool,
+    has_admission_rule: bool,
     /// Indexes of the wins that have kept their units when they ended.
     spent: BTreeSet<usize>,
     /// Ranks of the coupons whose cancellation was for abuse.
@@ -224,6 +227,7 @@ impl Twin {
             status,
             won_at,
             opening: None,
+            admission: None,
             is_reminded: false,
             reminded_of: Vec::new(),
             is_recovered: false,
@@ -240,7 +244,9 @@ impl Twin {
 
     fn win(&mut self, user: &str, key: &str, is_offer: bool) -> u32 {
         self.wins.push(TwinWin { status: Status::Queued, is_offer, ..self.new_win(user, key) });
-        self.try_admit(self.wins.len() - 1);
+        if !self.try_admit(self.wins.len() - 1) {
+            self.defer_validity(self.wins.len() - 1);
+        }
         self.wins.len() as u32
     }
 
@@ -372,7 +378,7 @@ impl Twin {
             Command::Close { key } => self.set_phase("close", key, Twin::close),
             Command::Brake { brake, .. } => self.brake(&spec, brake),
             Command::Sweep => self.sweep(),
-            Command::Dequeue => self.dequeue(),
+            Command::Dequeue { counts_from_admission } => self.dequeue(*counts_from_admission),
             Command::Grant { user, key, grant } => self.grant(&spec, user, key, grant),
             Command::DeleteDraft if !spec.draft || !self.in_order(None).is_empty() => Verdict::Conflict,
             Command::DeleteDraft => self.set_phase("close", "", Twin::close),
@@ -453,7 +459,7 @@ impl Twin {
 
     /// The expiry of a coupon. `i64::MAX` if it has none.
     fn end_of(&self, win: &TwinWin) -> i64 {
-        self.end_from(win.opening.unwrap_or(win.won_at))
+        self.end_from(win.own_start().unwrap_or(win.won_at))
     }
 
     pub(crate) fn expiry_of(&self, rank: u32) -> i64 {
@@ -462,7 +468,11 @@ impl Twin {
 
     fn end_from(&self, start: i64) -> i64 {
         let validity = self.spec.as_ref().unwrap().validity;
-        let by_days = if validity.days > 0 { start + i64::from(validity.days) * DAY_MS } else { i64::MAX };
+        let by_days = if validity.days > 0 {
+            start.saturating_add(i64::from(validity.days) * DAY_MS)
+        } else {
+            i64::MAX
+        };
         by_days.min(validity.until.0)
     }
 
@@ -483,10 +493,10 @@ impl Twin {
     }
 
     fn remind(&mut self) -> Verdict {
-        // Coupons that count from the opening come first, by their expiry.
+        // Coupons that count from the opening or their admission come first, by their expiry.
         let mut early = Vec::from_iter((0..self.wins.len()).filter(|i| {
             let win = &self.wins[*i];
-            win.opening.is_some_and(|opening| self.is_reminder_due(opening))
+            win.own_start().is_some_and(|start| self.is_reminder_due(start))
                 && win.reminded_of.last() != Some(&self.end_of(win))
         }));
         early.sort_by_key(|i| self.end_of(&self.wins[*i]));
@@ -496,7 +506,7 @@ impl Twin {
 
         while let Some(i) = self.next_to_remind() {
             self.wins[i].is_reminded = true;
-            if self.wins[i].opening.is_none() {
+            if self.wins[i].own_start().is_none() {
                 let is_repeated = self.wins[i].reminded_of.contains(&self.end_of(&self.wins[i]));
                 self.remind_of(i, self.rules() >= 7 && is_repeated);
             }

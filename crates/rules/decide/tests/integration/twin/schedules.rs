@@ -274,7 +274,12 @@ fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
         CommandKind::Brake => {
             (10, (brake(), key()).prop_map(|(brake, key)| Command::Brake { brake, key }).boxed())
         }
-        CommandKind::Dequeue => (8, Just(Command::Dequeue).boxed()),
+        CommandKind::Dequeue => (
+            8,
+            proptest::bool::weighted(0.3)
+                .prop_map(|counts_from_admission| Command::Dequeue { counts_from_admission })
+                .boxed(),
+        ),
         CommandKind::Sweep => (8, Just(Command::Sweep).boxed()),
         CommandKind::Grant => (16, grant().boxed()),
         CommandKind::DeleteDraft => (1, Just(Command::DeleteDraft).boxed()),
@@ -306,8 +311,8 @@ fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
 }
 
 fn grant() -> impl Strategy<Value = Command<'static>> {
-    (user(), key(), option::of(1u32..5), any::<[bool; 3]>()).prop_map(
-        |(user, key, replaces, [adds_unit, skips_waitlist, counts_from_opening])| {
+    (user(), key(), option::of(1u32..5), any::<[bool; 4]>()).prop_map(
+        |(user, key, replaces, [adds_unit, skips_waitlist, counts_from_opening, is_newest])| {
             let grant = Grant {
                 reason: GrantReason::Other,
                 replaces,
@@ -315,6 +320,7 @@ fn grant() -> impl Strategy<Value = Command<'static>> {
                 adds_unit,
                 skips_waitlist,
                 counts_from_opening,
+                adds_on_top: counts_from_opening && is_newest,
             };
             Command::Grant { user, key, grant: grant.into() }
         },
@@ -353,6 +359,7 @@ fn lost_win() -> impl Strategy<Value = LostWin> {
             by: is_redeemed.then(|| "till".into()),
             redeemed_at: Some(claimed_at),
             terms: None,
+            coupon_expiry: (counts_from_opening && confirmed).then_some(claimed_at + 3 * 86_400_000),
             counts_from_opening,
         },
     )

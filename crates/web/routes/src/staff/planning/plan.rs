@@ -167,7 +167,7 @@ impl RouteState {
 /// What a definition gives out, with the stock and the own quantities of its campaign.
 struct Supply {
     stock: u64,
-    /// The counters whose quantity differs from their limit, each with the difference.
+    /// The counters whose own quantity differs from their limit, each with the difference.
     adjusted: Vec<(CounterId, i64)>,
     /// The most that winners can get.
     units: u64,
@@ -177,9 +177,10 @@ struct Supply {
 impl Supply {
     fn new(spec: &CampaignSpec, stock: u64, quantities: &Quantities) -> Supply {
         let sum = spec.sum_of_rows(|limit, period| quantities.added_to(limit, period));
+        let own = quantities.differences().filter(|(counter, _)| quantities.has_own(*counter));
         Supply {
             stock,
-            adjusted: quantities.differences().filter(|(_, units)| *units != 0).collect(),
+            adjusted: own.filter(|(_, units)| *units != 0).collect(),
             units: sum.min(stock),
             limits_total: bounds::limits_total(spec, sum),
         }
@@ -468,6 +469,10 @@ fn coupon_end(spec: &CampaignSpec) -> PlanStatement {
         (None, Some(days)) => format!("A coupon expires {days}."),
         (None, None) => "Coupons never expire.".into(),
     };
+
+    if days.is_some() && spec.pace_per_minute.is_some() {
+        text += " The days of a queued win count from its admission.";
+    }
 
     let valid_from = Time::if_ever(spec.valid_from);
     if let Some(from) = valid_from {

@@ -1,11 +1,11 @@
-//! Gives one row of a campaign's table its own quantity, before and after the opening.
+//! Gives one row of a campaign's table its own quantity, or lets it follow its limit again.
 
 use std::sync::Arc;
 
 use dibs_api::quantities::NewQuantity;
-use dibs_decide::Campaign;
+use dibs_decide::{Campaign, Futility};
 use dibs_flow::{Work, now};
-use dibs_model::{Brake, Command, Keys, Verdict, When, Zone, allotment::Part, limits::STOCK};
+use dibs_model::{Brake, Command, Keys, Timestamp, Verdict, When, Zone, allotment::Part, limits::STOCK};
 
 use crate::{
     quantities::{dates, row},
@@ -24,28 +24,41 @@ struct Row {
     zone: Option<Zone>,
 }
 
+/// What a request does to its row.
+struct Effect {
+    before: u64,
+    after: u64,
+    /// By how much the stock rises.
+    added_units: u64,
+}
+
 /// `POST /v1/campaigns/{id}/quantity`
 pub(crate) async fn set(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
     let id = &write.variable;
-    let NewQuantity { quantity, per, date, accept } = write.body()?;
+    let NewQuantity { quantity, follow_limit, per, date, accept } = write.body()?;
     let per = keys_of(&per)?;
+    if quantity.is_some() == follow_limit {
+        return Err(Problem::invalid("send either quantity, or \"follow_limit\": true").field("quantity"));
+    }
     let least = u64::from(per.is_empty() && date.is_none());
-    if !(least..=STOCK).contains(&quantity) {
+    if quantity.is_some_and(|quantity| !(least..=STOCK).contains(&quantity)) {
         return Err(Problem::invalid(format!("quantity must be {least} to {STOCK}")).field("quantity"));
     }
 
     let zone = write.campaign(id, |campaign| dates::zone_of_rounds(campaign.spec()))?;
     let row = Row::parse(&per, date.as_deref(), zone)?;
-    let brake =
-        Brake::SetQuantity { quantity, per: row.values.clone(), when: row.when, zone: row.zone.clone() };
+    let brake = row.brake(quantity);
 
     let named = per.iter().chain(date.as_deref().map(|date| ("date", date))).collect();
     let mut work = Work { subject: subject(&named), ..work("set_quantity", Some(id)) };
     // The round of a retry may have ended since.
     let command = write.keyed(id, |key| Command::Brake { brake: brake.clone(), key });
     if write.campaign(id, |campaign| campaign.is_retry(&command).is_none())? {
-        let (before, added_units) = write.campaign(id, |campaign| row.check(campaign, quantity))??;
-        work.changes.extend((before != quantity).then(|| difference("quantity", before, quantity)));
+        let Effect { before, after, added_units } = write.campaign(id, |campaign| match quantity {
+            Some(quantity) => row.check(campaign, quantity),
+            None => row.check_following(campaign),
+        })??;
+        work.changes.extend((before != after).then(|| difference("quantity", before, after)));
         if added_units > 0 {
             work.accepted_hazards = check_codes_for(&write, added_units, &accept)?;
         }
@@ -75,9 +88,18 @@ impl Row {
         Ok(Row { values: per.iter().filter(|(name, _)| *name != "round").collect(), when, zone })
     }
 
-    /// Rejects a quantity that the log would, or that nobody could win. Returns the present quantity, and by
-    /// how much the stock rises.
-    fn check(&self, campaign: &Campaign, quantity: u64) -> Result<(u64, u64), Problem> {
+    /// Without a quantity, the row follows its limit.
+    fn brake(&self, quantity: Option<u64>) -> Brake {
+        let per = self.values.clone();
+        let zone = self.zone.clone();
+        match quantity {
+            Some(quantity) => Brake::SetQuantity { quantity, per, when: self.when, zone },
+            None => Brake::FollowLimit { per, when: self.when, zone },
+        }
+    }
+
+    /// Rejects a quantity that the log would, or that nobody could win.
+    fn check(&self, campaign: &Campaign, quantity: u64) -> Result<Effect, Problem> {
         let now = now();
         let rounds = campaign.rounds_to_set(self.when, self.zone.as_ref(), now).map_err(brakes::explain)?;
         let effect = campaign.check_quantity(quantity, &self.values, &rounds).map_err(brakes::explain)?;
@@ -85,13 +107,7 @@ impl Row {
         let forecast = campaign.forecast(now);
         let mut before = quantity;
         for round in rounds {
-            let part = Part { round, value: self.value_in(campaign)? };
-            if row::is_settled(campaign, part, now) {
-                return Err(
-                    Problem::verdict(Verdict::Closed).detail("the campaign or this part of it has ended")
-                );
-            }
-
+            let part = self.open_part(campaign, round, now)?;
             let own = row::own_number(campaign, part).or_else(|| forecast.quantity(part)).unwrap_or(quantity);
             if let Some(sum) = forecast.sum_of_rows(part).filter(|sum| quantity > *sum) {
                 return Err(no_effect(format!("its rows add up to only {sum} units. Raise them first"))
@@ -101,7 +117,41 @@ impl Row {
                 before = own;
             }
         }
-        Ok((before, effect.stock.saturating_sub(campaign.stock())))
+        Ok(Effect { before, after: quantity, added_units: effect.stock.saturating_sub(campaign.stock()) })
+    }
+
+    /// Rejects a return to the limit that the log would. The effect adds up the rows that change.
+    fn check_following(&self, campaign: &Campaign) -> Result<Effect, Problem> {
+        let now = now();
+        let rounds = campaign.rounds_to_set(self.when, self.zone.as_ref(), now).map_err(brakes::explain)?;
+        let effect = campaign.check_following(&self.values, &rounds).map_err(|futility| match futility {
+            Futility::Taken(units) => no_effect(format!(
+                "{units} units are taken, which is more than the limit gives. Raise the limit first"
+            ))
+            .field("follow_limit"),
+            other => brakes::explain(other),
+        })?;
+        for round in rounds {
+            self.open_part(campaign, round, now)?;
+        }
+
+        let counters = effect.counters.iter().copied();
+        Ok(Effect {
+            before: counters.clone().map(|counter| campaign.max_of(counter)).sum(),
+            after: counters
+                .map(|counter| campaign.quantities().without_own_of(campaign.spec(), counter))
+                .sum(),
+            added_units: effect.stock.saturating_sub(campaign.stock()),
+        })
+    }
+
+    /// The row in one round, unless its claims have ended.
+    fn open_part(&self, campaign: &Campaign, round: u32, now: Timestamp) -> Result<Part, Problem> {
+        let part = Part { round, value: self.value_in(campaign)? };
+        if row::is_settled(campaign, part, now) {
+            return Err(Problem::verdict(Verdict::Closed).detail("the campaign or this part of it has ended"));
+        }
+        Ok(part)
     }
 
     /// Its value as a [`Part`] has it. Unlike a part that is stopped, it can be the value of a fact.

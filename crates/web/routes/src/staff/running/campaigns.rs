@@ -152,10 +152,16 @@ pub(crate) fn check_codes_for(write: &Write, units: u64, accept: &[Hazard]) -> R
     check_codes(&write.app, &write.variable, Some(accept), |balance| balance.free += units)
 }
 
-/// Rejects keys that no limit has, and units that nobody could win.
+/// Rejects keys that no limit has, units that would open a day with 0, and units that nobody could win.
 fn check_units_can_be_won(campaign: &Campaign, per: &Keys) -> Result<(), Problem> {
     let now = dibs_flow::now();
     let raised = campaign.counters_to_restock(per, now).map_err(|why| wrong_keys(&why))?;
+    if let Some(round) = campaign.round_opened_by_restock(per, &raised, now) {
+        return Err(wrong_keys(&format!(
+            "the units would go to round {round}, and open it although its quantity is 0. Name the round that \
+             should get them"
+        )));
+    }
 
     let is_running = campaign.spec().has_begun(now) && campaign.display_phase_at(now) != Phase::Closed;
     if !is_running {

@@ -187,6 +187,7 @@ fn read_grant(request: &GrantCoupon, campaign: &Campaign) -> Result<Grant, Probl
         adds_unit,
         skips_waitlist: request.skip_waitlist == Some(true),
         counts_from_opening: true,
+        adds_on_top: adds_unit,
     })
 }
 

@@ -42,9 +42,17 @@ struct Target {
     required: Vec<String>,
     /// The limits at that time. Under rules 12, later ones do not change its rows.
     limits: Vec<Value>,
+    /// The rows that have followed their limit again since, each with the keys of that limit.
+    undone: Vec<BTreeMap<String, String>>,
 }
 
 impl Target {
+    fn is_undone_for(&self, per: &[&str], keys: &BTreeMap<String, String>) -> bool {
+        self.undone
+            .iter()
+            .any(|row| row.len() == per.len() && per.iter().all(|key| row.get(*key) == keys.get(*key)))
+    }
+
     fn includes(&self, per: &[&str]) -> bool {
         per.iter().all(|key| self.keys.contains_key(*key))
             && self.required.iter().all(|key| per.contains(&&**key))
@@ -64,6 +72,8 @@ pub(super) struct Twin {
     /// Claims that have left the waitlist. A key is kept only if the claim left before its round ended.
     left: Vec<Asked>,
     restocks: Vec<(Target, i64)>,
+    /// The grants whose units come on top of the limits.
+    on_top: Vec<Asked>,
     was_resized: bool,
     is_upgraded: bool,
     /// The stopped parts, and whether each has ended.
@@ -113,8 +123,9 @@ impl Twin {
             waitlist,
             left,
             restocks,
-            was_resized: create["rules"] == 12,
-            is_upgraded: create["rules"] == 12,
+            on_top: Vec::new(),
+            was_resized: create["rules"].as_u64() >= Some(12),
+            is_upgraded: create["rules"].as_u64() >= Some(12),
             stops,
             reached,
         }
@@ -180,6 +191,7 @@ impl Twin {
         let raises = |target: &Target| {
             target.includes(&per)
                 && per.iter().all(|key| target.keys[*key] == asked.keys[*key])
+                && !target.is_undone_for(&per, &asked.keys)
                 && (!self.is_upgraded || earlier(target).is_some())
         };
         let restocks = || self.restocks.iter().filter(|(target, _)| raises(target));
@@ -187,8 +199,14 @@ impl Twin {
 
         let first_limit =
             restocks().next().filter(|_| self.is_upgraded).and_then(|(target, _)| earlier(target));
-        let max = max_of(first_limit.as_ref().unwrap_or(limit), &asked.keys);
+        let max =
+            max_of(first_limit.as_ref().unwrap_or(limit), &asked.keys) + self.units_on_top(limit, asked);
         (max.saturating_add_signed(restocked), used.sum(), amount(asked))
+    }
+
+    fn units_on_top(&self, limit: &Value, row: &Asked) -> u64 {
+        let is_of_row = |grant: &&Asked| !is_personal(limit) && grant.has_same(row, &keys_of(limit));
+        self.on_top.iter().filter(is_of_row).map(|grant| grant.quantity).sum()
     }
 
     fn full(&self, asked: &Asked) -> Vec<(Counter, Value)> {
@@ -276,7 +294,7 @@ impl Twin {
             Command::Brake { brake, .. } => self.brake(brake),
             Command::Change { change, .. } => self.correct(change),
             Command::Grant { user, grant, .. } => self.grant(user, grant),
-            Command::Dequeue => self.dequeue(),
+            Command::Dequeue { .. } => self.dequeue(),
             _ => "done",
         };
         assert_eq!(verdict.name(), expected, "{command:?} at {now}: {verdict:?}");
@@ -467,7 +485,12 @@ impl Twin {
     }
 
     fn target(&self, keys: BTreeMap<String, String>, required: Vec<String>) -> Target {
-        Target { keys, required, limits: self.limits().into_iter().map(|(_, limit)| limit).collect() }
+        Target {
+            keys,
+            required,
+            undone: Vec::new(),
+            limits: self.limits().into_iter().map(|(_, limit)| limit).collect(),
+        }
     }
 
     /// Only a resize has a `reach`.

@@ -42,7 +42,7 @@ impl Twin {
                 return Verdict::Conflict;
             }
             Brake::Resize { difference, .. } => self.stock -= difference.unsigned_abs(),
-            Brake::SetQuantity { .. } => unreachable!("the other twin has it"),
+            Brake::SetQuantity { .. } | Brake::FollowLimit { .. } => unreachable!("the other twin has it"),
             Brake::PausePart { .. } | Brake::ResumePart { .. } | Brake::ClosePart { .. } => {
                 return Verdict::InvalidWish;
             }

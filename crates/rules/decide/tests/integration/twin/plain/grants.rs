@@ -66,6 +66,9 @@ impl Twin {
             true if !has_code => return Err(Verdict::StockLimit),
             _ if people > 0 && !grant.skips_waitlist => return Err(Verdict::PassesWaitlist { people }),
             true => {
+                if grant.adds_on_top {
+                    self.upgrade();
+                }
                 self.stock += 1;
                 self.events.push(Event::Campaign);
             }

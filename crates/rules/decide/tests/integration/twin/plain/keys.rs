@@ -31,6 +31,7 @@ fn without_sender(command: &Command<'static>) -> Command<'static> {
         }
         Command::Grant { user, key, mut grant } => {
             grant.counts_from_opening = false;
+            grant.adds_on_top = false;
             Command::Grant { user, key, grant }
         }
         other => other,
@@ -62,6 +63,7 @@ impl Twin {
             self.abused.remove(rank);
         }
         let verdict = self.carry_out(command);
+        self.start_validities();
         if [
             "cancelled",
             "cancellation_pending",

@@ -147,6 +147,7 @@ impl Twin {
             } else if spec.rules < 3 {
                 self.give_code(i + 1);
             }
+            self.recover_validity(lost);
             self.serve_waitlist();
         }
         if let Some((by, at)) = lost.redemption().filter(|_| self.wins[i].status == Status::Won) {

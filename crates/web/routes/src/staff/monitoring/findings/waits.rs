@@ -53,7 +53,8 @@ fn expiring_coupons(campaign: &Campaign, round: u32, wait_seconds: Option<u64>) 
 
     // The earliest expiry: that of the campaign's settings, or that of a choice with its own times.
     let hold_end = if spec.hold_for_round { spec.round_end(round) } else { Timestamp::NEVER };
-    let of_campaign = spec.coupon_end(round, won_at).min(hold_end);
+    // `valid_days` starts only with the admission, so it never ends in the queue.
+    let of_campaign = spec.coupon_end(round, Timestamp::NEVER).min(hold_end);
     let of_values =
         spec.allotment.timed_values().map(|(.., times)| times.valid_until).filter(|at| won_at < *at);
     let expiry = Time::if_ever(of_values.fold(of_campaign, Timestamp::min))?;

@@ -301,8 +301,12 @@ impl Changed<'_> {
     }
 
     fn last_coupon_end(self) -> Timestamp {
-        // A waitlist can win after the closing.
-        let at = if self.spec.waitlist > 0 { self.now } else { self.time_of_last_win() };
+        // A waitlist can win after the closing, and a queue can admit after it.
+        let at = if self.spec.waitlist > 0 || self.spec.pace_per_minute.is_some() {
+            self.now
+        } else {
+            self.time_of_last_win()
+        };
         self.spec.coupon_end(*self.remaining_rounds(self.spec).end(), at.max(self.time_of_last_win()))
     }
 

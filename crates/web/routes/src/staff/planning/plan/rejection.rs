@@ -34,6 +34,8 @@ pub(super) async fn check(
             // Existing rows are a new hazard only if the campaign now writes under other keys of the shop's
             // table.
             Kind::RowsExist | Kind::RowsUnknown => keys(before) != keys(after),
+            // One wrong id does not excuse another.
+            Kind::ParentMissing => !earlier.iter().any(|old| old.message == finding.message),
             _ => !earlier.iter().any(|old| is_same(old, finding)),
         });
     }
@@ -45,7 +47,7 @@ pub(super) async fn check(
 fn cause(finding: &Finding, spec: &CampaignSpec) -> Option<Setting> {
     match finding.kind {
         Kind::NothingToConfirm => Some(Setting::HoldSeconds),
-        Kind::DataMissing | Kind::RowsRejected => Some(Setting::Data),
+        Kind::DataMissing | Kind::RowsRejected | Kind::ParentMissing => Some(Setting::Data),
         Kind::KeyRepeats => Some(Setting::PerUserLimit),
         Kind::KeyRepeatsAfterCancel if spec.unused_coupons == UnusedCoupons::Return => {
             Some(Setting::UnusedCoupons)

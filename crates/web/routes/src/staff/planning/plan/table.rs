@@ -9,7 +9,7 @@ use dibs_api::{
 use dibs_decide::Listing;
 use dibs_flow::{
     now,
-    rows::{CampaignKeys, CouponTable, largest_row},
+    rows::{CampaignKeys, Coupon, CouponTable, ReferenceProblem, largest_row},
 };
 use dibs_model::{CampaignSpec, UnusedCoupons};
 
@@ -58,8 +58,40 @@ pub(crate) async fn find_in_rows(app: &RouteState, id: &str, spec: &CampaignSpec
     let Some(table) = app.host.table_of(spec).filter(|table| !table.lacks_data(&spec.data)) else {
         return Vec::new();
     };
-    let (rejected, narrow) = tokio::join!(rejected_rows(app, id, spec), narrow_index(app, table, id, spec));
-    [shared_key(app, table, id, spec), rejected, narrow].into_iter().flatten().collect()
+    let (rejected, narrow, parents) = tokio::join!(
+        rejected_rows(app, id, spec),
+        narrow_index(app, table, id, spec),
+        missing_parents(app, table, id, spec)
+    );
+
+    // One finding is enough for a table that cannot be read.
+    let is_unread = rejected.as_ref().is_some_and(|found| found.kind == Kind::Unchecked);
+    let parents = parents.into_iter().filter(|found| !is_unread || found.kind != Kind::Unchecked);
+    [shared_key(app, table, id, spec), rejected, narrow].into_iter().flatten().chain(parents).collect()
+}
+
+/// Reports each foreign key that the campaign's `data` breaks, and each that Dibs could not check.
+async fn missing_parents(
+    app: &RouteState,
+    table: &CouponTable,
+    id: &str,
+    spec: &CampaignSpec,
+) -> Vec<Finding> {
+    if table.data_fields().next().is_none() {
+        return Vec::new();
+    }
+    let Some(row) = planned_row(app, id, spec) else { return Vec::new() };
+
+    let wait = longest_wait(app, id);
+    let checked = tokio::time::timeout(wait, app.host.shop_table.check_references(row)).await;
+    let to_finding = |problem| match problem {
+        ReferenceProblem::Missing(row) => Kind::ParentMissing.with(row),
+        ReferenceProblem::Unread(why) => Kind::ParentMissing.unchecked(why),
+    };
+    match checked.unwrap_or_else(|_| Err(Unavailable::after(wait))) {
+        Ok(problems) => problems.into_iter().map(to_finding).collect(),
+        Err(why) => vec![Kind::ParentMissing.unchecked(why)],
+    }
 }
 
 /// Reports a unique index that rejects a user's second coupon, although the key allows it. `rejected_rows`
@@ -148,13 +180,15 @@ fn shared_key(app: &RouteState, table: &CouponTable, id: &str, spec: &CampaignSp
     Some(found.valued(Value { campaign: Some(other), ..Value::default() }))
 }
 
+/// The largest row that this campaign can write.
+fn planned_row(app: &RouteState, id: &str, spec: &CampaignSpec) -> Option<Coupon> {
+    let state = view::planned_state(app, id, spec);
+    Some(largest_row(state.campaign(id)?, app.flow.codes(), spec.opens_at.max(now())))
+}
+
 /// Reports a mistake if the shop's table would reject the largest row that this campaign can write.
 async fn rejected_rows(app: &RouteState, id: &str, spec: &CampaignSpec) -> Option<Finding> {
-    let row = largest_row(
-        view::planned_state(app, id, spec).campaign(id)?,
-        app.flow.codes(),
-        spec.opens_at.max(now()),
-    );
+    let row = planned_row(app, id, spec)?;
     let wait = longest_wait(app, id);
     let inspected = tokio::time::timeout(wait, app.host.shop_table.inspect(row)).await;
     match inspected.unwrap_or_else(|_| Err(Unavailable::after(wait).into())) {

@@ -41,8 +41,9 @@ impl Twin {
                 return if verdict == "restocked" { "done" } else { verdict };
             }
             Brake::SetQuantity { quantity, per, when, .. } => {
-                return self.set_quantity(*quantity, per, *when);
+                return self.set_quantity(Some(*quantity), per, *when);
             }
+            Brake::FollowLimit { per, when, .. } => return self.set_quantity(None, per, *when),
             Brake::PausePart { per } => (per, Some(false)),
             Brake::ClosePart { per } => (per, Some(true)),
             Brake::ResumePart { per } => (per, None),
@@ -72,7 +73,8 @@ impl Twin {
         "done"
     }
 
-    fn set_quantity(&mut self, quantity: u64, per: &Keys, when: Option<When>) -> &'static str {
+    /// Without a quantity, the row follows its limit again.
+    fn set_quantity(&mut self, quantity: Option<u64>, per: &Keys, when: Option<When>) -> &'static str {
         let mut keys: Values = per.iter().map(|(name, value)| (name.into(), value.into())).collect();
         if self.is_over() {
             return "closed";
@@ -93,6 +95,17 @@ impl Twin {
         let has_keys = |limit: &&Value| {
             keys_of(limit).len() == keys.len() && keys_of(limit).iter().all(|key| keys.contains_key(*key))
         };
+        let Some(quantity) = quantity else {
+            let is_whole_round = per.is_empty() && !shared.iter().any(|limit| has_keys(&limit));
+            let is_meant =
+                |limit: &&Value| has_keys(limit) || is_whole_round && keys_of(limit).contains(&"round");
+            let limits = Vec::from_iter(shared.iter().filter(is_meant));
+            return if limits.is_empty() && !is_whole_round {
+                "invalid_wish"
+            } else {
+                self.follow(&limits, &keys)
+            };
+        };
         let per_round = shared
             .iter()
             .filter(|limit| keys_of(limit).contains(&"round") && per.is_empty() && quantity == 0);
@@ -109,6 +122,30 @@ impl Twin {
         }
         self.reached.insert("an own quantity");
         self.serve();
+        "done"
+    }
+
+    fn follow(&mut self, limits: &[&Value], keys: &Values) -> &'static str {
+        let mut own = Vec::new();
+        for limit in limits {
+            for row in self.rows_of(limit, keys) {
+                let (max, used, _) = self.counter(limit, &row);
+                let of_limit = max_of(limit, &row.keys) + self.units_on_top(limit, &row);
+                if self.has_own_quantity(limit, &row) || max != of_limit {
+                    if used > of_limit {
+                        return "conflict";
+                    }
+                    own.push(row.keys);
+                }
+            }
+        }
+
+        if !own.is_empty() {
+            self.upgrade();
+            self.restocks.iter_mut().for_each(|(target, _)| target.undone.extend(own.clone()));
+            self.reached.insert("a row that follows its limit again");
+            self.serve();
+        }
         "done"
     }
 
@@ -133,6 +170,7 @@ impl Twin {
     fn has_own_quantity(&self, limit: &Value, row: &Asked) -> bool {
         let is_of_row = |target: &Target| {
             target.includes(&keys_of(limit))
+                && !target.is_undone_for(&keys_of(limit), &row.keys)
                 && row.keys.iter().all(|(key, value)| target.keys.get(key) == Some(value))
         };
         self.is_upgraded && self.restocks.iter().any(|(target, _)| is_of_row(target))
@@ -160,7 +198,7 @@ impl Twin {
     }
 
     /// Turns what differs from its limit into own quantities.
-    fn upgrade(&mut self) {
+    pub(super) fn upgrade(&mut self) {
         if self.is_upgraded {
             return;
         }

@@ -37,6 +37,11 @@ impl Twin {
             _ if self.exceeds_limit_of_user(&asked, old) => return "limit_reached",
             None if is_full() => return "sold_out",
             None if passes => return "passes_waitlist",
+            None if grant.adds_unit && grant.adds_on_top => {
+                self.upgrade();
+                self.on_top.push(asked.clone());
+                self.reached.insert("a unit on top of the limits");
+            }
             None if grant.adds_unit => {
                 let mut keys = asked.keys.clone();
                 keys.retain(|name, _| !["user", "device", "card"].contains(&&**name));
