@@ -166,10 +166,25 @@ fn correction() -> impl Strategy<Value = Command<'static>> {
         choices.prop_map(|choices| json!({"type": "change", "campaign_choices": choices})),
         limits(1..3).prop_map(|limits| json!({"type": "change", "campaign_limits": limits})),
     ];
-    change.prop_map(|change| match Command::decode(change.to_string().as_bytes()) {
+    change.prop_map(|change| decode_change(&change))
+}
+
+fn decode_change(change: &Value) -> Command<'static> {
+    match Command::decode(change.to_string().as_bytes()) {
         Ok(Command::Change { change, .. }) => Command::Change { change, key: "".into() },
         other => panic!("{other:?}"),
-    })
+    }
+}
+
+/// Raises each limit that is one number. A random correction rarely keeps the keys of the limits.
+fn raise_limits(create: &Value) -> Command<'static> {
+    let mut limits = create["campaign_limits"].clone();
+    for limit in limits.as_array_mut().unwrap() {
+        if let Some(max) = limit["max"].as_u64() {
+            limit["max"] = (max + 1).into();
+        }
+    }
+    decode_change(&json!({"type": "change", "campaign_limits": limits}))
 }
 
 fn command() -> impl Strategy<Value = Command<'static>> {
@@ -205,7 +220,13 @@ fn command() -> impl Strategy<Value = Command<'static>> {
 
 fn schedule() -> impl Strategy<Value = (Value, Vec<(i64, Command<'static>)>)> {
     let pause = prop_oneof![30 => 0i64..500, 1 => 1_000i64..12_000];
-    (create(), proptest::collection::vec((pause, command()), 1..150))
+    let steps = proptest::collection::vec((pause, command()), 1..150);
+    (create(), steps, 0usize..300).prop_map(|(create, mut steps, raised_at)| {
+        if raised_at < steps.len() && create["campaign_limits"] != json!([]) {
+            steps.insert(raised_at, (0, raise_limits(&create)));
+        }
+        (create, steps)
+    })
 }
 
 /// Runs a schedule in `decide` and in the twin. Returns what it has reached.
