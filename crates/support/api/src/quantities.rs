@@ -73,8 +73,8 @@ pub struct QuantityRow {
     #[serde(default)]
     pub can_change: bool,
     /// Whether staff have given it its own quantity, so that a new limit leaves it alone. For a round whose
-    /// limit counts by value, it says so of any row in that round. `follow_limit` of the route `quantity` ends
-    /// that.
+    /// limit counts by value, it says so of any row in that round. `follow_limit` of the route `quantity`
+    /// ends that.
     #[serde(default)]
     pub has_own_quantity: bool,
 }

@@ -147,7 +147,7 @@ impl Quantities {
         self.zone.as_ref()
     }
 
-    /// The counters that have their own quantity or the units of a grant, each with its difference from the limit.
+    /// The counters with an own quantity or the units of a grant, each with its difference from the limit.
     pub fn differences(&self) -> impl Iterator<Item = (CounterId, i64)> {
         self.added.iter().flat_map(|((limit, period), added)| {
             added.by_combination.iter().map(|(combination, units)| ((*limit, *period, *combination), *units))
@@ -229,8 +229,8 @@ impl Quantities {
         self.store_by_name(spec, counter);
     }
 
-    /// Stores the own quantity of a counter for later definitions, or that it has none. It belongs to the date
-    /// if all rounds of that day have it, and otherwise to the round's time.
+    /// Stores the own quantity of a counter for later definitions, or that it has none. It belongs to the
+    /// date if all rounds of that day have it, and otherwise to the round's time.
     fn store_by_name(&mut self, spec: &CampaignSpec, counter: CounterId) {
         let own_of = |counter| self.has_own(counter).then(|| self.of(spec, counter));
         let quantity = own_of(counter);

@@ -82,7 +82,7 @@ impl Campaign {
 
     /// The round that a restock of the `raised` counters would open, although `per` does not name it.
     ///
-    /// Example: staff have given 5 May a quantity of 0. A delivery for one store on that day must not open it.
+    /// Example: 5 May is a holiday with 0. A delivery for one store on that day must not open it.
     pub fn round_opened_by_restock(&self, per: &Keys, raised: &[CounterId], now: Timestamp) -> Option<u32> {
         // The unit of a grant does not make a holiday a working day.
         let is_shut = |counter @ (_, period, _): CounterId| {
@@ -199,8 +199,8 @@ impl Campaign {
         kind
     }
 
-    /// Raises the stock and each limit without a person by exactly what one win takes. The rows go on following
-    /// their limits.
+    /// Raises the stock and each limit without a person by exactly what one win takes. The rows go on
+    /// following their limits.
     pub(super) fn add_units_on_top(&mut self, round: u32, demand: &Demand<'_>) {
         // The older rules would turn the units into an own quantity with their next change.
         self.upgrade();

@@ -99,7 +99,8 @@ impl Field<2> for CodeSource {
 pub struct Validity {
     /// First time at which no coupon can be redeemed any more. [`Timestamp::NEVER`] if there is none.
     pub until: Timestamp,
-    /// Days after the win, or after its admission if it was queued: local days with a zone, and else of 24 hours each. 0 if they do not matter.
+    /// Days after the win, or after its admission if it was queued: local days with a zone, and else of 24
+    /// hours each. 0 if they do not matter.
     pub days: u32,
     /// Days before the expiry of a coupon at which an event reminds of it. 0 if none does.
     pub remind_days: u32,
