@@ -183,9 +183,9 @@ fn create_without_rules_version_means_version_1() {
     };
     assert_eq!(rules(r#"{"type":"create","title":"t","stock":1}"#), Ok(1));
     assert_eq!(rules(r#"{"type":"create","rules":2,"title":"t","stock":1}"#), Ok(2));
-    for unknown in [0, 13] {
+    for unknown in [0, 14] {
         let json = alloc::format!(r#"{{"type":"create","rules":{unknown},"title":"t","stock":1}}"#);
-        assert_eq!(rules(&json), Err(alloc::format!("rules is {unknown}, it must be 1 to 12")));
+        assert_eq!(rules(&json), Err(alloc::format!("rules is {unknown}, it must be 1 to 13")));
     }
 }
 
