@@ -216,7 +216,11 @@ pub enum Command<'a> {
     /// Cancels the next coupons of a recall. Dibs sends it.
     Sweep,
     /// Admits the queued wins that the pace allows. Dibs sends it.
-    Dequeue,
+    Dequeue {
+        /// Whether `valid_days` counts from the admission from now on, also for the wins that are queued
+        /// already. The record says so with its rules version.
+        counts_from_admission: bool,
+    },
     /// Records that the opening time has come, that a round has begun or ended, or that unused coupons
     /// return. Dibs sends it, so that others learn of it. Claims do not need it.
     Open,
@@ -280,6 +284,9 @@ impl<'a> Command<'a> {
             | Command::Cancel { by: Some(Canceller::StaffForAbuse), .. } => Some(RULES_12),
             Command::Change { change, .. } if !change.written().is_empty() => Some(RULES_13),
             Command::Change { change, .. } => change.upgrades().then_some(RULES_12),
+            Command::Dequeue { counts_from_admission } => counts_from_admission.then_some(RULES_13),
+            Command::Grant { grant, .. } if grant.adds_on_top => Some(RULES_13),
+            Command::Recover(win) if win.coupon_expiry.is_some() => Some(RULES_13),
             Command::Grant { grant, .. } => grant.counts_from_opening.then_some(RULES_12),
             Command::Recover(win) => win.counts_from_opening.then_some(RULES_12),
             _ => None,

@@ -89,6 +89,9 @@ pub enum Rule {
     BeginsUpgraded,
     /// After the first win, a change can make the rounds end at midnight.
     LateMidnight,
+    /// `valid_days` counts from the admission of a queued win. An older campaign gets this with a
+    /// [`dequeue`](crate::Command::Dequeue).
+    ValidFromAdmission,
 }
 
 impl Rule {
@@ -122,6 +125,7 @@ impl Rule {
             | Rule::ReversibleChanges
             | Rule::ReopeningIsRecorded => 10,
             Rule::BeginsUpgraded | Rule::LateMidnight => 12,
+            Rule::ValidFromAdmission => 13,
         }
     }
 }

@@ -83,6 +83,7 @@ fn command_json_equals_the_stored_samples() {
         Command::SetAside(LostRanks { to: 101_000, wait: true }),
         Command::Recover(Box::new(LostWin {
             terms: None,
+            coupon_expiry: None,
             counts_from_opening: false,
             user: "u".into(),
             rank: 7,
@@ -125,6 +126,8 @@ fn the_json_of_brakes_is_a_format() {
         r#"{"type":"brake","brake":"reduce","units":5,"per":{}}"#,
         r#"{"type":"sweep"}"#,
         r#"{"type":"dequeue"}"#,
+        r#"{"type":"dequeue","rules":13}"#,
+        r#"{"type":"brake","rules":13,"brake":"follow_limit","per":{"store":"a"}}"#,
     ] {
         assert_eq!(Command::decode(line.as_bytes()).unwrap().to_json(), line.as_bytes());
     }
@@ -180,9 +183,9 @@ fn create_without_rules_version_means_version_1() {
     };
     assert_eq!(rules(r#"{"type":"create","title":"t","stock":1}"#), Ok(1));
     assert_eq!(rules(r#"{"type":"create","rules":2,"title":"t","stock":1}"#), Ok(2));
-    for unknown in [0, 13] {
+    for unknown in [0, 14] {
         let json = alloc::format!(r#"{{"type":"create","rules":{unknown},"title":"t","stock":1}}"#);
-        assert_eq!(rules(&json), Err(alloc::format!("rules is {unknown}, it must be 1 to 12")));
+        assert_eq!(rules(&json), Err(alloc::format!("rules is {unknown}, it must be 1 to 13")));
     }
 }
 

@@ -146,11 +146,12 @@ fn set_quantity() -> impl Strategy<Value = Brake> {
         (keys([("store", "a")]), Some(2)),
         (keys([("item", "bag")]), Some(3)),
     ];
-    (0u64..6, select(rows.to_vec())).prop_map(|(quantity, (per, round))| Brake::SetQuantity {
-        quantity,
-        per,
-        when: round.map(When::Number),
-        zone: None,
+    (option::weighted(0.65, 0u64..6), select(rows.to_vec())).prop_map(|(quantity, (per, round))| {
+        let when = round.map(When::Number);
+        match quantity {
+            Some(quantity) => Brake::SetQuantity { quantity, per, when, zone: None },
+            None => Brake::FollowLimit { per, when, zone: None },
+        }
     })
 }
 
@@ -165,10 +166,25 @@ fn correction() -> impl Strategy<Value = Command<'static>> {
         choices.prop_map(|choices| json!({"type": "change", "campaign_choices": choices})),
         limits(1..3).prop_map(|limits| json!({"type": "change", "campaign_limits": limits})),
     ];
-    change.prop_map(|change| match Command::decode(change.to_string().as_bytes()) {
+    change.prop_map(|change| decode_change(&change))
+}
+
+fn decode_change(change: &Value) -> Command<'static> {
+    match Command::decode(change.to_string().as_bytes()) {
         Ok(Command::Change { change, .. }) => Command::Change { change, key: "".into() },
         other => panic!("{other:?}"),
-    })
+    }
+}
+
+/// Raises each limit that is one number. A random correction rarely keeps the keys of the limits.
+fn raise_limits(create: &Value) -> Command<'static> {
+    let mut limits = create["campaign_limits"].clone();
+    for limit in limits.as_array_mut().unwrap() {
+        if let Some(max) = limit["max"].as_u64() {
+            limit["max"] = (max + 1).into();
+        }
+    }
+    decode_change(&json!({"type": "change", "campaign_limits": limits}))
 }
 
 fn command() -> impl Strategy<Value = Command<'static>> {
@@ -189,22 +205,28 @@ fn command() -> impl Strategy<Value = Command<'static>> {
         2 => rank().prop_map(|rank| Command::Unredeem { rank, key: "".into() }),
         1 => (1u64..3, per.clone()).prop_map(|(units, per)| Command::Brake { brake: Brake::Reduce { units, per }, key: "".into() }),
         2 => resize(per.clone()).prop_map(|brake| Command::Brake { brake, key: "".into() }),
-        3 => set_quantity().prop_map(|brake| Command::Brake { brake, key: "".into() }),
+        5 => set_quantity().prop_map(|brake| Command::Brake { brake, key: "".into() }),
         2 => stop().prop_map(|brake| Command::Brake { brake, key: "".into() }),
         2 => correction(),
-        5 => (user(), option::of(rank()), params(), any::<[bool; 2]>()).prop_map(|(user, replaces, params, [adds_unit, skips_waitlist])| {
-            let grant = Grant { reason: GrantReason::Other, replaces, params: Some(params), adds_unit, skips_waitlist, counts_from_opening: true };
+        5 => (user(), option::of(rank()), params(), any::<[bool; 3]>()).prop_map(|(user, replaces, params, [adds_unit, skips_waitlist, adds_on_top])| {
+            let grant = Grant { reason: GrantReason::Other, replaces, params: Some(params), adds_unit, skips_waitlist, counts_from_opening: true, adds_on_top };
             Command::Grant { user: user.into(), key: "".into(), grant: grant.into() }
         }),
         1 => (1u64..4, per).prop_map(|(units, per)| Command::Restock { units, key: "".into(), per }),
         1 => Just(Command::Open),
-        5 => Just(Command::Dequeue),
+        5 => Just(Command::Dequeue { counts_from_admission: false }),
     ]
 }
 
 fn schedule() -> impl Strategy<Value = (Value, Vec<(i64, Command<'static>)>)> {
     let pause = prop_oneof![30 => 0i64..500, 1 => 1_000i64..12_000];
-    (create(), proptest::collection::vec((pause, command()), 1..150))
+    let steps = proptest::collection::vec((pause, command()), 1..150);
+    (create(), steps, 0usize..300).prop_map(|(create, mut steps, raised_at)| {
+        if raised_at < steps.len() && create["campaign_limits"] != json!([]) {
+            steps.insert(raised_at, (0, raise_limits(&create)));
+        }
+        (create, steps)
+    })
 }
 
 /// Runs a schedule in `decide` and in the twin. Returns what it has reached.
@@ -288,6 +310,8 @@ fn schedules_reach_every_answer_and_every_way_back() {
         "a reduction",
         "a resized row",
         "an own quantity",
+        "a row that follows its limit again",
+        "a unit on top of the limits",
         "an own quantity under a new limit",
         "an ended part",
         "a correction",
