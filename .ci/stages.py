@@ -20,7 +20,7 @@ SHORT_JVM = "JAVA_TOOL_OPTIONS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC'"
 # Go compiles its standard library for a shop that serves a few requests.
 SHORT_GO = "GOGC=400 GOFLAGS=\"${GOFLAGS:-} '-gcflags=all=-N -l -dwarf=false'\""
 DATABASES = ("postgresql", "mariadb")
-CLUSTER = ("java", "maven", "postgresql", "redis")
+CLUSTER = ("java", "maven", "postgresql")
 BROWSER = ("chromium-headless-shell", "korean-fonts", "npm", "decoders", "libreoffice")
 EXAMPLES = ("java", "maven", "npm", "go", "curl", "mariadb", "nginx")
 CLIENTS = ("java", "maven", "npm", "go", "c++", "kcat", "postgresql")
@@ -142,7 +142,7 @@ STAGES = (
         35 * MINUTE,
         is_gate=True,
         needs=("system", "mysql"),
-        packages=(*DATABASES, "pgbouncer", "redis"),
+        packages=(*DATABASES, "pgbouncer"),
     ),
     # Clippy uses the time in which the next stages wait. It locks the target folder, so they must not call cargo.
     Stage(

@@ -1,4 +1,4 @@
-# A whole cluster on one machine: 3 Kafka nodes, PostgreSQL, Redis, 2 Dibs nodes, a load balancer and monitoring.
+# A whole cluster on one machine: 3 Kafka nodes, PostgreSQL, 2 Dibs nodes, a load balancer and monitoring.
 # It shows how the parts work together. A production cluster needs a machine for each Kafka node and each Dibs node.
 name: dibs-cluster
 
@@ -20,7 +20,6 @@ x-dibs: &dibs
     DIBS_LEDGER_PASSWORD_FILE: /run/secrets/ledger-password
     DIBS_SECRET_FILE: /run/secrets/dibs-secret
     DIBS_ISSUE_RATE: 2000/s
-    DIBS_GATE: redis://redis:6379
     DIBS_ADMIN_KEY: ${DIBS_ADMIN_KEY:?deploy/README.md explains how to create it}
   secrets: [dibs-secret, ledger-password]
   depends_on:
@@ -93,12 +92,6 @@ services:
       start_period: 60s
     restart: always
     stop_grace_period: 60s
-
-  # Lets the Dibs nodes share the limit of claims in flight. It keeps nothing.
-  redis:
-    image: redis:8-alpine
-    command: [redis-server, --save, ""]
-    restart: always
 
   dibs1:
     <<: *dibs

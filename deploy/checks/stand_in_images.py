@@ -187,15 +187,6 @@ def make_kafka(name: str, jars: Path) -> None:
     image.save(name, "USER appuser", command("/start"))
 
 
-def make_redis(name: str) -> None:
-    image = Image()
-    image.add_programs("redis-server", "sh")
-    image.add_user("redis", 999)
-    # The real image is compiled without the protected mode.
-    image.add_script("/start", '#!/bin/sh\nexec "$@" --protected-mode no\n')
-    image.save(name, "USER redis", 'ENTRYPOINT ["/start"]')
-
-
 def make_prometheus(name: str) -> None:
     image = Image()
     image.add_programs("prometheus")
@@ -223,7 +214,6 @@ def make_images(deploy: Path, dibs: Path, kafka_jars: Path) -> None:
         "haproxy": make_haproxy,
         "postgres": make_postgres,
         "prom/prometheus": make_prometheus,
-        "redis": make_redis,
     }
     compose_files = "".join(file.read_text() for file in deploy.glob("compose*.yaml"))
     for name, repository in set(re.findall(r"image: ((\S+):\S+)", compose_files)):

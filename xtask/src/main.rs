@@ -53,7 +53,7 @@ enum Command {
     PowerCut(Rounds),
     /// Send 2,000 simultaneous presses through deploy/nginx.conf
     Gateway(gateway::Args),
-    /// Run Kafka, PostgreSQL, Redis, a load balancer and Dibs nodes on this machine
+    /// Run Kafka, PostgreSQL, a load balancer and Dibs nodes on this machine
     Stack(stack::Args),
     /// Kill, suspend and restart brokers of a cluster under load
     #[command(subcommand)]

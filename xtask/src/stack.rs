@@ -55,7 +55,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         }
         None => temporary.path().to_owned(),
     };
-    println!("Starting Kafka, PostgreSQL, Redis and Dibs. This takes about 20 s.");
+    println!("Starting Kafka, PostgreSQL and Dibs. This takes about 20 s.");
     let mut installation = Installation::start(binary, &folder)?;
     let login = args.jwt_hmac_secret_file.as_ref().map(|file| format!("--jwt-hmac-secret-file={file}"));
     if let Some(login) = &login {
@@ -101,7 +101,6 @@ fn print_addresses(
     let (bootstrap, ledger) = (&installation.kafka.bootstrap, &installation.database.url);
     println!("Kafka          {bootstrap}");
     println!("PostgreSQL     {ledger}");
-    println!("Redis          {}", installation.redis.url);
     println!("data and logs  {}", folder.display());
     let (dibs, url) = (installation.binary.display(), balancer.map_or(nodes[0], |balancer| balancer.address));
     println!("\nTry:");

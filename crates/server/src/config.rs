@@ -31,7 +31,6 @@ use anyhow::{Context, anyhow, bail, ensure};
 use dibs_api::findings::Hazard;
 use dibs_broker::BrokerConfig;
 use dibs_client::Properties;
-use dibs_cluster::SharedGate;
 use dibs_flow::{CLAIMS_TOPIC, FlowConfig};
 use dibs_http::{ApiConfig, Endpoint, Port, Shop, Timeouts, WebOrigin};
 use dibs_keys::Secret;
@@ -106,7 +105,6 @@ impl ConfigSource {
             file::read(path).is_ok_and(|file| {
                 file.admin_key.is_some()
                     || file.secret.is_some()
-                    || file.gate.is_some()
                     || file.ledger_password.is_some()
                     || file.ledger.as_ref().is_some_and(LedgerSetting::has_password)
                     || file.log.as_ref().and_then(LogSetting::as_ledger).is_some_and(|log| log.has_password())
@@ -192,8 +190,6 @@ pub(crate) struct ServerConfig {
     pub(crate) displaces: bool,
     /// The log that the nodes share. `None` if the log is in the data directory.
     pub(crate) cluster: Option<ClusterConfig>,
-    /// Shares the limit of claims in flight with the other nodes.
-    pub(crate) gate: Option<SharedGate>,
     /// `None` if the secret is in the data directory.
     pub(crate) secret: Option<Secret>,
     /// Retention of recorded claim attempts. `None` if they are not recorded.
@@ -290,7 +286,7 @@ impl ServerConfig {
         let secret = secret(settings.secret.as_ref().map(Redacted::reveal), settings.secret_file.as_deref())?;
         let cluster =
             cluster::config(&settings, &ledger, ledger_server.password.as_ref(), secret.as_ref(), &accepted)?;
-        let gate = cluster::gate(&settings)?;
+        problems.note(cluster::reject_gate(&settings));
 
         let trusted_proxies = users::trusted_proxies(&settings)?;
 
@@ -326,7 +322,6 @@ impl ServerConfig {
             missing_wins: settings.missing_wins,
             displaces: settings.displace,
             cluster,
-            gate,
             secret,
             sagas,
             accepted,

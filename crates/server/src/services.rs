@@ -122,9 +122,6 @@ impl Services {
             Some(cluster) => cluster.intake_topics(),
             None => local_topics.clone(),
         };
-        if let Some(gate) = config.gate.take() {
-            tokio::spawn(gate.run(secret.fingerprint(), flow.clone(), stopped.clone()));
-        }
 
         let saga_names = sagas.as_ref().map_or(&[][..], |(names, ..)| names);
         let server_ledger = ServerLedger { ledger: ledger.clone(), flow: flow.clone(), risks };

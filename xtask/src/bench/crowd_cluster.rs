@@ -61,7 +61,7 @@ struct Work {
 
 pub(super) fn run(binary: PathBuf, rounds: usize, people: u32) -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
-    eprintln!("starting Kafka, PostgreSQL and Redis");
+    eprintln!("starting Kafka and PostgreSQL");
     let mut installation = Installation::start(binary, folder.path())?;
     installation.node_flags = vec![SECRET_FLAG.to_owned(), secret().display().to_string()];
     let mut bench = Bench { installation, folder: folder.path(), people, campaigns: 0 };
@@ -231,7 +231,7 @@ fn sum(pages: &[String], metric: &str) -> Option<f64> {
 
 fn print(rows: &[[Vec<Measured>; 2]], rounds: usize, people: u32) {
     println!(
-        "{people} people in 1 s, HS256, {STOCK} coupons. {}, shared with Kafka, PostgreSQL, Redis and the load. \
+        "{people} people in 1 s, HS256, {STOCK} coupons. {}, shared with Kafka, PostgreSQL and the load. \
          Median (range) of {rounds} runs.",
         process::machine()
     );

@@ -45,7 +45,7 @@ const DEFAULT: Fault = Fault {
     run: |_| Ok(()),
 };
 
-pub(super) const FAULTS: [Fault; 20] = [
+pub(super) const FAULTS: [Fault; 17] = [
     DEFAULT,
     Fault { name: "kill -9 of a partition leader", is_quick: true, run: kill_leader, ..DEFAULT },
     Fault { name: "kill -9 of a node", is_quick: true, run: kill_node, ..DEFAULT },
@@ -69,9 +69,6 @@ pub(super) const FAULTS: [Fault; 20] = [
         run: kill_leader,
         ..DEFAULT
     },
-    Fault { name: "Redis loses its data", run: flush_redis, ..DEFAULT },
-    Fault { name: "kill -9 of Redis", run: kill_redis, ..DEFAULT },
-    Fault { name: "Redis is slow for 5 s", run: slow_redis, ..DEFAULT },
 ];
 
 /// Kills a broker, and starts it again after [`OUTAGE`].
@@ -218,27 +215,4 @@ fn fill_disk(installation: &mut Installation) -> anyhow::Result<()> {
     std::fs::remove_file(&ballast)?;
     // The broker has exited, because it could not write.
     return_broker(installation, SMALL_DISK)
-}
-
-fn flush_redis(installation: &mut Installation) -> anyhow::Result<()> {
-    let output = Command::new("redis-cli").args(["-u", &installation.redis.url, "flushall"]).output()?;
-    ensure!(output.status.success(), "redis-cli failed");
-    Ok(())
-}
-
-fn kill_redis(installation: &mut Installation) -> anyhow::Result<()> {
-    installation.redis.signal(Signal::KILL)?;
-    thread::sleep(Duration::from_secs(5));
-    installation.redis.start().map(drop)
-}
-
-/// Redis runs for a fifth of the time.
-fn slow_redis(installation: &mut Installation) -> anyhow::Result<()> {
-    for _ in 0..20 {
-        installation.redis.signal(Signal::STOP)?;
-        thread::sleep(Duration::from_millis(200));
-        installation.redis.signal(Signal::CONT)?;
-        thread::sleep(Duration::from_millis(50));
-    }
-    Ok(())
 }

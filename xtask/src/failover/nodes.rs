@@ -1,4 +1,4 @@
-//! Disturbs a whole installation under load: three Kafka brokers, three Dibs nodes, PostgreSQL and Redis.
+//! Disturbs a whole installation under load: three Kafka brokers, three Dibs nodes and PostgreSQL.
 //! Clients claim at all nodes, also for the same users. Afterwards every acknowledged win must have exactly
 //! one coupon, whichever node is asked.
 

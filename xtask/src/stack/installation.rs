@@ -1,4 +1,4 @@
-//! Dibs nodes with their Kafka cluster, database and Redis.
+//! Dibs nodes with their Kafka cluster and database.
 
 use std::{
     fs,
@@ -21,7 +21,6 @@ pub(crate) struct Installation {
     nodes: Vec<Option<Server>>,
     pub(crate) kafka: KafkaCluster,
     pub(crate) database: Service,
-    pub(crate) redis: Service,
     pub(crate) binary: PathBuf,
     /// File with the secret of all nodes.
     pub(crate) secret: PathBuf,
@@ -33,7 +32,7 @@ pub(crate) struct Installation {
 }
 
 impl Installation {
-    /// Starts Kafka, the database and Redis. Reuses the data in the folder.
+    /// Starts Kafka and the database. Reuses the data in the folder.
     pub(crate) fn start(binary: PathBuf, folder: &Path) -> anyhow::Result<Installation> {
         // PostgreSQL runs as another user.
         fs::set_permissions(folder, fs::Permissions::from_mode(0o755))?;
@@ -46,7 +45,6 @@ impl Installation {
             nodes: Vec::new(),
             kafka: KafkaCluster::start(&folder.join("kafka"))?,
             database: Service::postgres(folder.join("postgres"))?,
-            redis: Service::redis(folder.join("redis"))?,
             binary,
             secret,
             node_flags: Vec::new(),
@@ -70,7 +68,7 @@ impl Installation {
         let address = fs::read_to_string(path(".address")).unwrap_or_else(|_| "127.0.0.1:0".into());
         let (log, secret) = (self.log_url(number)?, self.secret.display().to_string());
         let mut flags = vec!["--log", &log, "--ledger", &self.database.url, "--secret-file", &secret];
-        flags.extend(["--partitions", "4", "--gate", &self.redis.url]);
+        flags.extend(["--partitions", "4"]);
         flags.extend(self.node_flags.iter().map(String::as_str));
         let server = Server::start_at(&self.binary, &path(""), &path(".log"), &address, &flags)
             .with_context(|| fs::read_to_string(path(".log")).unwrap_or_default())?;

@@ -9,7 +9,6 @@ mod cluster_limits;
 mod database_log;
 mod database_operations;
 mod findings;
-mod gate;
 mod health;
 mod log_storage;
 mod manners;

@@ -170,35 +170,6 @@ pub enum ClusterError {
     Thread(#[from] std::io::Error),
 }
 
-/// What is wrong with the URL of Redis. No message quotes the URL, which may contain a password.
-#[derive(Debug, thiserror::Error)]
-pub enum GateUrlError {
-    /// The URL begins with another scheme.
-    #[error("use redis://, redis-sentinel:// or redis-cluster://, and rediss for TLS")]
-    Scheme,
-    /// A host is missing, or a port is no number.
-    #[error("an address is HOST:PORT. In a password, write '/', '?' and '#' as %2F, %3F and %23")]
-    Address,
-    /// The user or the password is not UTF-8.
-    #[error("it is not encoded in UTF-8")]
-    Encoding,
-    /// The URL names a sentinel, but not its master.
-    #[error("add ?sentinelServiceName=NAME, the name by which the sentinels know the master")]
-    MissingMaster,
-    /// The path is no number.
-    #[error("the path is the number of a database, such as /1")]
-    Database,
-    /// The URL asks for TLS, and the certificates of the system cannot be read.
-    #[error(transparent)]
-    Certificates(#[from] dibs_outbound::CallError),
-    /// The URL asks for TLS, and the system has no usable certificate.
-    #[error("the system trusts no certificate: set SSL_CERT_FILE to a PEM file")]
-    NoCertificate,
-    /// TLS cannot be configured.
-    #[error(transparent)]
-    Tls(#[from] rustls::Error),
-}
-
 impl ClusterError {
     pub(crate) fn copy(why: impl Display) -> ClusterError {
         ClusterError::Copy(why.to_string())

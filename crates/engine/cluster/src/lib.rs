@@ -6,19 +6,14 @@
 //!
 //! `kafka` and `database` both implement [`dibs_flow::RemoteLog`]. They share the `queue` of commands, the
 //! `identity` of a replica, and the `barrier` record of an erasure.
-//!
-//! `gate` counts the nodes in Redis, so that they share the limit of claims in flight. `redis` keeps its
-//! connection.
 
 mod barrier;
 mod database;
 mod error;
-mod gate;
 mod identity;
 mod kafka;
 mod local;
 mod queue;
-mod redis;
 mod thread;
 
 pub use database::{
@@ -26,8 +21,7 @@ pub use database::{
     RestoredLog, Returned, Tables, Transfer, acknowledge_loss, copy_from_database, copy_to_database,
     has_open_log, log_tables, storage, write_back_folder,
 };
-pub use error::{ClusterError, GateUrlError};
-pub use gate::SharedGate;
+pub use error::ClusterError;
 pub use identity::copied_id;
 pub use kafka::{
     Convert, HISTORY_TOPIC, HistoryWriter, KafkaLog, KafkaLogConfig, KafkaTopics, Replaced, bounds,

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{Context, bail, ensure};
 use dibs_api::findings::{FindingKind, Hazard};
 use dibs_client::ClientConfig;
-use dibs_cluster::{Database, DatabaseLogConfig, KafkaLogConfig, SharedGate};
+use dibs_cluster::{Database, DatabaseLogConfig, KafkaLogConfig};
 use dibs_keys::Secret;
 use dibs_sql::{DatabaseUrl as LedgerUrl, Password};
 
@@ -125,16 +125,13 @@ fn check_without_kafka(settings: &ServerSettings) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns what shares the limit of claims in flight between the nodes.
-pub(super) fn gate(settings: &ServerSettings) -> anyhow::Result<Option<SharedGate>> {
-    let Some(url) = &settings.gate else { return Ok(None) };
-    if settings.log.as_ref().is_none_or(|log| log.folder().is_some()) {
-        bail!(
-            "--gate needs --log kafka://HOST:PORT, or a log in a database: a single node has nothing to share"
-        );
-    }
-    let gate = SharedGate::new(url.reveal()).map_err(|error| anyhow!("--gate: {error}"))?;
-    Ok(Some(gate))
+/// Tells a shop that still runs Redis for Dibs that it can stop.
+pub(super) fn reject_gate(settings: &ServerSettings) -> anyhow::Result<()> {
+    ensure!(
+        settings.gate.is_none(),
+        "the setting gate (--gate, DIBS_GATE) no longer exists, so remove it. The nodes count themselves, and need no Redis"
+    );
+    Ok(())
 }
 
 /// Returns how to connect to the cluster at these addresses, with the settings of a file.

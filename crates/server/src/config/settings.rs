@@ -301,9 +301,8 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_ISSUE_DELAY_MS", value_name = "MS", help_heading = "Ledger")]
     pub issue_delay_ms: Option<u64>,
 
-    /// Redis that lets the nodes of a cluster share the limit of claims in flight: redis://HOST:PORT,
-    /// redis-sentinel://HOST:PORT?sentinelServiceName=NAME or redis-cluster://HOST:PORT
-    #[arg(long, env = "DIBS_GATE", value_name = "URL", hide_env_values = true, help_heading = "Load")]
+    /// Removed in 0.9.0. It is read only to say so.
+    #[arg(long, env = "DIBS_GATE", hide = true)]
     pub gate: Option<Redacted>,
 
     /// Maximum number of unanswered commands per partition. Further requests get status 429 [default: 65536]
@@ -569,7 +568,6 @@ impl ServerSettings {
             ("ledger", self.ledger != other.ledger),
             ("ledger_password", self.ledger_password != other.ledger_password),
             ("secret", self.secret != other.secret),
-            ("gate", self.gate != other.gate),
             ("kafka_set", self.kafka_set != other.kafka_set),
             ("kafka_add_scram", self.kafka_add_scram != other.kafka_add_scram),
         ];

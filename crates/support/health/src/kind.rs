@@ -52,8 +52,6 @@ kinds! {
     Attempts("attempts", "Claim attempts are not recorded")
     /// Tells a standby that this server is alive.
     Heartbeat("heartbeat", "This server's heartbeat does not reach the database")
-    /// Counts the nodes in Redis.
-    Gate("gate", "The nodes do not share their limit of claims in flight")
     /// Saves the time, from which the next start computes its outage.
     Clock("clock", "A restart would misjudge the length of its outage")
     /// Erases user ids after the retention period.

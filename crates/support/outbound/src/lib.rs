@@ -4,8 +4,7 @@
 //! client" in `docs/reference/configuration.md` states them for users.
 //!
 //! - `client`: requests, time limits, redirects and `Retry-After`.
-//! - `tls`: authorities and client certificates. The clients of Kafka and Redis take the system's authorities
-//!   from here.
+//! - `tls`: authorities and client certificates. The Kafka client takes the system's authorities from here.
 //! - `proxy`: which proxy a URL uses.
 //! - `error`: why a call failed, and what to do next.
 

@@ -1,11 +1,6 @@
 //! What each background task depends on. A new kind of task does not compile without a case.
 
-use std::{
-    cell::Cell,
-    fs,
-    net::TcpListener,
-    process::{Child, Command, Stdio},
-};
+use std::{cell::Cell, fs, process::Child};
 
 use dibs_health::TaskKind;
 use rustix::process::{Pid, Signal, kill_process};
@@ -44,7 +39,6 @@ pub(super) fn of(kind: TaskKind) -> &'static [fn() -> Case] {
         TaskKind::JwtKeys => &[unreachable_identity_provider, emptied_key_file],
         TaskKind::Attempts => &[blocked_attempts_topic],
         TaskKind::Heartbeat => &[|| database("--ledger", Fault::Cut, "not available")],
-        TaskKind::Gate => &[suspended_redis],
         TaskKind::Clock => &[unwritable_time],
         TaskKind::Erasure => &[erasure_without_ledger],
     }
@@ -213,28 +207,6 @@ fn emptied_key_file() -> Case {
     fs::copy(fixture("jwks.json"), &file).unwrap();
     case(format!("--jwt-key {}", file.path().display()), "former keys", move |_, is_blocked| {
         fs::write(&file, if is_blocked { "" } else { KEYS }).unwrap();
-    })
-}
-
-struct Redis(Child);
-
-impl Drop for Redis {
-    fn drop(&mut self) {
-        self.0.kill().unwrap();
-        self.0.wait().unwrap();
-    }
-}
-
-fn suspended_redis() -> Case {
-    let (kafka, flags) = log_in_kafka();
-    // No other test uses this address, so the port stays free.
-    let address = TcpListener::bind("127.0.0.2:0").unwrap().local_addr().unwrap();
-    let mut command = Command::new("redis-server");
-    command.args(["--bind", &address.ip().to_string(), "--port", &address.port().to_string(), "--save", ""]);
-    let redis = Redis(command.stdout(Stdio::null()).spawn().expect("redis-server is installed"));
-    case(format!("{flags} --gate redis://{address}"), "Redis", move |_, is_blocked| {
-        let _kept = &kafka;
-        suspend(&redis.0, is_blocked);
     })
 }
 

@@ -1,5 +1,5 @@
 //! Shares the issuing between the nodes. Each one renews a lease row, and all derive the same assignment from
-//! these rows.
+//! these rows. Their number also shares the limit of claims in flight (docs/decisions/0016).
 //!
 //! Two nodes can briefly disagree. The ledger does not depend on the leases: its epoch keeps a replaced node
 //! from writing.
@@ -108,6 +108,7 @@ impl Member {
                     Err(error) => {
                         tracing::debug!(%error, "the lease was not renewed");
                         (self.place_read_at, self.new_place) = (None, None);
+                        flow.share_limit(1);
                     }
                 }
             }
@@ -172,7 +173,9 @@ impl Member {
         let leases = self.storage.members().await?;
         if let Some(own_lease) = leases.iter().find(|lease| lease.node == self.node) {
             self.vitals.lock().record_renewal(began, own_lease.seen_ms);
-            self.record_running(count_running(&leases, own_lease));
+            let nodes = count_running(&leases, own_lease);
+            self.record_running(nodes);
+            flow.share_limit(nodes);
         }
 
         // The owners are the nodes that get partitions. Only they remove expired leases.

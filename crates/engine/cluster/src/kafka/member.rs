@@ -2,6 +2,8 @@
 //!
 //! The group's committed offsets say how far the ledger is, so every Kafka tool shows the lag. The ledger
 //! does not depend on them: it has its own position, and an epoch that keeps a replaced node from writing.
+//!
+//! The number of members shares the limit of claims in flight (docs/decisions/0016).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -56,6 +58,7 @@ pub(crate) async fn take_part(cluster: &Cluster, flow: &Arc<Flow>, mut stop: wat
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot join the consumer group {GROUP}, trying again");
+                flow.share_limit(1);
                 sleep(RETRY).await;
             }
         }
@@ -78,12 +81,15 @@ async fn report_until_rebalance(
 ) {
     let mut ticks = interval(INTERVAL);
     let mut reported = BTreeMap::new();
+    // The members change only with a rebalance, so one count is enough.
+    let mut nodes = None;
     loop {
         tokio::select! {
             rebalance = member.rebalance() => {
                 if !matches!(rebalance, Rebalance::Wanted) {
                     // Another node has these partitions now, or will have them soon.
                     flow.assign(BTreeSet::new());
+                    flow.share_limit(1);
                 }
                 return;
             }
@@ -94,6 +100,20 @@ async fn report_until_rebalance(
         let exchange = exchange_progress(cluster, flow, member, own_partitions, &mut reported);
         if let Err(error) = task.track(exchange).await {
             tracing::debug!(%error, "the progress of the issuers was not exchanged");
+            nodes = None;
+        } else if nodes.is_none() {
+            nodes = count_members(cluster).await;
+        }
+        flow.share_limit(nodes.unwrap_or(1));
+    }
+}
+
+async fn count_members(cluster: &Cluster) -> Option<u64> {
+    match cluster.describe_group(GROUP).await {
+        Ok(group) => Some(group.members.len() as u64),
+        Err(error) => {
+            tracing::debug!(%error, "the nodes were not counted");
+            None
         }
     }
 }
