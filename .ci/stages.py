@@ -134,7 +134,10 @@ STAGES = (
         *DATABASES,
         is_background=True,
     ),
-    debug_suite("whole-shop", "examples/whole-shop/check", 20, *DATABASES),
+    replace(
+        debug_suite("whole-shop", "examples/whole-shop/check", 20, "postgresql"),
+        needs=("programs", "system", "mysql"),
+    ),
     debug_suite("kafka-client", f"{SHORT_JVM} interop/run java spring-intake", 15, "java", "maven"),
     Stage(
         "databases",

@@ -25,8 +25,8 @@ const INTERRUPTED: u8 = 130;
 #[derive(Parser)]
 #[command(name = "whole-shop")]
 struct Options {
-    /// An empty database for the shop, such as postgres://USER@HOST/DATABASE or mysql://… [default: a
-    /// temporary SQLite file]
+    /// An empty database for the shop and the log, such as postgres://USER@HOST/DATABASE or mysql://…
+    /// [default: a temporary SQLite file, and the log on disk]
     database: Option<String>,
 
     /// Number of people who want a coupon. A tenth of them get one

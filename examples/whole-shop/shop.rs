@@ -2,8 +2,10 @@
 
 use std::{
     collections::BTreeMap,
-    fs,
-    net::TcpListener,
+    fs::{self, File},
+    io::{Read, Write},
+    net::{TcpListener, TcpStream},
+    os::unix::fs::OpenOptionsExt,
     sync::Arc,
     thread,
     time::{Duration, Instant},
@@ -38,6 +40,8 @@ pub(crate) struct Shop {
     pub(crate) url: String,
     pub(crate) broker: String,
     pub(crate) processes: Arc<Processes>,
+    /// Whether the log is in the shop's database. Otherwise it is on disk, beside the built-in broker.
+    has_database_log: bool,
     handled: BTreeMap<&'static str, Handled>,
 }
 
@@ -69,9 +73,23 @@ impl Shop {
         let stock = crowd / 10;
         let issue_rate = stock / WRITING_SECONDS;
         let url = format!("http://{http}");
-        let mut shop =
-            Shop { crowd, stock, issue_rate, db, database, url, broker, processes, handled: BTreeMap::new() };
+        let has_database_log = address.dialect() != Dialect::Sqlite;
+        let mut shop = Shop {
+            crowd,
+            stock,
+            issue_rate,
+            db,
+            database,
+            url,
+            broker,
+            processes,
+            has_database_log,
+            handled: BTreeMap::new(),
+        };
 
+        if has_database_log {
+            shop.prepare_node()?;
+        }
         shop.start_dibs()?;
         for service in services::ALL {
             let handled = service.start(shop.broker.clone(), address.clone(), broken == Some(service.name));
@@ -81,14 +99,37 @@ impl Shop {
         Ok(shop)
     }
 
+    /// Creates the secret, and starts a broker in place of the shop's Kafka.
+    fn prepare_node(&self) -> anyhow::Result<()> {
+        let mut secret = [0; 32];
+        File::open("/dev/urandom")?.read_exact(&mut secret)?;
+        let hex = String::from_iter(secret.map(|byte| format!("{byte:02x}")));
+        let mut options = File::options();
+        options.write(true).create_new(true).mode(0o600);
+        options.open(self.processes.folder().join("secret"))?.write_all(hex.as_bytes())?;
+
+        self.processes.start(&["broker", "--listen", &self.broker, "--data", "broker"])?;
+        while TcpStream::connect(&self.broker).is_err() {
+            ensure!(self.processes.exit_code("broker")?.is_none(), "dibs broker has exited");
+            thread::sleep(POLL);
+        }
+        Ok(())
+    }
+
     /// Starts the server and the relay, and waits until the server answers claims.
     pub(crate) fn start_dibs(&mut self) -> anyhow::Result<()> {
         let listen = self.url.trim_start_matches("http://");
         let rate = format!("{}/s", self.issue_rate);
+        let events = format!("kafka://{}/dibs.coupons", self.broker);
+        let deployment: &[&str] = if self.has_database_log {
+            &["--log", &self.database, "--secret-file", "secret", "--events", &events]
+        } else {
+            &["--ledger", &self.database, "--kafka-listen", &self.broker]
+        };
         let serve = [
-            &["serve", "--listen", listen, "--kafka-listen", &self.broker][..],
-            &["--ledger", &self.database, "--coupon-table", "table.toml", "--issue-rate", &rate],
-            &["--sagas", "sagas.toml"],
+            &["serve", "--listen", listen, "--sagas", "sagas.toml"][..],
+            &["--coupon-table", "table.toml", "--issue-rate", &rate],
+            deployment,
         ];
         self.processes.start(&serve.concat())?;
         self.processes.start(&[

@@ -2,9 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use dibs_cluster::{Database, LogRewriter};
+use dibs_cluster::{ClusterError, LogRewriter};
 use dibs_erasure::{
-    ClusterErasure, ClusterSettings, Erased, Eraser, Request, erase_in_cluster, erase_in_database,
+    ClusterErasure, ClusterSettings, DatabaseSettings, Erased, Eraser, Request, erase_in_cluster,
+    erase_in_database,
 };
 use dibs_flow::Flow;
 use tokio::time::sleep;
@@ -20,18 +21,22 @@ const DATABASE_INTERVAL: Duration = Duration::from_secs(30);
 #[derive(Clone)]
 pub(crate) enum ErasedLog {
     Kafka(Box<ClusterSettings>),
-    Database(Box<Database>),
+    Database(Box<DatabaseSettings>),
 }
 
 impl ErasedLog {
     /// `None` if the log is in the data directory.
     pub(crate) fn of(config: &ServerConfig) -> Option<ErasedLog> {
+        let events = config.events.as_ref().and_then(|events| events.own_topic()).map(str::to_owned);
         Some(match config.cluster.as_ref()? {
             ClusterConfig::Kafka(log) => {
-                let events = config.events.as_ref().and_then(|events| events.own_topic()).map(str::to_owned);
                 ErasedLog::Kafka(Box::new(ClusterSettings { client: log.client.clone(), events }))
             }
-            ClusterConfig::Database(log) => ErasedLog::Database(Box::new(log.database.clone())),
+            ClusterConfig::Database(log) => ErasedLog::Database(Box::new(DatabaseSettings {
+                database: log.database.clone(),
+                brokers: log.brokers.as_ref().map(|brokers| brokers.client().clone()),
+                events,
+            })),
         })
     }
 
@@ -43,7 +48,7 @@ impl ErasedLog {
     ) -> anyhow::Result<Erased> {
         match self {
             ErasedLog::Kafka(settings) => erase_in_cluster(*settings, eraser, flow, request).await,
-            ErasedLog::Database(database) => erase_in_database(&database, eraser, flow, request).await,
+            ErasedLog::Database(settings) => erase_in_database(&settings, eraser, flow, request).await,
         }
     }
 
@@ -69,13 +74,12 @@ impl ErasedLog {
                         _ => continue,
                     }
                 }
-                ErasedLog::Database(database) => {
+                ErasedLog::Database(settings) => {
                     sleep(DATABASE_INTERVAL).await;
                     if !may_finish() {
                         continue;
                     }
-                    let Ok(mut log) = LogRewriter::connect(database).await else { continue };
-                    log.is_interrupted().await
+                    is_interrupted_in_database(settings).await
                 }
             };
 
@@ -83,5 +87,21 @@ impl ErasedLog {
                 return;
             }
         }
+    }
+}
+
+/// An erasure can also have ended after the log, on the brokers.
+async fn is_interrupted_in_database(settings: &DatabaseSettings) -> Result<bool, ClusterError> {
+    let mut log = LogRewriter::connect(&settings.database).await?;
+    if log.is_interrupted().await? {
+        return Ok(true);
+    }
+    let partitions = log.partitions();
+    drop(log);
+
+    let Some(brokers) = settings.brokers() else { return Ok(false) };
+    match ClusterErasure::beside_database(&brokers, partitions).await? {
+        Some(cluster) => cluster.is_interrupted().await,
+        None => Ok(false),
     }
 }

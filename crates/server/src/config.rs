@@ -24,6 +24,7 @@ mod users;
 use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
@@ -31,6 +32,7 @@ use anyhow::{Context, anyhow, bail, ensure};
 use dibs_api::findings::Hazard;
 use dibs_broker::BrokerConfig;
 use dibs_client::Properties;
+use dibs_cluster::Brokers;
 use dibs_flow::{CLAIMS_TOPIC, FlowConfig};
 use dibs_http::{ApiConfig, Endpoint, Port, Shop, Timeouts, WebOrigin};
 use dibs_keys::Secret;
@@ -215,6 +217,12 @@ impl ServerConfig {
         Some(&log.database)
     }
 
+    /// The brokers beside a log in a database.
+    pub(crate) fn brokers(&self) -> Option<&Arc<Brokers>> {
+        let Some(ClusterConfig::Database(log)) = &self.cluster else { return None };
+        log.brokers.as_ref()
+    }
+
     /// Fills in the defaults and validates all settings.
     pub(crate) fn new(settings: ServerSettings) -> anyhow::Result<ServerConfig> {
         Problems::collect(|problems| ServerConfig::validate(settings.with_defaults(), problems))
@@ -273,7 +281,12 @@ impl ServerConfig {
             Vec::from_iter(hazards(&settings.accept).filter_map(|hazard| problems.note(hazard.map(Some))));
         let sagas = problems.note(settings.sagas.as_deref().map(read_sagas).transpose()).unwrap_or_default();
         let destination = settings.events.as_deref().expect("has a default");
-        warnings.extend(problems.note(check_sagas(&sagas, destination, &accepted)));
+        warnings.extend(problems.note(check_sagas(
+            &sagas,
+            destination,
+            cluster::addresses_beside_log(&settings),
+            &accepted,
+        )));
 
         let shop = problems.note(shop(&settings));
         let users = users::source(&settings, &addresses)?;

@@ -14,7 +14,10 @@ use dibs_relay::{Outbox, Relay, Target};
 use dibs_sql::DatabaseUrl as LedgerUrl;
 use tokio::sync::watch;
 
-use crate::{config::ServerConfig, error::InvalidConfig, event_topic::event_source, ledger::outbox_of};
+use crate::{
+    config::ServerConfig, error::InvalidConfig, event_topic::event_source, ledger::outbox_of,
+    topics::OwnTopics,
+};
 
 /// Publishes the events of this server, on a thread with a low priority. The thread ends when `stop` is true.
 ///
@@ -24,11 +27,12 @@ pub(crate) fn publish_events(
     flow: &Flow,
     server: &ServerConfig,
     source: Option<String>,
-    kafka: ClientConfig,
+    topics: OwnTopics,
     stop: watch::Receiver<bool>,
 ) -> anyhow::Result<Option<JoinHandle<()>>> {
     let Some(config) = &server.events else { return Ok(None) };
 
+    let kafka = topics.client().clone();
     let mut target = config.target(kafka.clone()).context(InvalidConfig)?;
     if let Target::Webhook(webhook) = &mut target {
         let salt = flow.settings().webhook_salt();
@@ -45,7 +49,9 @@ pub(crate) fn publish_events(
     let partitions_for_times = matches!(target, Target::Webhook(_)).then(|| flow.partitions().to_vec());
     let task = flow.health().register(TaskKind::Relay, "");
     // Kafka brokers outside this server get a health check of their own.
-    if let (Target::Kafka(brokers), None) = (&target, config.own_topic()) {
+    if let Target::Kafka(brokers) = &target
+        && (config.own_topic().is_none() || matches!(topics, OwnTopics::OnBrokers(_)))
+    {
         runtime.spawn(brokers.watch(flow.health().register(TaskKind::Relay, "brokers")));
     }
 
@@ -54,6 +60,14 @@ pub(crate) fn publish_events(
         lower_thread_priority();
 
         let published = runtime.block_on(async {
+            if matches!(target, Target::Kafka(_)) {
+                let mut stop = stop.clone();
+                tokio::select! {
+                    biased;
+                    () = topics.registered(&task) => {}
+                    _ = stop.wait_for(|stop| *stop) => return Ok(()),
+                }
+            }
             outbox.source = match source {
                 None => Some(installation(kafka, stop.clone()).await),
                 given => given,

@@ -22,8 +22,8 @@ use dibs_log::folder::{LOCK_FILE, OTHER_NODES_FILE, TOPICS_FILE};
 use dibs_model::{Offset, Rank, Timestamp};
 use dibs_relay::RefusedEvents;
 use dibs_routes::{
-    BeaconProbe, CheckFailed, ErasureQueue, Host, LedgerProbe, Machine, RowError, ShopTable,
-    SimulatedOpening, Unavailable,
+    BeaconProbe, CheckFailed, DeadLetterBrokers, ErasureQueue, Host, LedgerProbe, Machine, RowError,
+    ShopTable, SimulatedOpening, Unavailable,
 };
 
 use crate::{
@@ -57,6 +57,11 @@ pub(crate) fn build_host(
     let password = config.ledger_server.password.clone();
     let refused_events =
         config.events.as_ref().map(|_| RefusedEvents::new(outbox_of(&config.ledger, password)));
+    let dead_letter_brokers = match log_in_database.map(DatabaseLog::brokers) {
+        None => DeadLetterBrokers::OfLog,
+        Some(Some(brokers)) => DeadLetterBrokers::BesideDatabase(Box::new(brokers.client().clone())),
+        Some(None) => DeadLetterBrokers::None,
+    };
 
     Host {
         ledger: Box::new(ledger),
@@ -64,7 +69,7 @@ pub(crate) fn build_host(
         coupon_table: config.coupon_table.clone(),
         machine: Box::new(machine),
         beacon: config.beacon.clone().map(|client| Box::new(BeaconClient(client)) as Box<dyn BeaconProbe>),
-        has_kafka: log_in_database.is_none(),
+        dead_letter_brokers,
         refused_events,
         sagas: None,
         saga_names: saga_names.to_vec(),

@@ -28,6 +28,7 @@ mod event_topic;
 mod host;
 mod ledger;
 pub mod memory;
+pub mod migration;
 mod own_page;
 mod presses;
 pub mod protections;
@@ -43,6 +44,7 @@ pub mod standby;
 mod take_over;
 mod test_clock;
 mod test_database;
+mod topics;
 
 pub use clock::check_clock;
 pub use database_restore::DatabaseRestore;

@@ -48,6 +48,14 @@ pub fn sqlite_ledger_elsewhere(folder: &Path) -> Option<PathBuf> {
     }
 }
 
+/// The URL of the ledger of the folder's last server, without its password. It is empty if an earlier release
+/// has not recorded it. `None` if no server has used the folder.
+pub fn last_ledger(folder: &Path) -> Option<String> {
+    let own = folder.join(LEDGER_FILE);
+    let other = std::fs::read_to_string(folder.join(OTHER_LEDGER_FILE)).ok();
+    other.or_else(|| own.exists().then(|| own.display().to_string()))
+}
+
 /// The ledger for a command that names none. Fails if the folder's coupons are in another one.
 pub fn default_ledger(folder: &Path) -> anyhow::Result<DatabaseUrl> {
     let own = folder.join(LEDGER_FILE);

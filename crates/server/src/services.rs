@@ -34,6 +34,7 @@ use crate::{
     host::{ServerLedger, build_host},
     ledger::open_ledger,
     memory,
+    migration::is_earlier_event,
     presses::PressThread,
     saga_coupons::{cancel_coupon, read_coupons},
     shared_log::SharedLog,
@@ -41,6 +42,7 @@ use crate::{
     take_over::{SharedLedger, TakeOver, prepare_folder, save_receipts},
     test_clock::TimedParts,
     test_database::{TestDatabase, check_table_for_tests},
+    topics::OwnTopics,
 };
 
 /// How long the start waits for the ledger to open. The server then starts without it.
@@ -76,6 +78,7 @@ impl Services {
         tls: Option<Tls>,
         stopped: watch::Receiver<bool>,
     ) -> anyhow::Result<Services> {
+        let own_topics = OwnTopics::register(settings, &config).await?;
         let (store, shared_ledger) = open_folder(&mut config).await?;
         let heartbeat = shared_ledger.as_ref().map(|shared| shared.heartbeat.clone());
         let secret = data::load_secret(&store, config.secret.clone())?;
@@ -112,11 +115,12 @@ impl Services {
 
         // Everything that reads or writes topics: events, sagas, attempts and intake.
         let (broker, kafka) = start_broker(store, cluster.as_ref(), &config).await?;
+        let own_topics = own_topics.unwrap_or_else(|| OwnTopics::BesideLog(Box::new(kafka.clone())));
         let definitions = std::mem::take(&mut config.sagas);
-        let sagas = start_sagas(definitions, kafka.clone(), &flow, stopped.clone()).await?;
+        let sagas = start_sagas(definitions, &own_topics, &flow, stopped.clone()).await?;
         let log_in_database = cluster.as_ref().and_then(SharedLog::database);
         let source = log_in_database.map(|log| event_source(log.id()));
-        let relaying = publish_events(&flow, &config, source, kafka.clone(), stopped.clone())?;
+        let relaying = publish_events(&flow, &config, source, own_topics, stopped.clone())?;
         let local_topics = Arc::new(LocalTopics::open(flow.store()));
         let intake_topics: Arc<dyn IntakeTopics> = match &cluster {
             Some(cluster) => cluster.intake_topics(),
@@ -404,7 +408,13 @@ async fn start_broker(
     let broker =
         Broker::start_beside(store, config.kafka.clone(), data::own_topics(cluster.is_none())).await?;
     add_scram_users(&broker, &config.kafka_users)?;
-    config.sagas.iter().flat_map(Definition::command_topics).for_each(|topic| broker.add_placeholder(topic));
+    if cluster.is_none() {
+        config
+            .sagas
+            .iter()
+            .flat_map(Definition::command_topics)
+            .for_each(|topic| broker.add_placeholder(topic));
+    }
     let built_in = broker.in_process();
     Ok((Some(broker), ClientConfig::in_process(move || built_in.connect())))
 }
@@ -415,7 +425,7 @@ type RunningSagas = (Vec<String>, Sagas, JoinHandle<()>);
 /// Starts the sagas. `None` without definitions.
 async fn start_sagas(
     definitions: Vec<Definition>,
-    client: ClientConfig,
+    topics: &OwnTopics,
     flow: &Arc<Flow>,
     stopped: watch::Receiver<bool>,
 ) -> anyhow::Result<Option<RunningSagas>> {
@@ -424,8 +434,9 @@ async fn start_sagas(
     }
     let names = definitions.iter().map(|definition| definition.name.to_string()).collect();
     let config = SagaConfig {
-        client,
+        connect: topics.connector(),
         definitions,
+        is_earlier_event: is_earlier_event(flow),
         cancel_coupon: cancel_coupon(flow.clone()),
         read_coupons: read_coupons(flow.clone()),
         health: flow.health().clone(),

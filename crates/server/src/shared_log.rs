@@ -4,7 +4,7 @@ use std::{path::Path, sync::Arc};
 
 use anyhow::bail;
 use dibs_client::ClientConfig;
-use dibs_cluster::{ClusterError, DatabaseLog, DatabaseLogConfig, KafkaLog, NoIntakeTopics};
+use dibs_cluster::{ClusterError, DatabaseLog, DatabaseLogConfig, KafkaLog};
 use dibs_flow::{Flow, FlowError, RemoteLog, intake::IntakeTopics};
 use dibs_log::Store;
 
@@ -20,11 +20,8 @@ impl SharedLog {
     /// Replaces advice that is meant for a data directory.
     pub(crate) fn explain(&self, error: FlowError) -> anyhow::Error {
         match error {
-            FlowError::Secret(_) if self.database().is_none() => anyhow::anyhow!(
-                "the log in this Kafka cluster was written with another secret. All nodes of one installation need the same \
-                 --secret-file. A second installation, such as staging, needs another Kafka cluster, or a database in --log. Never \
-                 give it the secret of the first: it would join that installation, and give out its coupons"
-            ),
+            // Another installation has started on these brokers at the same time.
+            FlowError::Secret(_) if self.database().is_none() => ClusterError::OtherInstallation.into(),
             error => error.into(),
         }
     }
@@ -83,7 +80,7 @@ impl SharedLog {
     pub(crate) fn intake_topics(&self) -> Arc<dyn IntakeTopics> {
         match self {
             SharedLog::Kafka(log, _) => Arc::new(log.intake_topics()),
-            SharedLog::Database(_) => Arc::new(NoIntakeTopics),
+            SharedLog::Database(log) => log.intake_topics(),
         }
     }
 

@@ -4,12 +4,13 @@ use std::{
     collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use anyhow::{Context, bail};
 use dibs_api::findings::FindingKind;
 use dibs_backup::{Known, Source, Target};
-use dibs_cluster::{ClusterError, Database, Transfer};
+use dibs_cluster::{Database, Transfer};
 use dibs_keys::Secret;
 use dibs_log::{
     OpenError, Store,
@@ -17,7 +18,7 @@ use dibs_log::{
 };
 use dibs_server::{
     config::{self, LogPlace, LogSetting, client_config},
-    data, memory,
+    data, memory, migration,
 };
 use dibs_sql::DatabaseUrl;
 
@@ -26,6 +27,9 @@ use super::{config_file::ConfigFile, ledger::LedgerLogin, outcome::InvalidConfig
 /// Writing a folder back does not open the log.
 const AFTER_RESTORE: &str = "The database has all records of this folder. After a restore, start the nodes, and run \
      `dibs take-over declare` (docs/disaster-recovery.md)";
+
+const BESIDE_DATABASE: &str = "A database has no topics. Events, sagas and intake topics need your brokers: --events \
+     kafka://HOST:PORT/TOPIC. Without them, give --events a webhook, or set --discard-events";
 
 /// `dibs migrate`
 #[derive(clap::Args)]
@@ -125,10 +129,13 @@ impl Copying {
         Ok(Copying { runtime, stop_signals })
     }
 
-    fn run<T>(&mut self, copy: impl Future<Output = Result<T, ClusterError>>) -> anyhow::Result<T> {
+    fn run<T, E: Into<anyhow::Error>>(
+        &mut self,
+        copy: impl Future<Output = Result<T, E>>,
+    ) -> anyhow::Result<T> {
         self.runtime.block_on(async {
             tokio::select! {
-                copied = copy => Ok(copied?),
+                copied = copy => copied.map_err(Into::into),
                 () = self.stop_signals.recv() => bail!("interrupted. Run this command again: it copies the rest"),
             }
         })
@@ -148,14 +155,14 @@ pub(crate) fn run(command: &MigrateCommand) -> anyhow::Result<()> {
     match (from, to) {
         (LogPlace::Folder(data), LogPlace::Kafka(cluster)) => {
             let client = client(cluster)?;
-            command.copy_folder(Path::new(data), |store, is_stopped| {
+            command.copy_folder(Path::new(data), &mut copying, |copying, store, is_stopped| {
                 copying.run(dibs_cluster::copy_to_cluster(store, client, is_stopped))
             })
         }
         (LogPlace::Folder(data), LogPlace::Database(url)) => {
             let accepted = config::accepted_hazards(&command.accept).context(InvalidConfig)?;
             let accepts_unsynced = FindingKind::UnsyncedCommits.is_named_in(&accepted);
-            command.copy_folder(Path::new(data), |store, is_stopped| {
+            command.copy_folder(Path::new(data), &mut copying, |copying, store, is_stopped| {
                 let secret = data::load_secret(store, command.secret()?)?;
                 if dibs_flow::read_fingerprint(store)?.is_some_and(|own| own != secret.fingerprint()) {
                     bail!("{data} belongs to another secret. Set --secret-file as for `dibs serve`");
@@ -230,13 +237,30 @@ impl MigrateCommand {
         Ok(Database { url, password: self.login.password()?, secret })
     }
 
+    /// Makes sure that the built-in broker has no work left, and that the nodes repeat none of its sagas. A
+    /// server that still runs can finish its work.
+    async fn leave_topics(&self, data: &Path, store: &Arc<Store>, is_stopped: bool) -> anyhow::Result<()> {
+        let unfinished = migration::find_unfinished_work(store).await?.join("\n");
+        match (is_stopped, unfinished.is_empty()) {
+            (true, true) => migration::exclude_earlier_events(data, store, self.login.password()?).await?,
+            (true, false) => bail!(
+                "the topics of the built-in broker are not copied, and they have work that would be lost. Start the server \
+                 again, and let it finish.\n{unfinished}"
+            ),
+            (false, true) => {}
+            (false, false) => println!("Let the server finish this before you stop it.\n{unfinished}"),
+        }
+        Ok(())
+    }
+
     /// Copies the log in the data directory `data` to a cluster, and tells the user what to do next. `copy`
-    /// does the transfer and returns the number of records. Its second argument says whether the server is
+    /// does the transfer and returns the number of records. Its last argument says whether the server is
     /// stopped.
     fn copy_folder(
         &self,
         data: &Path,
-        copy: impl FnOnce(&Store, bool) -> anyhow::Result<u64>,
+        copying: &mut Copying,
+        copy: impl FnOnce(&mut Copying, &Store, bool) -> anyhow::Result<u64>,
     ) -> anyhow::Result<()> {
         data::check_not_copied(data)?;
         // A running server has locked its folder, so a copy of it is read.
@@ -255,7 +279,12 @@ impl MigrateCommand {
         let is_database = matches!(self.to.place()?, LogPlace::Database(_));
         let is_restore = is_database && is_replica_of_database(&store)?;
 
-        let copied = copy(&store, is_stopped)?;
+        let has_own_topics = migration::is_of_single_server(data, &store)?;
+        if has_own_topics {
+            copying.run(self.leave_topics(data, &store, is_stopped))?;
+        }
+
+        let copied = copy(copying, &store, is_stopped)?;
         store.close()?;
         println!("copied {copied} records");
 
@@ -271,9 +300,7 @@ impl MigrateCommand {
             println!("The cluster has the whole log. Start the nodes with --log {} and {secret}", self.to);
             println!("{}", describe_node_settings(data));
             if is_database {
-                println!(
-                    "They have no topics, so they also need --events with a destination, or --discard-events"
-                );
+                println!("{BESIDE_DATABASE}");
             }
         } else {
             println!(
@@ -286,7 +313,11 @@ impl MigrateCommand {
 
 /// Tells which settings of the folder's last server its nodes need.
 fn describe_node_settings(data: &Path) -> String {
-    let flags = memory::needed_flags(data);
+    let is_ledger_a_file = memory::last_ledger(data)
+        .is_some_and(|name| !name.is_empty() && matches!(name.parse(), Ok(DatabaseUrl::Sqlite(_))));
+    // Nodes cannot share a ledger in a file.
+    let mut flags = memory::needed_flags(data);
+    flags.retain(|(name, _)| !(is_ledger_a_file && *name == "ledger"));
     let mut text = "Keep the server's other settings, such as its login".to_owned();
     if !flags.is_empty() {
         text += ". The nodes need these:";
@@ -295,12 +326,11 @@ fn describe_node_settings(data: &Path) -> String {
         text += &format!("\n  --{name} '{value}'");
     }
 
-    if flags.iter().any(|(name, _)| *name == "ledger") {
-        text += "\nWith another ledger, they rebuild it, and send all coupon events again";
+    if is_ledger_a_file {
+        text + "\nThe ledger was a file. The nodes rebuild it in their database, and send all coupon events again"
     } else {
-        text += "\nThe ledger was a file in the data directory. The nodes rebuild it in their database, and send all coupon events again";
+        text + "\nKeep the ledger that this log has used. With another one, the nodes rebuild it, and repeat its coupon events"
     }
-    text
 }
 
 /// Copies the log of a cluster into a folder.

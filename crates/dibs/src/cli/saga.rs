@@ -163,7 +163,9 @@ fn print<T>(api: &ApiClient, answer: &Answer<T>, as_text: impl FnOnce(&T)) {
 
 fn check(file: &std::path::Path, events: &str, accept: &[String]) -> anyhow::Result<()> {
     let definitions = read_sagas(file)?;
-    for warning in check_sagas(&definitions, events, &accepted_hazards(accept)?)? {
+    // Only the server knows where its log is.
+    let beside_log = None;
+    for warning in check_sagas(&definitions, events, beside_log, &accepted_hazards(accept)?)? {
         eprintln!("warning: {warning}");
     }
     for definition in definitions {

@@ -72,6 +72,12 @@ fn describe(restore: &TakeOver) -> String {
         text += &format!("The log may lack what happened from {} to {}\n", local_time(from), local_time(to));
     }
     text += "That can be wins, payments, redemptions, cancellations, and changes to campaigns, codes, pages, links or API keys. It can also be erasures\n";
+    if let Some(topics) = &restore.intake_topics {
+        text += &format!(
+            "Intake topics are not read again: {}. Their requests of that time may have won, and are not in the log\n",
+            topics.join(", ")
+        );
+    }
 
     text += if restore.ledger_compared == Some(true) {
         "All wins in the ledger are in the log. Wins that had not reached this ledger may be missing\n"

@@ -155,7 +155,8 @@ fn server_risks(given: &ServerSettings) -> Vec<Risk> {
     // Where coupons and events go.
     let loses_table = given.coupon_table.is_none() && has_coupon_table(&folder);
     let has_no_webhook = given.events.is_none() && given.webhook_secret_file.is_some();
-    let has_brokers = given.events.as_ref().is_some_and(|to| to.starts_with("kafka://"));
+    let has_brokers =
+        given.brokers.is_some() || given.events.as_ref().is_some_and(|to| to.starts_with("kafka://"));
 
     vec![
         ("DIBS_DATA", (!has_folder).then_some(OTHER_FOLDER)),

@@ -179,6 +179,24 @@ fn invalid_definitions_stop_the_server_with_line_and_reason() {
 }
 
 #[test]
+fn only_events_to_other_addresses_than_the_log_get_a_warning() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, DEFINITIONS.replace("dibs.coupons", "wins")).unwrap();
+    let secret = "ab".repeat(32);
+    let serve = ["serve", "--print-config", "--sagas", file.path().to_str().unwrap(), "--secret", &secret];
+    let flags = ["--ledger", "postgres://127.0.0.1/shop", "--events", "kafka://127.0.0.1:1/wins"];
+    for (log, warns) in [
+        ("kafka://127.0.0.1:2,127.0.0.1:1", false),
+        ("postgres://127.0.0.1/shop", false),
+        ("kafka://127.0.0.1:2", true),
+        ("folder", true),
+    ] {
+        let message = expect_exit(&run_dibs(&[&serve[..], &flags, &["--log", log]].concat()), 0);
+        assert_eq!(message.contains("needs --events wins"), warns, "{log}: {message}");
+    }
+}
+
+#[test]
 fn the_check_and_the_server_report_a_start_that_cannot_occur() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let path = file.path().to_str().unwrap();
@@ -188,7 +206,6 @@ fn the_check_and_the_server_report_a_start_that_cannot_occur() {
         ("dibs.coupon", "issued", "dibs.coupons", 0, Some("Did you mean dibs.coupons?")),
         ("dibs.orders", "paid", "dibs.coupons", 0, Some("no events to dibs.orders")),
         ("dibs.coupons", "issued", "off", 0, Some("needs --events dibs.coupons")),
-        ("wins", "issued", "kafka://127.0.0.1:1/wins", 0, Some("needs --events wins")),
         ("shop", "paid", "shop", 0, Some("no coupon event has the type")),
         ("dibs.coupon", "issued", "dibs.{aggregatetype}", 0, None),
         ("dibs.coupons", "round_opened", "dibs.coupons", 0, None),

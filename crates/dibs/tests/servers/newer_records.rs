@@ -47,6 +47,7 @@ fn an_older_release_neither_serves_nor_seals_a_log_in_a_database() {
     let connect = DatabaseLog::connect(
         store,
         DatabaseLogConfig {
+            brokers: None,
             database,
             name: "newer".into(),
             partitions: 2,

@@ -39,7 +39,6 @@ mod vitals;
 mod witness;
 mod writer;
 
-pub use intake::NoIntakeTopics;
 pub use log::{DatabaseLog, DatabaseLogConfig};
 pub use migrate::{Transfer, copy_from_database, copy_to_database, write_back_folder};
 pub use node::Node;

@@ -17,6 +17,14 @@ pub enum ClusterError {
     /// The cluster cannot be reached, or rejects a request.
     #[error("the Kafka cluster cannot be used: {0}")]
     Client(#[from] ClientError),
+    /// The brokers have the fingerprint of another secret.
+    #[error(
+        "these Kafka brokers belong to an installation with another secret. All nodes of one installation need the same \
+         --secret-file. A second installation, such as staging, needs brokers of its own, which `dibs broker` can be. Never give \
+         it the secret of the first: it would run its sagas, and give out its coupons. If the first one is gone for good, delete \
+         its topics and consumer groups (docs/database-log.md#sagas-and-intake-topics)"
+    )]
+    OtherInstallation,
     /// Topics have settings with which the log could lose or change records.
     #[error("these settings of the topics are not safe for Dibs. Change them, then start again:\n{0}")]
     Settings(String),

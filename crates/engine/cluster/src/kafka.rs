@@ -7,8 +7,9 @@
 //! ```
 //!
 //! `history` replaces the beginning of the log by a converted copy, and `renewal` makes the replicas of the
-//! nodes again.
+//! nodes again. `brokers` and `intake` also serve a log in a database.
 
+mod brokers;
 mod copier;
 mod ends;
 mod fetch;
@@ -21,6 +22,7 @@ mod renewal;
 mod sender;
 mod topics;
 
+pub use brokers::{Brokers, INSTALLATION_TOPIC};
 pub use fetch::bounds;
 pub use history::{Convert, HISTORY_TOPIC, HistoryWriter, Replaced};
 pub use intake::KafkaTopics;

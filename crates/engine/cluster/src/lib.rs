@@ -17,13 +17,13 @@ mod queue;
 mod thread;
 
 pub use database::{
-    ConvertBatch, Database, DatabaseLog, DatabaseLogConfig, Doubt, LogRewriter, NoIntakeTopics, Node,
-    RestoredLog, Returned, Tables, Transfer, acknowledge_loss, copy_from_database, copy_to_database,
-    has_open_log, log_tables, storage, write_back_folder,
+    ConvertBatch, Database, DatabaseLog, DatabaseLogConfig, Doubt, LogRewriter, Node, RestoredLog, Returned,
+    Tables, Transfer, acknowledge_loss, copy_from_database, copy_to_database, has_open_log, log_tables,
+    storage, write_back_folder,
 };
 pub use error::ClusterError;
 pub use identity::copied_id;
 pub use kafka::{
-    Convert, HISTORY_TOPIC, HistoryWriter, KafkaLog, KafkaLogConfig, KafkaTopics, Replaced, bounds,
-    copy_from_cluster, copy_to_cluster, prepare_history,
+    Brokers, Convert, HISTORY_TOPIC, HistoryWriter, INSTALLATION_TOPIC, KafkaLog, KafkaLogConfig,
+    KafkaTopics, Replaced, bounds, copy_from_cluster, copy_to_cluster, prepare_history,
 };

@@ -56,6 +56,7 @@ pub use partition::{
 pub use settings::{
     Cancellation, Difference, Journaled, KeyError, LinkHolder, Outcome, RequestKey, Settings, SettingsError,
     Work, has_made_links, lost_commits_batch, read_fingerprint, read_shared_value, read_test_clock,
+    write_shared_value,
 };
 pub use storage::{
     batch_writer::WriteError,

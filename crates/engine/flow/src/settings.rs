@@ -148,6 +148,11 @@ struct Current {
 }
 
 impl Settings {
+    fn new(log: Arc<PartitionLog>, cluster: Option<Arc<dyn RemoteLog>>, clock: Clock) -> Settings {
+        let writer = BatchWriter::new(log.clone(), cluster, clock.clone());
+        Settings { log, writer, clock, current: RwLock::default(), change: Mutex::new(()) }
+    }
+
     /// Reads the settings, and records the secret's fingerprint if the log has none yet.
     pub(crate) fn open(
         store: &Store,
@@ -155,11 +160,9 @@ impl Settings {
         secret: &Secret,
         config: &FlowConfig,
     ) -> Result<Settings, FlowError> {
-        let clock = config.clock.clone();
         create_topic(store, SETTINGS_TOPIC, 1)?;
         let log = store.partition(SETTINGS_TOPIC, 0).expect("the topic was created");
-        let writer = BatchWriter::new(log.clone(), cluster, clock.clone());
-        let settings = Settings { log, writer, clock, current: RwLock::default(), change: Mutex::new(()) };
+        let settings = Settings::new(log, cluster, config.clock.clone());
         settings.catch_up()?;
 
         if settings.current().installation.is_none() {
@@ -429,6 +432,14 @@ pub fn read_fingerprint(store: &Store) -> Result<Option<String>, FlowError> {
 /// Like [`Settings::shared_value`], for a log that no pipeline has opened.
 pub fn read_shared_value(store: &Store, name: &str) -> Result<Option<String>, RecordError> {
     Ok(Current::read(store)?.shared_values.remove(name))
+}
+
+/// Like [`Settings::set_shared_value`], for a log that no pipeline has opened.
+pub fn write_shared_value(store: &Store, name: &str, value: &str) -> Result<(), SettingsError> {
+    let Some(log) = store.partition(SETTINGS_TOPIC, 0) else { return Ok(()) };
+    let settings = Settings::new(log, None, Clock::default());
+    settings.catch_up()?;
+    settings.set_shared_value(name, Some(value))
 }
 
 /// Whether a log has made personal links.

@@ -231,6 +231,11 @@ pub fn event_id(partition: Partition, offset: Offset, kind: EventKind, rank: Ran
     id.into()
 }
 
+/// Whether a text has the form of an [`event_id`], which neither a number nor a UUID has.
+pub fn is_event_id(text: &str) -> bool {
+    text.split('-').map(str::len).eq([8, 16, 1, 8])
+}
+
 /// The id that a webhook gets: an [`event_id`] whose first part is mixed with the installation's salt. Length
 /// and order stay.
 pub fn webhook_id(event_id: &str, salt: u32) -> String {

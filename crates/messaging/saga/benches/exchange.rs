@@ -68,7 +68,8 @@ fn main() -> anyhow::Result<()> {
         let (stop, stopped) = watch::channel(false);
         let config = SagaConfig {
             health: dibs_health::Health::default(),
-            client,
+            connect: Arc::new(move || Cluster::connect(client.clone())),
+            is_earlier_event: Arc::new(|_| false),
             definitions: parse_definitions(DEFINITION)?,
             read_coupons: Arc::new(|coupons| {
                 Box::pin(async move { Ok(vec![CouponState::NotCancelled; coupons.len()]) })

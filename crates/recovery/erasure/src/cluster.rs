@@ -3,6 +3,7 @@
 //! The steps follow the flow of the data, so that no step gets old ids from an earlier one. Each can be
 //! repeated.
 
+mod brokers;
 mod partitions;
 mod segments;
 mod session;
@@ -11,7 +12,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use anyhow::{Context, bail};
 use dibs_client::{ClientConfig, TopicDescription, TopicPartition, batch::Record};
-use dibs_cluster::{HISTORY_TOPIC, HistoryWriter, Replaced};
+use dibs_cluster::{HISTORY_TOPIC, HistoryWriter, INSTALLATION_TOPIC, Replaced};
 use dibs_dead_letters::{Handled, is_dead_letter_topic};
 use dibs_decide::State;
 use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, Flow, SETTINGS_TOPIC, now};
@@ -24,6 +25,7 @@ use dibs_saga::{
 };
 use futures_util::future::LocalBoxFuture;
 
+pub(crate) use self::brokers::BrokerErasure;
 use self::partitions::{Edit, Truncation};
 pub use self::session::ClusterErasure;
 use crate::{
@@ -45,8 +47,10 @@ pub struct ClusterSettings {
     pub events: Option<String>,
 }
 
-/// The topics that an erasure looks at, beside the log.
+/// The topics that an erasure looks at.
+#[derive(Default)]
 struct Topics {
+    log: Vec<TopicDescription>,
     letters: Vec<TopicDescription>,
     presses: Vec<TopicDescription>,
     sagas: Vec<TopicDescription>,
@@ -64,13 +68,13 @@ impl Topics {
         events: Option<&str>,
         truncated: &[String],
     ) -> anyhow::Result<Topics> {
-        let mut topics =
-            Topics { letters: vec![], presses: vec![], sagas: vec![], events: vec![], settings: vec![] };
+        let mut topics = Topics::default();
         for topic in cluster.cluster().topics(None, false).await?.into_iter().flatten() {
             let original = topic.name.strip_suffix(DEAD_LETTER_SUFFIX).unwrap_or(&topic.name);
             let is_dibs_topic = topic.name.starts_with("dibs.") || events == Some(original);
             match &*topic.name {
-                CLAIMS_TOPIC | HISTORY_TOPIC => {}
+                INSTALLATION_TOPIC => {}
+                CLAIMS_TOPIC | HISTORY_TOPIC => topics.log.push(topic),
                 CODES_TOPIC | SETTINGS_TOPIC => topics.settings.push(topic),
                 PRESSES_TOPIC => topics.presses.push(topic),
                 SAGAS_TOPIC | SNAPSHOTS_TOPIC => topics.sagas.push(topic),
@@ -84,6 +88,11 @@ impl Topics {
             Some(name) => bail!("--truncate: {name} does not exist, or Dibs erases in it without this flag"),
             None => Ok(topics),
         }
+    }
+
+    /// The topics beside the log whose old records are deleted.
+    fn rewritten(&self) -> Vec<TopicDescription> {
+        [&self.letters[..], &self.presses, &self.sagas].concat()
     }
 }
 
@@ -105,8 +114,7 @@ pub fn erase_in_cluster<'a>(
 
         let steps = async {
             if !request.dry_run {
-                let rewritten_topics = [&topics.letters[..], &topics.presses, &topics.sagas].concat();
-                cluster.begin(&rewritten_topics).await.context(UNCHANGED)?;
+                cluster.begin(&topics.rewritten()).await.context(UNCHANGED)?;
             }
             let (survey, cancelled) = survey_and_cancel(flow, request).await.context(UNCHANGED)?;
 
@@ -146,20 +154,30 @@ impl<'a> Steps<'a> {
         let converters = self.replace_log(&with_letters).await?;
         let rows = if self.request.dry_run { 0 } else { self.finish_log(&converters).await? };
         drop(converters);
+        let notes = self.erase_after_log(topics).await?;
+        files::report_others(&self.eraser.folder, None, &self.erasure.search, &mut self.report)?;
+        let result = self.eraser.describe(self.request, rows, cancelled)
+            + &notes
+            + &self.remarks.describe(&self.erasure.survey);
+        Ok(Erased { report: self.report, result })
+    }
+
+    /// Erases in the topics that get their ids from the log. Returns a line for each one that is not
+    /// truncated.
+    async fn erase_after_log(&mut self, topics: &Topics) -> anyhow::Result<String> {
         self.move_records(&topics.presses).await?;
         self.replace_sagas(&topics.sagas).await?;
         self.move_records(&topics.settings).await?;
-        files::report_others(&self.eraser.folder, None, &self.erasure.search, &mut self.report)?;
-        let mut result = self.eraser.describe(self.request, rows, cancelled);
+
+        let mut notes = String::new();
         for partition in partitions(&topics.events) {
             if let Some(group) = self.truncate(&partition).await? {
-                result += &format!(
+                notes += &format!(
                     "\n{partition} is not truncated, because the group {group} has not read so far."
                 );
             }
         }
-        result += &self.remarks.describe(&self.erasure.survey);
-        Ok(Erased { report: self.report, result })
+        Ok(notes)
     }
 
     fn converter(&self) -> Converter<'a> {

@@ -3,13 +3,15 @@
 use std::sync::Arc;
 
 use anyhow::Context;
-use dibs_cluster::{Database, LogRewriter};
+use dibs_client::ClientConfig;
+use dibs_cluster::{Brokers, Database, LogRewriter};
 use dibs_decide::State;
 use dibs_flow::{Flow, now};
 use dibs_ledger::Ledger;
 use futures_util::future::LocalBoxFuture;
 
 use crate::{
+    cluster::BrokerErasure,
     eraser::{Eraser, UNCHANGED},
     files,
     online::{await_ledger, check_openings, survey_and_cancel},
@@ -19,26 +21,74 @@ use crate::{
     topics::Converter,
 };
 
+/// What a node knows about its database and its brokers.
+#[derive(Clone)]
+pub struct DatabaseSettings {
+    /// Where the log is.
+    pub database: Database,
+    /// How to reach the brokers of the sagas and the intake topics.
+    pub brokers: Option<ClientConfig>,
+    /// The topic of the events, if it is one of Dibs.
+    pub events: Option<String>,
+}
+
+impl DatabaseSettings {
+    /// `None` if the node has none.
+    pub fn brokers(&self) -> Option<Brokers> {
+        self.brokers.clone().map(|client| Brokers::new(client, &self.database.secret))
+    }
+}
+
 /// Runs one erasure, from the connection to the report.
 pub fn erase_in_database<'a>(
-    database: &'a Database,
+    settings: &'a DatabaseSettings,
     eraser: &'a Eraser,
     flow: Arc<Flow>,
     request: &'a Request,
 ) -> LocalBoxFuture<'a, anyhow::Result<Erased>> {
     Box::pin(async move {
-        request.check_without_kafka().context(UNCHANGED)?;
-        let mut log = LogRewriter::connect(database).await.context(UNCHANGED)?;
-        let (survey, cancelled) = survey_and_cancel(flow, request).await.context(UNCHANGED)?;
-        let erasure = Erasure::new(survey);
-        let erased = erase(&mut log, eraser, &erasure, request.dry_run).await;
-        log.discard_copy().await;
-        let (mut converter, rows) =
-            erased.context("the erasure is not finished. Remove this cause, and run it again")?;
-        files::report_others(&eraser.folder, None, &erasure.search, &mut converter.report)?;
-        let result = eraser.describe(request, rows, cancelled) + &converter.remarks.describe(&erasure.survey);
-        Ok(Erased { report: converter.report, result })
+        let mut log = LogRewriter::connect(&settings.database).await.context(UNCHANGED)?;
+        let events = settings.events.as_deref();
+        let mut brokers =
+            BrokerErasure::connect(settings.brokers().as_ref(), events, log.partitions(), request)
+                .await
+                .context(UNCHANGED)?;
+
+        let result = erase_everywhere(&mut log, brokers.as_mut(), eraser, flow, request).await;
+        if let Some(brokers) = brokers {
+            brokers.end(result.is_ok()).await;
+        }
+        result
     })
+}
+
+async fn erase_everywhere(
+    log: &mut LogRewriter,
+    mut brokers: Option<&mut BrokerErasure>,
+    eraser: &Eraser,
+    flow: Arc<Flow>,
+    request: &Request,
+) -> anyhow::Result<Erased> {
+    const UNFINISHED: &str = "the erasure is not finished. Remove this cause, and run it again";
+    if let Some(brokers) = &mut brokers
+        && !request.dry_run
+    {
+        brokers.begin().await.context(UNCHANGED)?;
+    }
+    let (survey, cancelled) = survey_and_cancel(flow, request).await.context(UNCHANGED)?;
+    let erasure = Erasure::new(survey);
+
+    let erased = erase(log, eraser, &erasure, request.dry_run).await;
+    log.discard_copy().await;
+    let (Converter { mut report, mut remarks, .. }, rows) = erased.context(UNFINISHED)?;
+
+    let mut result = eraser.describe(request, rows, cancelled);
+    if let Some(brokers) = brokers {
+        let notes = brokers.erase(eraser, &erasure, request, &mut report, &mut remarks).await;
+        result += &notes.context(UNFINISHED)?;
+    }
+    files::report_others(&eraser.folder, None, &erasure.search, &mut report)?;
+    Ok(Erased { report, result: result + &remarks.describe(&erasure.survey) })
 }
 
 /// Erases the selected users in the log, the recorded attempts and the ledger.

@@ -33,7 +33,7 @@ mod topics;
 mod verdicts;
 
 pub use cluster::{ClusterErasure, ClusterSettings, erase_in_cluster};
-pub use database::erase_in_database;
+pub use database::{DatabaseSettings, erase_in_database};
 pub use eraser::{Eraser, OpenLog};
 pub use progress::Progress;
 pub use report::{Erased, RecordCounts, Report, describe_skipped};

@@ -65,7 +65,7 @@ impl Request {
     pub fn check_without_kafka(&self) -> anyhow::Result<()> {
         ensure!(
             self.truncate.is_empty(),
-            "--truncate is for a running node of a Kafka cluster. Here, events are converted without it"
+            "--truncate is for a running node with Kafka brokers. Here, events are converted without it"
         );
         Ok(())
     }

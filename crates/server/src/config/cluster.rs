@@ -1,18 +1,18 @@
 //! Settings for a log that several nodes share.
 
-use std::path::Path;
+use std::{path::Path, sync::Arc};
 
 use anyhow::{Context, bail, ensure};
 use dibs_api::findings::{FindingKind, Hazard};
 use dibs_client::ClientConfig;
-use dibs_cluster::{Database, DatabaseLogConfig, KafkaLogConfig};
+use dibs_cluster::{Brokers, Database, DatabaseLogConfig, KafkaLogConfig};
 use dibs_keys::Secret;
 use dibs_sql::{DatabaseUrl as LedgerUrl, Password};
 
 use super::{
     events::Destination,
     kafka_client::{read_properties, reject_unused},
-    log::{LogPlace, LogSetting},
+    log::{KAFKA_SCHEME, LogPlace, LogSetting},
     retention::press_limits,
     settings::ServerSettings,
 };
@@ -44,25 +44,34 @@ pub(super) fn config(
 ) -> anyhow::Result<Option<ClusterConfig>> {
     let partitions = settings.partitions.expect("has a default");
 
-    match settings.log.as_ref().map(LogSetting::place).transpose()? {
+    let place = settings.log.as_ref().map(LogSetting::place).transpose()?;
+    ensure!(
+        settings.brokers.is_none() || matches!(place, Some(LogPlace::Database(_))),
+        "--brokers is for a log in a database. Otherwise, sagas and intake topics are beside the log, so remove it"
+    );
+
+    match place {
         Some(LogPlace::Kafka(bootstrap)) => {
-            check_node(settings, ledger, secret)?;
+            let fingerprint = check_node(settings, ledger, secret)?.fingerprint();
             let client = client_config(bootstrap, settings.log_config.as_deref()).context("--log")?;
-            Ok(Some(ClusterConfig::Kafka(Box::new(KafkaLogConfig { client, partitions }))))
+            Ok(Some(ClusterConfig::Kafka(Box::new(KafkaLogConfig { client, partitions, fingerprint }))))
         }
         Some(LogPlace::Database(url)) => {
-            check_without_kafka(settings)?;
+            let client = brokers_client(settings)?;
+            check_beside_database(settings, client.is_some())?;
             let secret = check_node(settings, ledger, secret)?.clone();
 
             // Reuse the ledger's password only if the log is in the same database.
             let password =
                 if url.to_string() == ledger.to_string() { ledger_password.cloned() } else { None };
+            let brokers = client.map(|client| Arc::new(Brokers::new(client, &secret)));
             let database = Database { url, password, secret };
             // The server names its data directory when it opens it.
             let name = String::new();
             let presses = press_limits(settings)?;
             let accepts_unsynced_commits = FindingKind::UnsyncedCommits.is_named_in(accepted);
-            let config = DatabaseLogConfig { database, name, partitions, presses, accepts_unsynced_commits };
+            let config =
+                DatabaseLogConfig { database, name, partitions, presses, accepts_unsynced_commits, brokers };
             Ok(Some(ClusterConfig::Database(Box::new(config))))
         }
         Some(LogPlace::Folder(log)) if settings.data.as_deref().is_some_and(|data| data != log) => {
@@ -109,20 +118,64 @@ fn has_broker_settings(settings: &ServerSettings) -> bool {
         || !settings.kafka_add_scram.is_empty()
 }
 
-/// Rejects the settings that need Kafka topics, which a log in a database does not have.
-fn check_without_kafka(settings: &ServerSettings) -> anyhow::Result<()> {
-    const ADVICE: &str = "The log is in a database, which has no Kafka topics. For these, use one server, or --log kafka://HOST:PORT";
+/// Returns how to reach the brokers beside a log in a database. `None` if the settings name none.
+fn brokers_client(settings: &ServerSettings) -> anyhow::Result<Option<ClientConfig>> {
+    let (flag, bootstrap) = match (settings.events.as_deref().map(Destination::of), &settings.brokers) {
+        (Some(Destination::Brokers { .. }), Some(_)) => {
+            bail!("--events names the brokers already. Remove --brokers, or give --events only its topic")
+        }
+        (Some(Destination::Brokers { bootstrap, .. }), None) => ("--events", bootstrap),
+        (_, Some(url)) => {
+            let bootstrap = url.strip_prefix(KAFKA_SCHEME).map(|rest| rest.trim_end_matches('/'));
+            let bootstrap = bootstrap.filter(|bootstrap| !bootstrap.contains('/'));
+            (
+                "--brokers",
+                bootstrap.context("--brokers must be kafka://HOST:PORT,HOST:PORT, without a topic")?,
+            )
+        }
+        (_, None) => return Ok(None),
+    };
+
+    let mut properties = read_properties("--events-config", settings.events_config.as_deref())?;
+    let client = ClientConfig::new(Some(bootstrap), &mut properties).context(flag)?;
+    // If events go to these brokers, the relay takes or rejects the remaining properties.
+    if settings.events.as_deref().is_none_or(|to| Destination::of(to).topics().is_empty()) {
+        reject_unused("--events-config", &properties)?;
+    }
+    Ok(Some(client))
+}
+
+/// Rejects the settings that need topics where a log in a database has none.
+fn check_beside_database(settings: &ServerSettings, has_brokers: bool) -> anyhow::Result<()> {
+    const ADVICE: &str = "Name your Kafka with --events kafka://HOST:PORT/TOPIC, or with --brokers kafka://HOST:PORT. If you \
+         have none, run `dibs broker`";
     ensure!(
         !has_broker_settings(settings),
-        "--kafka-listen and the other --kafka settings need Kafka. {ADVICE}"
+        "--kafka-listen and the other --kafka settings need the log on disk, and this one is in a database. {ADVICE}"
     );
-    ensure!(settings.sagas.is_none(), "--sagas needs Kafka. {ADVICE}");
-    ensure!(settings.log_config.is_none(), "--log-config needs --log kafka://HOST:PORT");
     ensure!(
-        !matches!(settings.events.as_deref().map(Destination::of), Some(Destination::OwnTopic(_))),
-        "--events names a topic, and the log is in a database. Give it your brokers as kafka://HOST:PORT/TOPIC, or a webhook"
+        settings.log_config.is_none(),
+        "--log-config needs --log kafka://HOST:PORT. For your brokers, use --events-config"
+    );
+    ensure!(
+        has_brokers || settings.sagas.is_none(),
+        "--sagas needs brokers, because the log is in a database. {ADVICE}"
+    );
+    ensure!(
+        has_brokers
+            || !matches!(settings.events.as_deref().map(Destination::of), Some(Destination::OwnTopic(_))),
+        "--events names a topic, and the log is in a database. {ADVICE}"
     );
     Ok(())
+}
+
+/// The addresses of the brokers that have the log, and so the sagas. `None` if the log is in a database.
+pub(super) fn addresses_beside_log(settings: &ServerSettings) -> Option<&str> {
+    match settings.log.as_ref().and_then(|log| log.place().ok()) {
+        Some(LogPlace::Database(_)) => None,
+        Some(LogPlace::Kafka(bootstrap)) => Some(bootstrap.trim_end_matches('/')),
+        Some(LogPlace::Folder(_)) | None => Some(settings.kafka_listen.as_deref().unwrap_or_default()),
+    }
 }
 
 /// Tells a shop that still runs Redis for Dibs that it can stop.
@@ -251,5 +304,38 @@ mod tests {
         ] {
             assert!(error_of(&needs_kafka).contains("in a database"));
         }
+    }
+
+    #[test]
+    fn a_log_in_a_database_has_the_brokers_of_the_events_or_of_their_own_setting() {
+        let node = |events: Option<&str>, brokers: Option<&str>| ServerSettings {
+            secret: Some("ab".repeat(32).into()),
+            events: events.map(Into::into),
+            brokers: brokers.map(Into::into),
+            ..with_log("postgres://h/shop")
+        };
+        let read = |settings| {
+            let config = ServerConfig::new(settings).unwrap();
+            let topic = config.events.as_ref().and_then(|events| events.own_topic()).map(str::to_owned);
+            (config.brokers().map(|brokers| brokers.client().bootstrap.join(",")), topic)
+        };
+
+        assert_eq!(read(node(None, None)), (None, None));
+        assert_eq!(read(node(Some("kafka://a:1/wins"), None)), (Some("a:1".into()), None));
+        assert_eq!(read(node(Some("off"), Some("kafka://b:1"))), (Some("b:1".into()), None));
+        assert_eq!(read(node(None, Some("kafka://b:1"))), (Some("b:1".into()), Some("dibs.coupons".into())));
+
+        assert!(error_of(&node(Some("kafka://a:1/wins"), Some("kafka://b:1"))).contains("Remove --brokers"));
+        assert!(error_of(&node(None, Some("b:1"))).contains("kafka://HOST:PORT"));
+        let on_disk = ServerSettings { log: None, ..node(None, Some("kafka://b:1")) };
+        assert!(error_of(&on_disk).contains("--brokers is for a log in a database"));
+    }
+
+    #[test]
+    fn a_leftover_gate_names_its_fix() {
+        let settings =
+            ServerSettings { gate: Some("redis://:marker@h".to_owned().into()), ..Default::default() };
+        let error = error_of(&settings);
+        assert!(error.contains("remove it") && !error.contains("marker"), "{error}");
     }
 }

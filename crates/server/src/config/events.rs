@@ -19,7 +19,7 @@ use super::{
 #[derive(Clone, Copy)]
 pub(super) enum Destination<'a> {
     Off,
-    /// A topic beside the log: in the built-in broker, or in the cluster of `--log`.
+    /// A topic beside the log: in the built-in broker, or on the brokers of `--log` or `--brokers`.
     OwnTopic(&'a str),
     /// A topic of the shop's brokers.
     Brokers {
@@ -72,7 +72,15 @@ impl EventsConfig {
 
     /// Prepares the target of the relay. `own` reaches the topics beside the log.
     pub(crate) fn target(&self, own: ClientConfig) -> anyhow::Result<Target> {
-        self.external_target()?.map_or_else(|| self.kafka_target(own, Properties::default(), &self.to), Ok)
+        if let Some(target) = self.external_target()? {
+            return Ok(target);
+        }
+        // Only `--brokers` allows this file for an own topic. `own` has its connection settings already.
+        let mut properties = read_properties("--events-config", self.client_file.as_deref())?;
+        if self.client_file.is_some() {
+            ClientConfig::new(Some(&own.bootstrap.join(",")), &mut properties)?;
+        }
+        self.kafka_target(own, properties, &self.to)
     }
 
     /// Reads the files of a target outside Dibs. Does not connect to it.
@@ -119,8 +127,10 @@ pub(super) fn config(settings: &ServerSettings) -> anyhow::Result<Option<EventsC
         "--discard-events and --events exclude each other"
     );
     ensure!(
-        settings.events_config.is_none() || matches!(destination, Destination::Brokers { .. }),
-        "--events-config needs --events kafka://HOST:PORT/TOPIC"
+        settings.events_config.is_none()
+            || settings.brokers.is_some()
+            || matches!(destination, Destination::Brokers { .. }),
+        "--events-config needs --events kafka://HOST:PORT/TOPIC, or --brokers"
     );
     // The error does not quote the value, which may be a URL with a password.
     destination.topics().iter().try_for_each(|topic| check_topic_name(topic)).map_err(|_| {

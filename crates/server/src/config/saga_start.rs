@@ -19,16 +19,20 @@ enum Obstacle {
     Mistake(String),
     /// Another producer could still start it.
     Doubt(String),
+    /// Its events go to addresses that may belong to other brokers.
+    OtherAddresses(String),
 }
 
 /// Rejects sagas that lack a declaration or cannot start, and returns warnings about those that may not
-/// start. `events` is the value of `--events`.
+/// start. `events` is the value of `--events`. `beside_log` has the addresses of the sagas' brokers, unless
+/// they are those of the events.
 pub fn check_sagas(
     definitions: &[Definition],
     events: &str,
+    beside_log: Option<&str>,
     accepted: &[Hazard],
 ) -> anyhow::Result<Vec<String>> {
-    let warnings = check_starts(definitions, events)?;
+    let warnings = check_starts(definitions, events, beside_log)?;
 
     // All at once, because each attempt costs the user a start.
     let undeclared = definitions.iter().flat_map(|saga| find_undeclared(saga, Destination::of(events)));
@@ -41,22 +45,30 @@ pub fn check_sagas(
     Ok(warnings)
 }
 
-fn check_starts(definitions: &[Definition], events: &str) -> anyhow::Result<Vec<String>> {
+fn check_starts(
+    definitions: &[Definition],
+    events: &str,
+    beside_log: Option<&str>,
+) -> anyhow::Result<Vec<String>> {
     let mut warnings = Vec::new();
     for Definition { name, start, .. } in definitions {
-        match start.as_ref().and_then(|start| check(start, Destination::of(events))) {
+        match start.as_ref().and_then(|start| check(start, Destination::of(events), beside_log)) {
             Some(Obstacle::Mistake(why)) => bail!("the saga {name} would never start: {why}"),
             Some(Obstacle::Doubt(why)) => {
                 warnings
                     .push(format!("the saga {name} starts only if another producer sends its events: {why}"));
             }
+            Some(Obstacle::OtherAddresses(topic)) => warnings.push(format!(
+                "the saga {name} reads {topic} beside the log, and --events has other addresses. If those are other brokers, \
+                 its start needs --events {topic}"
+            )),
             None => {}
         }
     }
     Ok(warnings)
 }
 
-fn check(start: &StartEvent, events: Destination<'_>) -> Option<Obstacle> {
+fn check(start: &StartEvent, events: Destination<'_>, beside_log: Option<&str>) -> Option<Obstacle> {
     let topic = &*start.topic;
     let event_topics = events.topics();
     let has_events = event_topics.iter().any(|name| name == topic);
@@ -70,9 +82,21 @@ fn check(start: &StartEvent, events: Destination<'_>) -> Option<Obstacle> {
             Obstacle::Doubt(why)
         });
     }
-    let is_published = has_events && matches!(events, Destination::OwnTopic(_));
-    (!is_published)
-        .then(|| Obstacle::Doubt(format!("sagas read {topic} beside the log, which needs --events {topic}")))
+    if !has_events {
+        return Some(Obstacle::Doubt(format!(
+            "Dibs publishes none to {topic}, which needs --events {topic}"
+        )));
+    }
+    match (events, beside_log) {
+        (Destination::Brokers { bootstrap, .. }, Some(own)) if !share_an_address(bootstrap, own) => {
+            Some(Obstacle::OtherAddresses(topic.to_owned()))
+        }
+        _ => None,
+    }
+}
+
+fn share_an_address(left: &str, right: &str) -> bool {
+    left.split(',').any(|address| right.split(',').any(|other| other.trim() == address.trim()))
 }
 
 fn check_type(name: &str) -> Option<String> {

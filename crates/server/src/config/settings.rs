@@ -33,6 +33,11 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_LOG_CONFIG", value_name = "FILE", help_heading = "Data")]
     pub log_config: Option<PathBuf>,
 
+    /// Kafka brokers for sagas and intake topics, if the log is in a database: kafka://HOST:PORT,HOST:PORT
+    /// [default: those of --events]
+    #[arg(long, env = "DIBS_BROKERS", value_name = "URL", help_heading = "Data")]
+    pub brokers: Option<String>,
+
     /// Address of the HTTP API. Port 0 selects a free port [default: 127.0.0.1:8080]
     #[arg(long, env = "DIBS_LISTEN", value_name = "ADDR:PORT", help_heading = "Network")]
     #[serde(default, deserialize_with = "unquoted_text")]
@@ -141,7 +146,7 @@ pub struct ServerSettings {
 
     /// Destination of events such as "issued" and "sold_out". A topic of Dibs, kafka://HOST:PORT/TOPIC for
     /// your own brokers, or a webhook URL. With "off" they stay in the ledger's outbox table, for your own
-    /// relay [default: dibs.coupons, or off if the log is in a database]
+    /// relay [default: dibs.coupons, or off with the log in a database and no --brokers]
     #[arg(long, env = "DIBS_EVENTS", value_name = "TOPIC|URL|off", help_heading = "Events and pages")]
     pub events: Option<String>,
 
@@ -151,8 +156,8 @@ pub struct ServerSettings {
     #[serde(default)]
     pub discard_events: bool,
 
-    /// File with settings for the brokers of --events, such as TLS and SASL, in the format of Kafka's
-    /// client.properties
+    /// File with settings for the brokers of --events or --brokers, such as TLS and SASL, in the format of
+    /// Kafka's client.properties
     #[arg(long, env = "DIBS_EVENTS_CONFIG", value_name = "FILE", help_heading = "Events and pages")]
     pub events_config: Option<PathBuf>,
 
@@ -425,6 +430,7 @@ impl ServerSettings {
             data: self.data.or(fallback.data),
             log: self.log.or(fallback.log),
             log_config: self.log_config.or(fallback.log_config),
+            brokers: self.brokers.or(fallback.brokers),
             listen: self.listen.or(fallback.listen),
             public_listen: self.public_listen.or(fallback.public_listen),
             public_url: self.public_url.or(fallback.public_url),
@@ -509,11 +515,13 @@ impl ServerSettings {
         let data = self.data.get_or_insert_with(|| folder.unwrap_or("dibs-data").into()).clone();
         self.listen.get_or_insert_with(|| "127.0.0.1:8080".into());
 
-        // If the log is in a database, the ledger defaults to the same database. Events default to off,
-        // because a database has no topic for them.
+        // If the log is in a database, the ledger defaults to the same database. Without brokers, events
+        // default to off, because a database has no topic for them.
         if let Some(database) = self.log.as_ref().and_then(LogSetting::as_ledger) {
             self.ledger.get_or_insert(database);
-            self.events.get_or_insert_with(|| "off".into());
+            if self.brokers.is_none() {
+                self.events.get_or_insert_with(|| "off".into());
+            }
         }
 
         self.has_default_ledger |= self.ledger.is_none();

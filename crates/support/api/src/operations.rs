@@ -157,6 +157,9 @@ pub struct TakeOver {
     pub earlier: Option<Vec<EarlierRestore>>,
     /// Whether the log has every win that the ledger knows.
     pub ledger_compared: Option<bool>,
+    /// The intake topics whose positions were not restored with the log. Requests that were read during a gap
+    /// are not read again. Absent if there are none.
+    pub intake_topics: Option<Vec<String>>,
     /// The campaigns that may lack wins, ordered by ID.
     pub campaigns: Vec<UnsettledCampaign>,
     /// Use as `after` for the next page. Absent on the last page.

@@ -25,6 +25,16 @@ pub use self::{
     errors::{CheckFailed, RowError, Unavailable, Unfinished},
 };
 
+/// The brokers on which staff replay and drop dead-lettered records.
+pub enum DeadLetterBrokers {
+    /// Those that have the log.
+    OfLog,
+    /// The log is in a database, and these are the shop's brokers.
+    BesideDatabase(Box<dibs_client::ClientConfig>),
+    /// The log is in a database, and the shop has named no brokers.
+    None,
+}
+
 /// The parts and the settings of the server that the API needs.
 pub struct Host {
     /// The ledger and its database.
@@ -37,8 +47,8 @@ pub struct Host {
     pub machine: Box<dyn Machine>,
     /// `None` if operators draw.
     pub beacon: Option<Box<dyn BeaconProbe>>,
-    /// Whether the server has Kafka topics that can be written. It has none if its log is in a database.
-    pub has_kafka: bool,
+    /// Where dead-letter topics are, beside those of the log.
+    pub dead_letter_brokers: DeadLetterBrokers,
     /// Events that their target rejects. `None` if this server publishes none.
     pub refused_events: Option<RefusedEvents>,
     /// `None` if the server runs no sagas.

@@ -28,8 +28,8 @@ use dibs_flow::intake::IntakeTopics;
 use dibs_http::{App, caller, customers, view, wire};
 use dibs_model::Timestamp;
 pub use host::{
-    BeaconProbe, CheckFailed, ErasureQueue, ErasureState, Host, LedgerProbe, Machine, RowError, ShopTable,
-    SimulatedOpening, TestClock, TimedWork, Unavailable, Unfinished,
+    BeaconProbe, CheckFailed, DeadLetterBrokers, ErasureQueue, ErasureState, Host, LedgerProbe, Machine,
+    RowError, ShopTable, SimulatedOpening, TestClock, TimedWork, Unavailable, Unfinished,
 };
 pub use openapi::openapi_document;
 pub use route::RouteKind;
@@ -89,7 +89,7 @@ pub struct RouteState {
 
 impl RouteState {
     /// Creates the state that all handlers share. `front` is the state of the customers' routes. `kafka` says
-    /// how to reach the broker that has the dead-letter topics.
+    /// how to reach the broker that has the log, or its replica.
     pub fn new(
         front: Arc<App>,
         host: Host,
@@ -98,11 +98,11 @@ impl RouteState {
         metrics: Metrics,
     ) -> RouteState {
         RouteState {
+            dead_letters: DeadLetters::new(kafka, &host.dead_letter_brokers),
             front,
             host,
             metrics,
             guesses: Guesses::default(),
-            dead_letters: DeadLetters::new(kafka),
             intake_topics,
             ledger: LedgerPing::default(),
             survey: LatestSurvey::default(),

@@ -144,7 +144,7 @@ fn unused_host() -> Host {
         coupon_table: None,
         machine: Box::new(Unused),
         beacon: None,
-        has_kafka: true,
+        dead_letter_brokers: dibs_routes::DeadLetterBrokers::OfLog,
         refused_events: None,
         sagas: None,
         saga_names: Vec::new(),

@@ -1,4 +1,4 @@
-//! Intake topics need Kafka. A campaign that names one fails its check with this reason.
+//! Intake topics need brokers. Without them, a campaign that names one fails its check with this reason.
 
 use std::collections::BTreeMap;
 
@@ -6,12 +6,14 @@ use dibs_flow::intake::{FoundTopic, IntakeError, IntakeReader, IntakeTopics, Pos
 use dibs_model::{CampaignId, Offset, Timestamp};
 use futures_util::future::BoxFuture;
 
-/// The intake topics of a node whose log is in a database: there are none.
-pub struct NoIntakeTopics;
+/// The intake topics of a node without brokers: there are none.
+pub(super) struct NoIntakeTopics;
 
 fn reject<'a, T>() -> BoxFuture<'a, Result<T, IntakeError>> {
     Box::pin(async {
-        Err(IntakeError::unavailable("intake topics need Kafka, and the log of this server is in a database"))
+        Err(IntakeError::unavailable(
+            "this node has no Kafka brokers. Set --events kafka://HOST:PORT/TOPIC, or --brokers kafka://HOST:PORT",
+        ))
     })
 }
 

@@ -5,7 +5,10 @@ use std::{
     time::Duration,
 };
 
-use dibs_flow::{CLAIMS_TOPIC, Flow, RemoteLog, RemoteWriteError, lower_thread_priority};
+use dibs_client::TopicPartition;
+use dibs_flow::{
+    CLAIMS_TOPIC, Flow, RemoteLog, RemoteWriteError, intake::IntakeTopics, lower_thread_priority,
+};
 use dibs_health::{Health, TaskKind};
 use dibs_log::{AppendError, Store, TopicId, batch::Header};
 use dibs_model::Offset;
@@ -22,6 +25,7 @@ use super::{
     block::Layout,
     copy::mark_as_copy,
     follower::{Follower, Inputs, Request},
+    intake::NoIntakeTopics,
     member::Member,
     node::Node,
     presses::{self, PressExchange},
@@ -32,7 +36,7 @@ use super::{
     vitals::SharedVitals,
 };
 use crate::{
-    ClusterError, identity,
+    Brokers, ClusterError, KafkaTopics, identity,
     queue::{self, Commands, Outgoing},
     thread,
 };
@@ -52,6 +56,8 @@ pub struct DatabaseLogConfig {
     pub presses: Option<TopicLimits>,
     /// Whether the log may be created in a database that can lose commits.
     pub accepts_unsynced_commits: bool,
+    /// Where intake topics are. `None` if the shop has named no brokers.
+    pub brokers: Option<Arc<Brokers>>,
 }
 
 /// The log in a database.
@@ -62,6 +68,7 @@ pub struct DatabaseLog {
     requests: mpsc::UnboundedSender<Request>,
     vitals: SharedVitals,
     presses: Option<Arc<dyn SharedPresses>>,
+    brokers: Option<Arc<Brokers>>,
     /// The pipeline, once it has started.
     flow: mpsc::UnboundedSender<Arc<Flow>>,
     stop: watch::Sender<bool>,
@@ -130,6 +137,7 @@ impl DatabaseLog {
                 requests,
                 vitals: vitals.clone(),
                 presses: None,
+                brokers: None,
                 flow,
                 stop: watch::Sender::new(false),
                 is_outdated: watch::Sender::new(false),
@@ -187,6 +195,19 @@ impl DatabaseLog {
         self.presses.clone()
     }
 
+    /// The shop's brokers. `None` if it has named none.
+    pub fn brokers(&self) -> Option<&Brokers> {
+        self.brokers.as_deref()
+    }
+
+    /// The topics from which campaigns take claims.
+    pub fn intake_topics(&self) -> Arc<dyn IntakeTopics> {
+        match &self.brokers {
+            Some(brokers) => Arc::new(KafkaTopics::on_brokers(brokers.clone())),
+            None => Arc::new(NoIntakeTopics),
+        }
+    }
+
     /// Waits until an erasure has replaced the log. The node must then stop its pipeline and connect again,
     /// which renews the replica.
     pub fn outdated(&self) -> BoxFuture<'_, ()> {
@@ -218,6 +239,11 @@ impl RemoteLog for DatabaseLog {
     }
 
     fn write(&self, topic: &str, partition: u32, batch: Vec<u8>) -> Result<(), RemoteWriteError> {
+        // The dead letters of an intake topic stay beside that topic.
+        if let (None, Some(brokers)) = (self.layout.index_of(topic, partition), &self.brokers) {
+            return brokers.write_blocking(TopicPartition::new(topic, partition as i32), batch);
+        }
+
         let (done, result) = blocking::channel();
         self.begin_write(topic, partition, batch, move |written| drop(done.send(written)));
         result.recv().unwrap_or(Err(RemoteWriteError::Stopping))
@@ -269,6 +295,7 @@ async fn connect(store: Arc<Store>, config: DatabaseLogConfig) -> Result<(Databa
         tracing::warn!("the database can lose acknowledged wins: {risk}");
     }
 
+    log.brokers.clone_from(&config.brokers);
     presses::delete_cache(&store)?;
     if let Some(limits) = config.presses {
         log.presses = Some(start_presses(database, &store, limits, &log.health, log.stop.subscribe())?);

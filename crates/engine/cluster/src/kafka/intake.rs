@@ -1,4 +1,4 @@
-//! Intake topics in the cluster.
+//! Intake topics on Kafka brokers: those of the log, or those beside a log in a database.
 //!
 //! The position of a campaign is the committed offset of the consumer group `dibs-intake-<campaign>`, so
 //! every Kafka tool shows the lag. The group has no members: the node that issues a campaign also reads its
@@ -8,7 +8,7 @@
 use std::{
     collections::{BTreeMap, HashMap},
     ops::ControlFlow,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use dibs_client::{
@@ -20,6 +20,8 @@ use dibs_log::records::records_of;
 use dibs_model::{CampaignId, Offset, Timestamp};
 use futures_util::future::BoxFuture;
 
+use super::brokers::Brokers;
+
 /// Maximum number of bytes of one partition in a response.
 const CHUNK_BYTES: i32 = 256 * 1024;
 
@@ -29,13 +31,30 @@ type Offsets = BTreeMap<TopicPartition, CommittedOffset>;
 
 /// The topics of a cluster from which campaigns take claims.
 pub struct KafkaTopics {
-    cluster: Cluster,
+    connection: Connection,
     positions: Mutex<Positions>,
+}
+
+enum Connection {
+    Open(Cluster),
+    /// A node with its log in a database starts while its brokers are down.
+    OnFirstUse(Arc<Brokers>),
 }
 
 impl KafkaTopics {
     pub(crate) fn new(cluster: Cluster) -> KafkaTopics {
-        KafkaTopics { cluster, positions: Mutex::default() }
+        KafkaTopics { connection: Connection::Open(cluster), positions: Mutex::default() }
+    }
+
+    pub(crate) fn on_brokers(brokers: Arc<Brokers>) -> KafkaTopics {
+        KafkaTopics { connection: Connection::OnFirstUse(brokers), positions: Mutex::default() }
+    }
+
+    async fn cluster(&self) -> Result<&Cluster, IntakeError> {
+        match &self.connection {
+            Connection::Open(cluster) => Ok(cluster),
+            Connection::OnFirstUse(brokers) => brokers.cluster().await.map_err(IntakeError::unavailable),
+        }
     }
 
     /// Looks up an offset in each partition. Without a record at or after a time, the result is `None`.
@@ -46,7 +65,8 @@ impl KafkaTopics {
         isolation: Isolation,
     ) -> Result<Vec<Option<Offset>>, IntakeError> {
         let queries = Vec::from_iter(partitions.iter().map(|partition| (partition.clone(), spec)));
-        let found = self.cluster.offsets(&queries, isolation).await.map_err(IntakeError::unavailable)?;
+        let found =
+            self.cluster().await?.offsets(&queries, isolation).await.map_err(IntakeError::unavailable)?;
         Ok(partitions.iter().map(|partition| Some((*found.get(partition)?)?.offset as Offset)).collect())
     }
 
@@ -58,7 +78,7 @@ impl KafkaTopics {
         }
         // The topic may be quiet for weeks. Without a position, users who pressed before the opening would
         // win now.
-        self.cluster.commit_for_ever(group, offsets).await.map_err(IntakeError::unavailable)?;
+        self.cluster().await?.commit_for_ever(group, offsets).await.map_err(IntakeError::unavailable)?;
         let mut pending = lock(&self.positions);
         if pending.get(key) == Some(offsets) {
             pending.remove(key);
@@ -83,7 +103,7 @@ fn group(campaign: &CampaignId) -> String {
 impl IntakeTopics for KafkaTopics {
     fn find<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<Option<FoundTopic>, IntakeError>> {
         Box::pin(async move {
-            let found = self.cluster.find_topic(topic).await.map_err(IntakeError::unavailable)?;
+            let found = self.cluster().await?.find_topic(topic).await.map_err(IntakeError::unavailable)?;
             let found = found.map(|found| FoundTopic {
                 name: topic.to_owned(),
                 id: found.id.map(|id| id.to_string()).unwrap_or_default(),
@@ -97,7 +117,7 @@ impl IntakeTopics for KafkaTopics {
 
     fn names(&self) -> BoxFuture<'_, Result<Vec<String>, IntakeError>> {
         Box::pin(async {
-            let topics = self.cluster.topics(None, false).await.map_err(IntakeError::unavailable)?;
+            let topics = self.cluster().await?.topics(None, false).await.map_err(IntakeError::unavailable)?;
             Ok(topics.into_iter().flatten().map(|topic| topic.name).collect())
         })
     }
@@ -136,7 +156,7 @@ impl IntakeTopics for KafkaTopics {
             config.partition_max_bytes = CHUNK_BYTES;
 
             // A broker answers the requests of a connection in order, and each one waits for records.
-            let mut fetcher = Fetcher::new(self.cluster.with_own_connections(), config);
+            let mut fetcher = Fetcher::new(self.cluster().await?.with_own_connections(), config);
             fetcher.assign([(source, Ok(next as i64))]);
             Ok(Box::new(KafkaReader { fetcher, fetched: None, next, end }) as Box<dyn IntakeReader>)
         })
@@ -155,8 +175,12 @@ impl IntakeTopics for KafkaTopics {
             // Read the pending positions first. Otherwise a commit between the two reads could hide a
             // position from both.
             let pending = lock(&self.positions).get(&(group.clone(), topic.clone())).cloned();
-            let mut offsets =
-                self.cluster.committed(&group, Some(&partitions)).await.map_err(IntakeError::unavailable)?;
+            let mut offsets = self
+                .cluster()
+                .await?
+                .committed(&group, Some(&partitions))
+                .await
+                .map_err(IntakeError::unavailable)?;
             offsets.extend(pending.unwrap_or_default());
 
             let mut positions = BTreeMap::new();

@@ -10,10 +10,7 @@ use std::{
 use dibs_client::{ClientConfig, Cluster, TopicDescription, TopicPartition};
 use dibs_flow::{CLAIMS_TOPIC, Flow, RemoteLog, RemoteWriteError, now};
 use dibs_health::{Health, TaskKind};
-use dibs_log::{
-    AppendError, PartitionLog, Store,
-    batch::{DEAD_LETTER_SUFFIX, Header},
-};
+use dibs_log::{AppendError, PartitionLog, Store, batch::Header};
 use dibs_model::Offset;
 use futures_util::future::BoxFuture;
 use tokio::{
@@ -23,6 +20,7 @@ use tokio::{
 };
 
 use super::{
+    brokers::{check_owner, write_dead_letters},
     copier::{Copier, Stop},
     ends::Ends,
     intake::KafkaTopics,
@@ -47,6 +45,8 @@ pub struct KafkaLogConfig {
     pub client: ClientConfig,
     /// Number of partitions of `dibs.claims` when the topic is created.
     pub partitions: u32,
+    /// The fingerprint of the secret.
+    pub fingerprint: String,
 }
 
 /// The log in a Kafka cluster.
@@ -162,6 +162,7 @@ impl RemoteLog for KafkaLog {
 /// Returns the pipeline's handle to the log, and the node that serves that handle.
 async fn connect(store: &Store, config: KafkaLogConfig) -> Result<(KafkaLog, Node), ClusterError> {
     let cluster = Cluster::connect(config.client).await?;
+    check_owner(&cluster, &config.fingerprint).await?;
     let topics = topics::prepare(&cluster, config.partitions).await?;
     identity::prepare(store, &topics::identities(&topics))?;
     renew_if_outdated(&cluster, store).await?;
@@ -282,15 +283,9 @@ async fn write_batch(
     partition: &TopicPartition,
     batch: Vec<u8>,
 ) -> Result<(), RemoteWriteError> {
-    if copy.is_none() {
-        let original = partition.topic.strip_suffix(DEAD_LETTER_SUFFIX).unwrap_or(&partition.topic);
-        cluster.dead_letter_topic(original).await.map_err(RemoteWriteError::failed)?;
-    }
+    let Some(copy) = copy else { return write_dead_letters(cluster, partition, batch).await };
     let offset = cluster.write_batch(partition, batch.into()).await.map_err(RemoteWriteError::failed)?;
-    match copy {
-        Some(copy) => copied_to(copy, offset as Offset).await,
-        None => Ok(()),
-    }
+    copied_to(copy, offset as Offset).await
 }
 
 async fn copied_to(copy: Arc<PartitionLog>, offset: Offset) -> Result<(), RemoteWriteError> {

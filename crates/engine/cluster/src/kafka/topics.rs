@@ -11,7 +11,7 @@ use super::history::{self, HISTORY_TOPIC};
 use crate::{ClusterError, identity::CopiedTopic};
 
 /// Replicas of each partition, if the cluster has as many brokers.
-const REPLICAS: usize = 3;
+pub(super) const REPLICAS: usize = 3;
 
 /// Which time a record has: the one of the broker, or the one that the producer has set.
 pub(crate) const TIMESTAMP_TYPE: &str = "message.timestamp.type";

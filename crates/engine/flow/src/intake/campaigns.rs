@@ -40,7 +40,7 @@ fn openings(campaign: &Listing) -> (Timestamp, Option<Timestamp>) {
 
 /// Whether a campaign takes no claims unless staff extend it. Under old rules, its topic is read until it is
 /// closed.
-fn has_ended(campaign: &Listing, state: &State) -> bool {
+pub(super) fn has_ended(campaign: &Listing, state: &State) -> bool {
     let summary = campaign.summary();
     summary.is_closed || campaign.spec().has(Rule::Safeguards) && summary.closes_at <= state.now()
 }
@@ -133,7 +133,13 @@ impl Subscription {
         let IntakeTopic { topic: _, format, since_opening, filter, user_field } = &self.intake;
         let settings = format!("{}\t{since_opening}\t{filter}\t{user_field}", format.name());
         let mut positions = topics.positions(&self.campaign, topic).await?;
-        positions.retain(|_, saved| saved.progress.settings.as_ref().is_none_or(|saved| *saved == settings));
+        let timeline = flow.partition(self.campaign.as_str()).state().timeline();
+        positions.retain(|_, Position { progress, .. }| {
+            // Brokers keep their positions through a restore, which may have lost a change of the settings.
+            // Reading again would give the lost winners a second coupon.
+            let precedes_restore = flow.is_in_cluster() && progress.timeline < timeline;
+            precedes_restore || progress.settings.as_ref().is_none_or(|saved| *saved == settings)
+        });
         if positions.len() < topic.partitions as usize {
             for (partition, next) in (0..).zip(topics.starts(topic, self.since(flow).await?).await?) {
                 positions.entry(partition).or_insert(Position { next, progress: Progress::default() });
@@ -141,6 +147,7 @@ impl Subscription {
         }
         for position in positions.values_mut() {
             position.progress.settings = Some(settings.clone());
+            position.progress.timeline = timeline;
         }
         Ok(positions.into_values().collect())
     }

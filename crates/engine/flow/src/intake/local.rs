@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use dibs_decide::{Campaign, Stop};
+use dibs_decide::{Campaign, State, Stop};
 use dibs_log::{
     PartitionLog, Store, TimestampType,
     folder::INTAKE_FILE,
@@ -16,7 +16,7 @@ use dibs_model::{CampaignId, Offset, Timestamp};
 use futures_util::future::BoxFuture;
 
 use super::{
-    campaigns::subscriptions,
+    campaigns::{has_ended, subscriptions},
     position::{Position, Progress},
     topics::{FoundTopic, IntakeError, IntakeReader, IntakeTopics, Visit, blocking},
 };
@@ -70,6 +70,26 @@ impl LocalTopics {
             }
         }
         Ok(true)
+    }
+
+    /// The campaigns of a state that have not read their intake topic to its end, each with that topic. For a
+    /// folder that no server uses.
+    pub async fn find_unread(&self, state: &State) -> Result<Vec<(CampaignId, String)>, IntakeError> {
+        let mut unread = Vec::new();
+        for campaign in state.with_intake().filter(|campaign| !has_ended(campaign, state)) {
+            let Some(intake) = &campaign.spec().intake else { continue };
+            let Some(topic) = self.find(&intake.topic).await? else { continue };
+
+            let positions = self.positions(campaign.id(), &topic).await?;
+            let starts =
+                self.starts(&topic, intake.since_opening.then_some(campaign.spec().opens_at)).await?;
+            let next =
+                (0..).zip(starts).map(|(n, start)| positions.get(&n).map_or(start, |saved| saved.next));
+            if next.zip(self.ends(&topic).await?).any(|(next, end)| next < end) {
+                unread.push((campaign.id().clone(), topic.name));
+            }
+        }
+        Ok(unread)
     }
 
     fn log(&self, topic: &FoundTopic, partition: u32) -> Result<Arc<PartitionLog>, IntakeError> {

@@ -29,6 +29,9 @@ pub struct Progress {
     /// The intake settings under which the records were read. An offset without them is valid for any
     /// settings.
     pub(super) settings: Option<String>,
+    /// The [timeline](dibs_decide::Restore::timeline) of the log that has the claims.
+    #[serde(default)]
+    pub(super) timeline: u32,
     pub(super) counts: Counts,
     pub(super) last_error: Option<RecordError>,
     /// Invalid records since the last accepted one.

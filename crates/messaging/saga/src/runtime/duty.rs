@@ -12,7 +12,7 @@ use tokio::{
 };
 
 use super::{
-    coupons::ReadCoupons,
+    SagaConfig,
     metrics::Gauges,
     node::{Node, Positions},
     now,
@@ -24,7 +24,7 @@ use super::{
 use crate::{Definition, LogRecord, SAGAS_TOPIC};
 
 /// The consumer group. Its offsets say which commands were sent.
-const GROUP: &str = "dibs-sagas";
+pub(super) const GROUP: &str = "dibs-sagas";
 /// How often timeouts are checked.
 const TICK: Duration = Duration::from_millis(50);
 /// Ticks between two commits of the offsets.
@@ -64,8 +64,7 @@ pub(crate) async fn define(node: &Node, definitions: &[Definition]) -> Result<()
 /// of `dibs.sagas`, and starts sagas for the events in the assigned partitions of other topics (the sources).
 pub(crate) async fn take_part(
     node: &Arc<Node>,
-    definitions: &[Definition],
-    read_coupons: &ReadCoupons,
+    config: &SagaConfig,
     commands: &mpsc::Sender<Work>,
     task: &Task,
     stop: &mut watch::Receiver<bool>,
@@ -112,7 +111,11 @@ pub(crate) async fn take_part(
         let event_offsets: Vec<_> =
             event_partitions.into_iter().map(|tp| (tp.clone(), offset(&tp))).collect();
         if !event_offsets.is_empty() {
-            let rules = StartRules { definitions: definitions.to_vec(), read_coupons: read_coupons.clone() };
+            let rules = StartRules {
+                definitions: config.definitions.clone(),
+                read_coupons: config.read_coupons.clone(),
+                is_earlier_event: config.is_earlier_event.clone(),
+            };
             starting.spawn(start_sagas(node.clone(), rules, event_offsets, positions.clone()));
         }
 

@@ -80,7 +80,10 @@ pub fn replace_texts<'a>(
 }
 
 /// Returns the present state of all partitions, and whether one has a snapshot.
-async fn read(cluster: &Cluster, topic: &TopicDescription) -> Result<(Vec<Machine>, bool), ClientError> {
+pub(super) async fn read(
+    cluster: &Cluster,
+    topic: &TopicDescription,
+) -> Result<(Vec<Machine>, bool), ClientError> {
     'snapshots: loop {
         let mut machines = snapshots::load(cluster, topic.partitions.len()).await?;
         let starts: Vec<u64> = machines.iter().map(Machine::next_offset).collect();

@@ -24,6 +24,7 @@ mod start_events;
 mod starter;
 mod topic_queue;
 mod topics;
+mod unfinished;
 
 pub use self::{
     coupons::{CancelCoupon, CancelError, Coupon, CouponState, ReadCoupons},
@@ -31,12 +32,14 @@ pub use self::{
     node::IgnoredDefinition,
     settle::Settled,
     snapshots::convert_snapshots,
+    start_events::{IsEarlierEvent, is_start_failure},
     topics::SNAPSHOTS_TOPIC,
+    unfinished::{Unfinished, find_unfinished},
 };
 
 use std::{ops::ControlFlow, sync::Arc, time::Duration};
 
-use dibs_client::{ClientConfig, ClientError, Cluster};
+use dibs_client::{ClientError, ClientFuture, Cluster};
 use dibs_health::{Health, Task, TaskKind};
 use tokio::{
     sync::{mpsc, oneshot, watch},
@@ -57,16 +60,21 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 /// Batches of commands that wait for the sender.
 const QUEUED_BATCHES: usize = 16;
 
+/// Opens a connection to the brokers of the sagas.
+pub type Connect = Arc<dyn Fn() -> ClientFuture<'static, Cluster> + Send + Sync>;
+
 /// What the sagas of a node need.
 pub struct SagaConfig {
-    /// How to reach Kafka.
-    pub client: ClientConfig,
+    /// Connects to Kafka, at the start and after each error.
+    pub connect: Connect,
     /// The definitions of this node. Newer versions in the log take precedence.
     pub definitions: Vec<Definition>,
     /// Gives up the coupon of a failed saga.
     pub cancel_coupon: CancelCoupon,
     /// Tells which coupons are cancelled before their sagas start.
     pub read_coupons: ReadCoupons,
+    /// Tells by its id whether an event had its sagas on other brokers, before a migration.
+    pub is_earlier_event: IsEarlierEvent,
     /// Where the tasks of the sagas report.
     pub health: Health,
 }
@@ -145,7 +153,7 @@ async fn run_node(
 ) -> Result<(), ClientError> {
     task.begin();
     let starting = async {
-        let cluster = Cluster::connect(config.client.clone()).await?;
+        let cluster = (config.connect)().await?;
         let topic = topics::prepare(&cluster).await?;
         let machines = snapshots::load(&cluster, topic.partitions.len()).await?;
         Ok::<_, ClientError>((cluster, topic, machines))
@@ -184,7 +192,7 @@ async fn run_node(
         }
         // The API can use the node only now that it has the whole log.
         publish.send_replace(Some(node.clone()));
-        duty::take_part(&node, &config.definitions, &config.read_coupons, &commands, task, stop).await
+        duty::take_part(&node, config, &commands, task, stop).await
     };
 
     tokio::select! {

@@ -1,6 +1,6 @@
 //! Decides which events start which sagas.
 
-use std::{collections::BTreeMap, ops::ControlFlow, time::Duration};
+use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc, time::Duration};
 
 use dibs_client::{
     ClientError, FetchedBatches, TopicPartition,
@@ -23,9 +23,22 @@ const BATCH_BYTES: usize = 256 * 1024;
 /// Delay before the coupons are read again.
 const RETRY: Duration = Duration::from_millis(500);
 
+/// Causes of dead-lettered events that only an operator can turn into sagas.
+const REPLACED_COUPON: &str = "dibs.ReplacedCoupon";
+const REUSED_EVENT_ID: &str = "dibs.ReusedEventId";
+
+/// Takes the id of an event.
+pub type IsEarlierEvent = Arc<dyn Fn(&str) -> bool + Send + Sync>;
+
+/// Whether a replay would dead-letter an event with this cause again. Its message says what to do instead.
+pub fn is_start_failure(cause: &str) -> bool {
+    [REPLACED_COUPON, REUSED_EVENT_ID].contains(&cause)
+}
+
 pub(crate) struct StartRules {
     pub(crate) definitions: Vec<Definition>,
     pub(crate) read_coupons: ReadCoupons,
+    pub(crate) is_earlier_event: IsEarlierEvent,
 }
 
 /// What some events lead to.
@@ -64,6 +77,10 @@ impl StartRules {
         coupon: Option<&CouponState>,
         starts: &mut Starts,
     ) {
+        if event_id(event).is_some_and(&*self.is_earlier_event) {
+            return;
+        }
+
         // An event is dead-lettered once, however many sagas fail to start.
         let mut failure = None;
         for (name, start) in self.subscribers(partition, event) {
@@ -92,7 +109,7 @@ impl StartRules {
                         "rank {rank} has replaced this coupon, so the saga {name} did not start. \
                          Unless it ran earlier, start it with `dibs saga start`. Then drop this record"
                     );
-                    failure = Some(("dibs.ReplacedCoupon", message));
+                    failure = Some((REPLACED_COUPON, message));
                 }
                 Some(CouponState::Cancelled | CouponState::ReplacedBy(_)) => {}
             }
@@ -183,7 +200,7 @@ pub(crate) fn find_reused_ids(
                 "an earlier event with the same id and another value has started the saga {id}. Start this one with \
                  `dibs saga start` and another key. Then drop this record, and give your events unique ids"
             );
-            found.add_dead_letter(&fetched.partition, event, "dibs.ReusedEventId", &message);
+            found.add_dead_letter(&fetched.partition, event, REUSED_EVENT_ID, &message);
         }
         ControlFlow::Continue(())
     })?;
@@ -215,10 +232,13 @@ fn exists(node: &Node, id: &str) -> bool {
     node.partitions[node.partition_of(id)].read().machine.table.find(id).is_some()
 }
 
+/// It is the same if the sender repeats the event.
+fn event_id<'a>(event: &Record<'a>) -> Option<&'a str> {
+    header(event, "ce_id").or_else(|| header(event, "id"))
+}
+
 fn saga_id(name: &str, partition: &TopicPartition, event: &Record<'_>) -> String {
-    // The id of the event is the same if its sender repeats it.
-    let event_id = header(event, "ce_id").or_else(|| header(event, "id"));
-    let id = event_id.map(|id| format!("{name}:{id}")).filter(|id| check_id(id).is_ok());
+    let id = event_id(event).map(|id| format!("{name}:{id}")).filter(|id| check_id(id).is_ok());
     id.unwrap_or_else(|| format!("{name}:{partition}-{}", event.offset))
 }
 

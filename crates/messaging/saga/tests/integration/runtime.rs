@@ -116,9 +116,11 @@ async fn reach(sagas: &Sagas, id: &str, state: SagaState) {
 
 fn config(client: &ClientConfig, cancelled: &Arc<Mutex<Vec<Coupon>>>) -> SagaConfig {
     let cancelled = cancelled.clone();
+    let client = client.clone();
     SagaConfig {
         health: dibs_health::Health::default(),
-        client: client.clone(),
+        connect: Arc::new(move || Cluster::connect(client.clone())),
+        is_earlier_event: Arc::new(|_| false),
         definitions: parse_definitions(DEFINITIONS).unwrap(),
         read_coupons: Arc::new(|coupons| {
             Box::pin(async move { Ok(vec![CouponState::NotCancelled; coupons.len()]) })

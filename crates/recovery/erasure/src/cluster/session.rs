@@ -6,24 +6,22 @@ use std::collections::BTreeMap;
 use dibs_client::{
     ClientConfig, ClientError, Cluster, GroupMember, MemberConfig, TopicDescription, TopicPartition,
 };
-use dibs_cluster::{ClusterError, HISTORY_TOPIC, prepare_history};
+use dibs_cluster::{Brokers, ClusterError, HISTORY_TOPIC, INSTALLATION_TOPIC, prepare_history};
 use dibs_flow::CLAIMS_TOPIC;
 use futures_util::future::BoxFuture;
 
 use super::segments::ShortSegments;
 
-/// Consumer group whose only member may erase. Its offset for partition 0 of `dibs.claims` is 1 until the
-/// erasure is finished.
+/// Consumer group whose only member may erase. Its offset for the marked partition is 1 until the erasure is
+/// finished.
 const GROUP: &str = "dibs-erasure";
-
-fn marked_partition() -> TopicPartition {
-    TopicPartition::new(CLAIMS_TOPIC, 0)
-}
 
 /// An erasure in a cluster. It changes nothing before its beginning.
 pub struct ClusterErasure {
     cluster: Cluster,
     partitions: u32,
+    /// Whether the brokers have the log. Otherwise it is in a database.
+    has_log: bool,
     /// `None` before the beginning.
     member: Option<GroupMember>,
     segments: ShortSegments,
@@ -35,8 +33,31 @@ impl ClusterErasure {
         Box::pin(async move {
             let cluster = Cluster::connect(client).await?;
             let partitions = cluster.topic(CLAIMS_TOPIC, false).await?.partitions.len() as u32;
-            Ok(ClusterErasure { cluster, partitions, member: None, segments: ShortSegments::default() })
+            Ok(ClusterErasure {
+                cluster,
+                partitions,
+                has_log: true,
+                member: None,
+                segments: ShortSegments::default(),
+            })
         })
+    }
+
+    /// Connects to the brokers beside a log in a database, which has this many `partitions`. `None` if the
+    /// installation has neither sagas nor intake topics there.
+    pub fn beside_database(
+        brokers: &Brokers,
+        partitions: u32,
+    ) -> BoxFuture<'_, Result<Option<ClusterErasure>, ClusterError>> {
+        Box::pin(async move {
+            let Some(cluster) = brokers.connect_if_own().await? else { return Ok(None) };
+            let segments = ShortSegments::default();
+            Ok(Some(ClusterErasure { cluster, partitions, has_log: false, member: None, segments }))
+        })
+    }
+
+    fn marked_partition(&self) -> TopicPartition {
+        TopicPartition::new(if self.has_log { CLAIMS_TOPIC } else { INSTALLATION_TOPIC }, 0)
     }
 
     /// The connection.
@@ -53,7 +74,7 @@ impl ClusterErasure {
     pub fn is_interrupted(&self) -> BoxFuture<'_, Result<bool, ClusterError>> {
         Box::pin(async move {
             let is_open = async || {
-                let marks = self.cluster.committed(GROUP, Some(&[marked_partition()])).await?;
+                let marks = self.cluster.committed(GROUP, Some(&[self.marked_partition()])).await?;
                 Ok::<_, ClientError>(marks.values().any(|mark| mark.offset == 1))
             };
             // Asked twice, because an erasure may finish between the questions.
@@ -71,16 +92,19 @@ impl ClusterErasure {
         if self.is_locked().await? {
             return Err(ClusterError::OtherErasure);
         }
-        let history = prepare_history(&self.cluster, self.partitions).await?;
         let mut names: Vec<&str> = topics.iter().map(|topic| &*topic.name).collect();
-        names.extend([CLAIMS_TOPIC, &history.name]);
+        if self.has_log {
+            prepare_history(&self.cluster, self.partitions).await?;
+            names.extend([CLAIMS_TOPIC, HISTORY_TOPIC]);
+        }
         for name in &names {
             // Deletes nothing, but needs the permission.
             let partition = TopicPartition::new(*name, 0);
             self.cluster.delete_records(&partition, 0).await.map_err(ClusterError::Deletion)?;
         }
+        let marked = self.marked_partition();
         let member = self.member.insert(GroupMember::new(self.cluster.clone(), MemberConfig::of_node(GROUP)));
-        if member.join(&[CLAIMS_TOPIC.to_owned()]).await?.is_empty()
+        if member.join(&[marked.topic]).await?.is_empty()
             || self.cluster.describe_group(GROUP).await?.members.len() > 1
         {
             return Err(ClusterError::OtherErasure);
@@ -92,7 +116,7 @@ impl ClusterErasure {
 
     async fn mark(&self, offset: i64) -> Result<(), ClientError> {
         let Some(member) = &self.member else { return Ok(()) };
-        member.commit(&BTreeMap::from([(marked_partition(), offset)])).await
+        member.commit(&BTreeMap::from([(self.marked_partition(), offset)])).await
     }
 
     /// Restores the topics' settings, and lets the next erasure begin. A node repeats an erasure that is not

@@ -2,6 +2,8 @@
 //!
 //! A dead-letter topic can have millions of records. So each call works for a few seconds and returns where
 //! the next one continues.
+//!
+//! A log in a database has its own dead-letter topic, which can only be read. The others are on the brokers.
 
 use std::{
     collections::BTreeMap,
@@ -17,19 +19,21 @@ use dibs_api::{
         self as api, DeadLetterGroups, DropDeadLetters, Dropped, LetterSelection, ReplayDeadLetters, Replayed,
     },
 };
-use dibs_client::{ClientConfig, ClientError, Cluster, ResponseError};
+use dibs_client::{
+    ClientConfig, ClientError, Cluster, ResponseError, TopicDescription, batch::DEAD_LETTER_SUFFIX,
+};
 use dibs_dead_letters::{
     Cursor, DryRun, Filter, Group, Groups, Letter, Letters, Limits, Order, Outcome, Replay, ReplayError,
     Transform, TransformError, dead_letter_topics, is_known_topic,
 };
-use dibs_flow::Work;
+use dibs_flow::{CLAIMS_TOPIC, Work};
 use tokio::{
     sync::{Mutex, OnceCell, Semaphore},
     time::timeout,
 };
 
 use crate::{
-    RouteState,
+    DeadLetterBrokers, RouteState,
     wire::{
         extract::{Path, Query},
         problem::{Problem, ProblemType},
@@ -50,21 +54,68 @@ const SURVEYED: usize = 10_000;
 /// How long the health report shows a record that nobody can replay or drop, in ms.
 const REPORTED_MS: i64 = 24 * 3_600_000;
 
-/// The connection to Kafka for these calls.
+/// The connections for these calls. At least one of `brokers` and `replica` exists.
 pub(crate) struct DeadLetters {
-    config: ClientConfig,
-    /// Connects on first use.
-    cluster: OnceCell<Cluster>,
+    brokers: Option<Source>,
+    /// The replica of a log in a database.
+    replica: Option<Source>,
     readers: Semaphore,
     /// Two replays at the same time would send the same records.
     changes: Mutex<()>,
 }
 
 impl DeadLetters {
-    pub(crate) fn new(mut config: ClientConfig) -> DeadLetters {
+    /// `log` reaches the topics of the log.
+    pub(crate) fn new(log: ClientConfig, brokers: &DeadLetterBrokers) -> DeadLetters {
+        let log = Source::new(log);
+        let (brokers, replica) = match brokers {
+            DeadLetterBrokers::OfLog => (Some(log), None),
+            DeadLetterBrokers::BesideDatabase(client) => {
+                (Some(Source { skips_log: true, ..Source::new((**client).clone()) }), Some(log))
+            }
+            DeadLetterBrokers::None => (None, Some(log)),
+        };
+        DeadLetters { brokers, replica, readers: Semaphore::new(READERS), changes: Mutex::default() }
+    }
+
+    /// Where the dead-lettered records of a topic are.
+    fn source_of(&self, topic: &str) -> &Source {
+        let replica = self.replica.as_ref();
+        let source = if is_of_log(topic) { replica } else { self.brokers.as_ref() };
+        source.or(replica).or(self.brokers.as_ref()).expect("one of them exists")
+    }
+
+    /// The same for a replay or a drop.
+    fn writable_source_of(&self, topic: &str) -> Result<&Source, Problem> {
+        if self.replica.is_some() && is_of_log(topic) {
+            return Err(Problem::invalid(format!(
+                "dead-lettered records of {CLAIMS_TOPIC} cannot be replayed or dropped while the log is in a database"
+            )));
+        }
+        self.brokers.as_ref().ok_or_else(|| {
+            Problem::invalid("the log is in a database, and this node has no Kafka brokers. Set --brokers")
+        })
+    }
+}
+
+/// Whether a topic is that of the claims, or its dead-letter topic.
+fn is_of_log(topic: &str) -> bool {
+    topic.strip_suffix(DEAD_LETTER_SUFFIX).unwrap_or(topic) == CLAIMS_TOPIC
+}
+
+/// Brokers with dead-letter topics.
+struct Source {
+    config: ClientConfig,
+    /// Connects on first use.
+    cluster: OnceCell<Cluster>,
+    /// Whether the log is elsewhere. A migration from Kafka leaves an old one behind.
+    skips_log: bool,
+}
+
+impl Source {
+    fn new(mut config: ClientConfig) -> Source {
         (config.request_timeout, config.api_timeout) = (WAIT_TIME, WAIT_TIME);
-        let readers = Semaphore::new(READERS);
-        DeadLetters { config, cluster: OnceCell::new(), readers, changes: Mutex::default() }
+        Source { config, cluster: OnceCell::new(), skips_log: false }
     }
 
     async fn cluster(&self) -> Result<&Cluster, Problem> {
@@ -84,7 +135,8 @@ impl DeadLetters {
 
         let cluster = self.cluster().await?;
         let all = within(cluster.topics(None, false)).await?.map_err(kafka_failed)?;
-        let all: Vec<_> = all.into_iter().flatten().collect();
+        let is_skipped = |topic: &TopicDescription| self.skips_log && is_of_log(&topic.name);
+        let all: Vec<_> = all.into_iter().flatten().filter(|topic| !is_skipped(topic)).collect();
         let topics = dead_letter_topics(&all, topic);
 
         let is_replay = order == Order::OriginalTime;
@@ -224,26 +276,69 @@ pub(crate) async fn list(
     Query(mut query): Query<Vec<(String, String)>>,
 ) -> Result<Json<DeadLetterGroups>, Problem> {
     let topic = query.iter().position(|(name, _)| name == "topic").map(|index| query.remove(index).1);
-    let request = Request::from_query(query)?;
-    let mut groups = Groups::new(request.limit(1_000, 1_000)?);
+    let mut request = Request::from_query(query)?;
+    let dead_letters = &app.dead_letters;
+    let _permit = within(dead_letters.readers.acquire()).await?;
 
-    let _permit = within(app.dead_letters.readers.acquire()).await?;
-    let mut letters = app.dead_letters.letters(topic.as_deref(), &request, Order::Partitions).await?;
-    let next = read_page(&mut letters, |letter| groups.add(&letter)).await?;
-    Ok(Json(DeadLetterGroups { groups: groups.iter().map(Group::shown).collect(), next: cursor(next) }))
-}
-
-/// Groups the first unresolved records.
-pub(crate) async fn find_unresolved(app: &RouteState) -> Result<Vec<api::DeadLetterGroup>, Problem> {
-    let mut request = Request::default();
-    if !app.host.has_kafka {
-        request.selection.since = Some(Time::from_ms(dibs_flow::now().0 - REPORTED_MS).to_string());
+    if let Some(topic) = &topic {
+        return count_page(dead_letters.source_of(topic), Some(topic), &request).await.map(Json);
     }
 
+    // The records in the replica come first, and those on the brokers follow.
+    let mut page = DeadLetterGroups { groups: Vec::new(), next: None };
+    let after = request.selection.after.as_deref();
+    let continues_replica =
+        after.is_none_or(|after| after.starts_with(&format!("{CLAIMS_TOPIC}{DEAD_LETTER_SUFFIX}-")));
+    if let Some(replica) = &dead_letters.replica
+        && continues_replica
+    {
+        page = count_page(replica, None, &request).await?;
+        request.selection.after = None;
+    }
+    if let Some(brokers) = &dead_letters.brokers
+        && page.next.is_none()
+    {
+        let on_brokers = count_page(brokers, None, &request).await?;
+        page.groups.extend(on_brokers.groups);
+        page.next = on_brokers.next;
+    }
+    Ok(Json(page))
+}
+
+async fn count_page(
+    source: &Source,
+    topic: Option<&str>,
+    request: &Request,
+) -> Result<DeadLetterGroups, Problem> {
+    let mut groups = Groups::new(request.limit(1_000, 1_000)?);
+    let mut letters = source.letters(topic, request, Order::Partitions).await?;
+    let next = read_page(&mut letters, |letter| groups.add(&letter)).await?;
+    Ok(DeadLetterGroups { groups: groups.iter().map(Group::shown).collect(), next: cursor(next) })
+}
+
+/// Groups the first unresolved records of the replica and of the brokers. Each can fail on its own.
+pub(crate) async fn find_unresolved(app: &RouteState) -> Vec<Result<Vec<api::DeadLetterGroup>, Problem>> {
+    let mut found = Vec::new();
+    if let Some(replica) = &app.dead_letters.replica {
+        let mut recent = Request::default();
+        recent.selection.since = Some(Time::from_ms(dibs_flow::now().0 - REPORTED_MS).to_string());
+        found.push(survey(app, replica, &recent).await);
+    }
+    if let Some(brokers) = &app.dead_letters.brokers {
+        found.push(survey(app, brokers, &Request::default()).await);
+    }
+    found
+}
+
+async fn survey(
+    app: &RouteState,
+    source: &Source,
+    request: &Request,
+) -> Result<Vec<api::DeadLetterGroup>, Problem> {
     let mut groups = Groups::new(1_000);
     let mut count = 0;
     let _permit = within(app.dead_letters.readers.acquire()).await?;
-    let mut letters = app.dead_letters.letters(None, &request, Order::Partitions).await?;
+    let mut letters = source.letters(None, request, Order::Partitions).await?;
 
     while count < SURVEYED
         && let Some(next) = within(letters.next()).await?.map_err(kafka_failed)?
@@ -265,7 +360,8 @@ pub(crate) async fn show(
     let request = Request::from_query(query)?;
     let limit = request.limit(50, 1_000)?;
     let _permit = within(app.dead_letters.readers.acquire()).await?;
-    let mut letters = app.dead_letters.letters(Some(&topic), &request, Order::Partitions).await?;
+    let mut letters =
+        app.dead_letters.source_of(&topic).letters(Some(&topic), &request, Order::Partitions).await?;
 
     let mut shown = Vec::new();
     let mut bytes = 0;
@@ -313,11 +409,7 @@ struct Batch {
 
 impl Batch {
     fn check(write: &Write, request: Request, execute: Option<bool>) -> Result<Arc<Batch>, Problem> {
-        if !write.app.host.has_kafka {
-            return Err(Problem::invalid(
-                "dead-lettered records cannot be replayed or dropped while the log is in a database",
-            ));
-        }
+        write.app.dead_letters.writable_source_of(&write.variable)?;
         let limit = request.limit(10_000, 10_000)?;
 
         let is_dry_run = execute != Some(true);
@@ -338,11 +430,12 @@ async fn preview(
 ) -> Result<Done, Problem> {
     let _permit = within(app.dead_letters.readers.acquire()).await?;
     let transform = transform(filter).await?;
-    let mut letters = app.dead_letters.letters(Some(topic), request, Order::OriginalTime).await?;
+    let source = app.dead_letters.writable_source_of(topic)?;
+    let mut letters = source.letters(Some(topic), request, Order::OriginalTime).await?;
 
     let mut dry_run = DryRun::default();
     let next = read_page(&mut letters, |letter| dry_run.add(letter, limit)).await?;
-    let result = dry_run.finish(app.dead_letters.cluster().await?, transform.as_ref()).await;
+    let result = dry_run.finish(source.cluster().await?, transform.as_ref()).await;
     let result = result.map_err(|error| replay_failed(error.into()))?;
 
     let count = result.replayed as u64;
@@ -366,10 +459,11 @@ async fn execute_replay(
 ) -> Result<Done, Problem> {
     let _changes = within(app.dead_letters.changes.lock()).await?;
     let transform = transform(filter).await?;
-    let mut letters = app.dead_letters.letters(Some(topic), request, Order::OriginalTime).await?;
+    let source = app.dead_letters.writable_source_of(topic)?;
+    let mut letters = source.letters(Some(topic), request, Order::OriginalTime).await?;
 
     let handled = letters.handled();
-    let cluster = app.dead_letters.cluster().await?;
+    let cluster = source.cluster().await?;
     let mut replay = Replay::new(cluster, &handled, transform.as_ref(), rate);
     let limits = Limits { letters: limit, end: Some((Instant::now() + CALL_TIME).into()) };
     let replayed = replay.run(&mut letters, limits, &mut |_| {}).await;
@@ -403,7 +497,8 @@ pub(crate) async fn drop(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
 async fn drop_letters(write: Arc<Write>, batch: Arc<Batch>, execute: bool) -> Result<Done, Problem> {
     let dead_letters = &write.app.dead_letters;
     let _changes = within(dead_letters.changes.lock()).await?;
-    let mut letters = dead_letters.letters(Some(&write.variable), &batch.request, Order::Partitions).await?;
+    let source = dead_letters.writable_source_of(&write.variable)?;
+    let mut letters = source.letters(Some(&write.variable), &batch.request, Order::Partitions).await?;
 
     let mut dropped = Vec::new();
     let next = read_page(&mut letters, |letter| {
@@ -432,11 +527,8 @@ mod tests {
     #[tokio::test]
     async fn kafka_that_cannot_be_reached_is_a_problem() {
         let config = ClientConfig::new(Some("127.0.0.1:1"), &mut Properties::default()).unwrap();
-        let problem = DeadLetters::new(config)
-            .letters(None, &Request::default(), Order::Partitions)
-            .await
-            .err()
-            .unwrap();
+        let problem =
+            Source::new(config).letters(None, &Request::default(), Order::Partitions).await.err().unwrap();
         assert!(problem.is(ProblemType::KafkaFailed));
     }
 }

@@ -1,6 +1,6 @@
 //! What a log may lack after a restore, and the receipts that prove lost wins.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use axum::{Json, extract::State};
 use dibs_api::{
@@ -10,6 +10,7 @@ use dibs_api::{
 };
 use dibs_decide::Status;
 use dibs_flow::Partition;
+use dibs_model::Timestamp;
 use dibs_takeover::{CheckedReceipt, ReceiptOutcome, Unsettled, take_back_receipts, unsettled};
 use tokio::time::timeout;
 
@@ -46,7 +47,11 @@ pub(crate) async fn show(
     let mut earlier = Vec::from_iter((1..).map_while(|back| restore_of(&restored, back)));
     earlier.reverse();
 
+    let first_gap = earlier.first().or(latest.as_ref()).map(|restore| restore.complete_until);
+    let intake_topics = first_gap.map(|since| find_intake_topics(&app, since.0)).unwrap_or_default();
+
     Ok(Json(TakeOver {
+        intake_topics: Some(intake_topics).filter(|topics| !topics.is_empty()),
         earlier: Some(earlier).filter(|earlier| !earlier.is_empty()),
         restored_at: latest.as_ref().map(|restore| restore.restored_at),
         complete_until: latest.as_ref().map(|restore| restore.complete_until),
@@ -56,6 +61,21 @@ pub(crate) async fn show(
         campaigns,
         next,
     }))
+}
+
+/// The intake topics that campaigns can have read since a time. A log on disk has none to report, because its
+/// topics and positions are restored with it.
+fn find_intake_topics(app: &RouteState, since: Timestamp) -> Vec<String> {
+    if !app.flow.is_in_cluster() {
+        return Vec::new();
+    }
+    let mut topics = BTreeSet::new();
+    for partition in app.flow.partitions() {
+        let state = partition.state();
+        let open = state.with_intake().filter(|campaign| campaign.summary().closes_at > since);
+        topics.extend(open.filter_map(|campaign| Some(campaign.spec().intake.as_ref()?.topic.to_string())));
+    }
+    topics.into_iter().collect()
 }
 
 fn shown_campaign(app: &RouteState, campaign: Unsettled) -> UnsettledCampaign {

@@ -4,9 +4,11 @@ use std::{sync::Arc, time::Duration};
 
 use axum::extract::State;
 use dibs_api::{
+    events::DeadLetterGroup,
     findings::{Finding, FindingKind as Kind},
     sagas::{PausedTopic, Saga, SagaPage, SagaSelection},
 };
+use dibs_saga::runtime::is_start_failure;
 use tokio::time::timeout;
 
 use super::counted;
@@ -36,15 +38,29 @@ pub(super) async fn find_refused_events(app: &Arc<RouteState>, may_see_causes: b
 }
 
 pub(super) async fn find_dead_letters(app: &RouteState, may_see_causes: bool) -> Vec<Finding> {
-    let groups = match dead_letters::find_unresolved(app).await {
-        Ok(groups) => groups,
-        Err(problem) => return vec![Kind::DeadLetters.unchecked(problem)],
+    let mut found = Vec::new();
+    for groups in dead_letters::find_unresolved(app).await {
+        match groups {
+            Ok(groups) => found.extend(groups.iter().map(|group| describe_letters(group, may_see_causes))),
+            Err(problem) => found.push(Kind::DeadLetters.unchecked(problem)),
+        }
+    }
+    found
+}
+
+fn describe_letters(group: &DeadLetterGroup, may_see_causes: bool) -> Finding {
+    let DeadLetterGroup { topic, cause, message, .. } = group;
+    let mut found = match may_see_causes {
+        true => Kind::DeadLetters.with(format!("{topic} ({cause})")),
+        false => Kind::DeadLetters.with(topic),
     };
-    let details = groups.into_iter().map(|group| match may_see_causes {
-        true => format!("{} ({})", group.topic, group.cause),
-        false => group.topic,
-    });
-    details.map(|detail| Kind::DeadLetters.with(detail)).collect()
+    if is_start_failure(cause) {
+        found.fix = match may_see_causes {
+            true => format!("The latest one says: {message}."),
+            false => "Each of them says how to start its saga.".to_owned(),
+        };
+    }
+    found
 }
 
 /// This needs no survey, because its alert must fire before the retries are used up. If the sagas cannot be
