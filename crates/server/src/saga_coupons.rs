@@ -24,6 +24,12 @@ async fn cancel(flow: &Flow, coupon: Coupon) -> Result<(), CancelError> {
     UserId::check(&coupon.user).map_err(|error| CancelError::Refused(error.to_string()))?;
     let partition = flow.partition(&coupon.campaign);
 
+    flow.replayed().await;
+    flow.catch_up(None).await.map_err(|error| CancelError::Unavailable(error.to_string()))?;
+    if is_lost(flow, &coupon) {
+        return Err(CancelError::Refused("the restored log lacks the win, so nothing was cancelled".into()));
+    }
+
     // An erasure replaces user ids by aliases. In a cluster, the saga's user id can differ from the log's:
     // the erasure reaches the saga later, and a repeated erasure gives the saga another alias. So if the win
     // in the log has an alias, use that one.
@@ -54,6 +60,26 @@ async fn cancel(flow: &Flow, coupon: Coupon) -> Result<(), CancelError> {
     }
 }
 
+/// Returns the function that tells whether the log responds.
+pub(crate) fn can_read_coupons(flow: Arc<Flow>) -> Arc<dyn Fn() -> bool + Send + Sync> {
+    Arc::new(move || flow.is_replayed())
+}
+
+/// Whether a restore has lost a win. A campaign that was lost too can be created again, so the same user can
+/// have the same rank from a later claim.
+fn is_lost(flow: &Flow, coupon: &Coupon) -> bool {
+    let state = flow.partition(&coupon.campaign).state();
+    let claimed_at = coupon.claimed_at.as_i64();
+    let precedes_restore = state.restores().any(|restore| claimed_at.is_none_or(|at| at <= restore.at.0));
+    if !precedes_restore {
+        return false;
+    }
+
+    let win = state.campaign(&coupon.campaign).and_then(|campaign| campaign.win_by_rank(coupon.rank));
+    let win = win.filter(|win| win.user == coupon.user || is_alias(win.user));
+    win.is_none_or(|win| claimed_at.is_some_and(|at| at != win.timestamp.0))
+}
+
 /// Returns the function that tells which coupons are cancelled.
 pub(crate) fn read_coupons(flow: Arc<Flow>) -> ReadCoupons {
     Arc::new(move |coupons| {
@@ -61,12 +87,14 @@ pub(crate) fn read_coupons(flow: Arc<Flow>) -> ReadCoupons {
         Box::pin(async move {
             flow.replayed().await;
             flow.catch_up(None).await.map_err(|error| error.to_string())?;
-            Ok(coupons.iter().map(|coupon| state_of(&flow, coupon)).collect())
+            let read =
+                |coupon| if is_lost(&flow, coupon) { CouponState::Lost } else { state_of(&flow, coupon) };
+            Ok(coupons.iter().map(read).collect())
         })
     })
 }
 
-fn state_of(flow: &Flow, Coupon { campaign, user, rank }: &Coupon) -> CouponState {
+fn state_of(flow: &Flow, Coupon { campaign, user, rank, .. }: &Coupon) -> CouponState {
     let partition = flow.partition(campaign);
     let is_cancelled =
         partition.state().campaign(campaign).and_then(|found| found.win_by_rank(*rank)).is_some_and(|win| {

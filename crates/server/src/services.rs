@@ -36,7 +36,7 @@ use crate::{
     memory,
     migration::is_earlier_event,
     presses::PressThread,
-    saga_coupons::{cancel_coupon, read_coupons},
+    saga_coupons::{can_read_coupons, cancel_coupon, read_coupons},
     shared_log::SharedLog,
     stamp,
     take_over::{SharedLedger, TakeOver, prepare_folder, save_receipts},
@@ -439,6 +439,7 @@ async fn start_sagas(
         is_earlier_event: is_earlier_event(flow),
         cancel_coupon: cancel_coupon(flow.clone()),
         read_coupons: read_coupons(flow.clone()),
+        can_read_coupons: can_read_coupons(flow.clone()),
         health: flow.health().clone(),
     };
     let (sagas, running) = dibs_saga::runtime::start(config, stopped).await.context(InvalidConfig)?;

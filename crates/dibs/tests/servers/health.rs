@@ -1,7 +1,7 @@
 //! Takes away what each background task depends on during an event, and restores it.
 
 mod cases;
-mod valve;
+pub(crate) mod valve;
 
 use std::{assert_matches, cell::Cell, collections::BTreeSet, sync::Mutex, thread};
 

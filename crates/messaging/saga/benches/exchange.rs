@@ -70,6 +70,7 @@ fn main() -> anyhow::Result<()> {
             health: dibs_health::Health::default(),
             connect: Arc::new(move || Cluster::connect(client.clone())),
             is_earlier_event: Arc::new(|_| false),
+            can_read_coupons: Arc::new(|| true),
             definitions: parse_definitions(DEFINITION)?,
             read_coupons: Arc::new(|coupons| {
                 Box::pin(async move { Ok(vec![CouponState::NotCancelled; coupons.len()]) })

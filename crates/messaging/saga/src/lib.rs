@@ -77,7 +77,8 @@ pub enum SagaState {
     Completed,
     /// All steps are undone.
     Compensated,
-    /// A compensation has failed, or a step without one has an unknown outcome. An operator must decide.
+    /// A compensation has failed, a step without one has an unknown outcome, or a restore has lost its win.
+    /// An operator must decide.
     NeedsAttention,
 }
 

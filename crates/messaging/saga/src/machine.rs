@@ -79,6 +79,11 @@ impl Machine {
             None => {}
             Some(Input::Define(definition)) => self.define(*definition),
             Some(Input::Start { saga, id, input }) => self.start(saga, id, input, out),
+            Some(Input::WinLost(id)) => {
+                if let Some(row) = self.table.find(id) {
+                    self.change(row, out, |saga, machine| saga.stop(machine.now));
+                }
+            }
             Some(Input::Upgrade(rules)) => self.rules = self.rules.max(rules),
             Some(Input::Tick(replies)) => self.tick(replies, out),
             Some(Input::Pause(topic)) => self.holds.pause(topic),

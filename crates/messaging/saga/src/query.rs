@@ -46,7 +46,7 @@ pub struct Summary {
     pub version: u32,
     /// State.
     pub state: SagaState,
-    /// The first open step.
+    /// The first open step. `None` if it has ended, or is stopped.
     pub step: Option<String>,
     /// When it started, in ms.
     pub started: u64,
@@ -63,7 +63,7 @@ pub struct Summary {
 impl Summary {
     /// Whether an action changes the saga.
     pub fn permits(&self, action: Action) -> bool {
-        action.applies_to(self.state, self.has_unknown_outcome)
+        action.applies_to(self.state, self.step.is_some(), self.has_unknown_outcome)
     }
 }
 
@@ -167,9 +167,9 @@ impl Machine {
     fn matches(&self, (definition, step, state): Class, filter: &Filter) -> bool {
         let version = &self.versions[usize::from(definition)];
         filter.state.is_none_or(|wanted| state == wanted)
-            && filter
-                .action
-                .is_none_or(|action| action.applies_to(state, unknown_step(version, state, step).is_some()))
+            && filter.action.is_none_or(|action| {
+                action.applies_to(state, step.is_some(), unknown_step(version, state, step).is_some())
+            })
             && filter.saga.as_deref().is_none_or(|name| *version.definition.name == *name)
             && filter
                 .step
@@ -296,7 +296,7 @@ fn history_entry(version: &Version, event: Event<'_>) -> HistoryEntry {
 
 fn last_error(saga: StoredSaga<'_>) -> Option<String> {
     let errors = saga.events().filter_map(|event| match event.kind {
-        EventKind::Refused | EventKind::Failed => Some(event.text),
+        EventKind::Refused | EventKind::Failed | EventKind::Stopped => Some(event.text),
         EventKind::TimedOut => Some(b"no reply in time"),
         _ => None,
     });

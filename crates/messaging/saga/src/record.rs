@@ -49,8 +49,11 @@ impl Action {
         }
     }
 
-    /// Whether the action changes a saga in this state.
-    pub(crate) fn applies_to(self, state: SagaState, has_unknown_outcome: bool) -> bool {
+    /// Whether the action changes a saga in this state. A stopped saga needs attention, and has no step.
+    pub(crate) fn applies_to(self, state: SagaState, has_step: bool, has_unknown_outcome: bool) -> bool {
+        if state == SagaState::NeedsAttention && !has_step {
+            return matches!(self, Action::Retry | Action::Compensate);
+        }
         match self {
             Action::Retry if has_unknown_outcome => false,
             Action::Retry | Action::Skip | Action::Done => !state.is_final(),
@@ -109,6 +112,11 @@ impl LogRecord {
         LogRecord::new("start", id, input).with(SAGA_HEADER, saga)
     }
 
+    /// Stops a saga, because a restored log lacks its win.
+    pub fn win_lost(id: &str) -> LogRecord {
+        LogRecord::new("win-lost", id, Vec::new())
+    }
+
     /// Says that time has passed. The machine compares the record's timestamp with its timeouts.
     pub fn tick() -> LogRecord {
         LogRecord::new("tick", "", Vec::new())
@@ -165,6 +173,7 @@ impl LogRecord {
 pub(crate) enum Input<'a> {
     Define(Box<Definition>),
     Start { saga: &'a str, id: &'a str, input: &'a [u8] },
+    WinLost(&'a str),
     Upgrade(RulesVersion),
     Tick(Vec<FirstReply>),
     Act { action: Action, id: &'a str, operator: &'a [u8] },
@@ -224,6 +233,7 @@ impl<'a> Input<'a> {
             "tick" => Input::Tick(serde_json::from_slice(value).unwrap_or_default()),
             "pause" => Input::Pause(key?),
             "resume" => Input::Resume(key?),
+            "win-lost" => Input::WinLost(key?),
             // The remaining kinds are the actions of operators.
             _ => {
                 let action = Action::ALL.into_iter().find(|action| action.name() == kind)?;

@@ -18,6 +18,8 @@ const COUPON_TIMEOUT_MS: u64 = 30_000;
 const COUPON_RETRIES: u32 = 100;
 /// Delay before the first retry after an error, in ms. It doubles with each further one.
 const FIRST_BACKOFF_MS: u64 = 1_000;
+/// Reason of the event that stops a saga.
+const WIN_LOST: &[u8] = b"the restored log lacks its win. Recover that and retry, or compensate";
 /// Longest delay between two attempts, in ms.
 const MAX_BACKOFF_MS: u64 = 60_000;
 /// Reason of the event that marks an unknown outcome.
@@ -116,6 +118,14 @@ struct Progress {
     at: u64,
 }
 
+/// What has happened to a saga as a whole.
+#[derive(Clone, Copy, Default)]
+struct Flags {
+    is_aborted: bool,
+    /// It keeps the replies that still arrive, and waits for an operator.
+    is_stopped: bool,
+}
+
 /// An open command that was sent to a topic, and waits for its reply.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Awaited<'v> {
@@ -148,7 +158,7 @@ pub(crate) struct Saga {
     last: u64,
     /// Two for each step, by direction, and two for the built-in step.
     progress: Vec<Progress>,
-    aborted: bool,
+    flags: Flags,
     /// Whether an event was added since the saga was opened.
     pub(crate) has_new_events: bool,
     /// Commands that were sent or held since the saga was opened, in this order.
@@ -171,10 +181,10 @@ impl Saga {
     pub(crate) fn open(version: Arc<Version>, bytes: Vec<u8>) -> Saga {
         let mut progress = vec![Progress::default(); 2 * (version.definition.steps.len() + 1)];
         let mut last = StoredSaga(&bytes).header().started;
-        let mut aborted = false;
+        let mut flags = Flags::default();
         for event in StoredSaga(&bytes).events() {
             last = event.at;
-            apply(&mut progress, &mut aborted, &event);
+            apply(&mut progress, &mut flags, &event);
         }
 
         let mut saga = Saga {
@@ -182,7 +192,7 @@ impl Saga {
             bytes,
             last,
             progress,
-            aborted,
+            flags,
             has_new_events: false,
             dispatched: Vec::new(),
             timer: u64::MAX,
@@ -210,7 +220,7 @@ impl Saga {
         put_event(&mut self.bytes, self.last, &event);
         self.last = event.at;
         self.has_new_events = true;
-        apply(&mut self.progress, &mut self.aborted, &event);
+        apply(&mut self.progress, &mut self.flags, &event);
     }
 
     fn progress(&self, task: Task) -> Progress {
@@ -220,7 +230,8 @@ impl Saga {
     /// Whether the saga is being undone, or was.
     fn is_failing(&self) -> bool {
         let forward = self.progress.iter().step_by(2);
-        self.aborted || forward.into_iter().any(|p| matches!(p.status, Status::Refused | Status::GaveUp))
+        self.flags.is_aborted
+            || forward.into_iter().any(|p| matches!(p.status, Status::Refused | Status::GaveUp))
     }
 
     /// Whether a step may have had an effect. A timeout and an error are ambiguous.
@@ -304,6 +315,10 @@ impl Saga {
 
     /// State, first open step, and when the saga must be looked at.
     fn summary(&self) -> (SagaState, Option<u8>, u64) {
+        if self.flags.is_stopped {
+            return (SagaState::NeedsAttention, None, u64::MAX);
+        }
+
         let open = match self.stage() {
             Stage::Ended(state) => {
                 return (state, None, self.last.saturating_add(self.version.definition.keep.ms()));
@@ -335,7 +350,12 @@ impl Saga {
         }
     }
 
+    /// The commands that may be sent now.
     fn open_tasks(&self) -> Vec<Task> {
+        if self.flags.is_stopped { Vec::new() } else { self.tasks_of_stage() }
+    }
+
+    fn tasks_of_stage(&self) -> Vec<Task> {
         match self.stage() {
             Stage::Open(open) => open,
             Stage::Ended(_) => Vec::new(),
@@ -451,7 +471,7 @@ impl Saga {
         if self.has_unknown_outcome(task.step) {
             return self.keep_late_reply(now, task, reply);
         }
-        if !self.open_tasks().contains(&task) {
+        if !self.tasks_of_stage().contains(&task) {
             return;
         }
 
@@ -498,6 +518,15 @@ impl Saga {
         }
     }
 
+    /// Stops a saga whose win a restore has lost, unless it has ended or is being undone.
+    pub(crate) fn stop(&mut self, now: u64) {
+        if let Some(task) = self.open_tasks().first()
+            && !self.is_failing()
+        {
+            self.push(now, EventKind::Stopped, *task, WIN_LOST);
+        }
+    }
+
     /// Handles commands whose time is up.
     pub(crate) fn expire(&mut self, now: u64, holds: &Holds, queues: &Queues) {
         for task in self.open_tasks() {
@@ -521,6 +550,15 @@ impl Saga {
     /// Applies an operator's action. A compensation aborts the saga unless it is already being undone. The
     /// other actions apply to each open command. `operator` is stored in the events.
     pub(crate) fn act(&mut self, now: u64, action: Action, operator: &[u8]) {
+        if self.flags.is_stopped {
+            if !matches!(action, Action::Retry | Action::Compensate) {
+                return;
+            }
+            let last = Task { step: self.version.coupon_step() - 1, direction: Direction::Execute };
+            let task = self.tasks_of_stage().first().copied().unwrap_or(last);
+            self.push(now, EventKind::Resumed, task, operator);
+        }
+
         let kind = match action {
             Action::Retry => EventKind::Retried,
             Action::Skip => EventKind::Skipped,
@@ -559,12 +597,16 @@ fn index(task: Task) -> usize {
 }
 
 /// Updates the state of a saga with one of its events. `progress` has one entry for each step and direction.
-fn apply(progress: &mut [Progress], aborted: &mut bool, event: &Event<'_>) {
-    if event.kind == EventKind::Aborted {
-        *aborted = true;
-        return;
+fn apply(progress: &mut [Progress], flags: &mut Flags, event: &Event<'_>) {
+    match event.kind {
+        EventKind::Aborted => flags.is_aborted = true,
+        EventKind::Stopped => flags.is_stopped = true,
+        EventKind::Resumed => flags.is_stopped = false,
+        _ => apply_to_task(progress, event),
     }
+}
 
+fn apply_to_task(progress: &mut [Progress], event: &Event<'_>) {
     // Once the step is being undone, a late event of its execution changes nothing. It is stored only for the
     // operator.
     let undo = progress.get(index(compensation(event.task.step)));
@@ -593,6 +635,7 @@ fn apply(progress: &mut [Progress], aborted: &mut bool, event: &Event<'_>) {
         EventKind::Done | EventKind::DoneByOperator => Status::Done,
         EventKind::Refused => Status::Refused,
         EventKind::GaveUp => Status::GaveUp,
-        EventKind::Skipped | EventKind::Aborted => Status::Skipped,
+        EventKind::Skipped => Status::Skipped,
+        EventKind::Aborted | EventKind::Stopped | EventKind::Resumed => task.status,
     };
 }

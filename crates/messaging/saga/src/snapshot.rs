@@ -14,8 +14,8 @@ use crate::{
 };
 
 /// Version of the format. Increase it with every change of the layout or of the meaning of events. Format 1
-/// has no unknown outcomes, and format 2 no queues. Both are read as they are.
-const FORMAT: u32 = 3;
+/// has no unknown outcomes, format 2 no queues, and format 3 no stopped sagas. All are read as they are.
+const FORMAT: u32 = 4;
 
 /// Why a snapshot cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -7,7 +7,7 @@ use crate::SagaState;
 
 /// Bytes before the id: definition (2), state (1), step (1), offset of the last change (6), start (6).
 const HEADER_BYTES: usize = 16;
-/// Step number of a saga that has ended.
+/// Step number of a saga that has ended, or is stopped.
 const NO_STEP: u8 = u8::MAX;
 /// Inputs shorter than this are not compressed.
 const MIN_PACKED: usize = 32;
@@ -66,9 +66,13 @@ pub enum EventKind {
     DoneByOperator,
     /// An operator ended the saga, so that it is compensated.
     Aborted,
+    /// A restored log lacks the saga's win, so it sends nothing more.
+    Stopped,
+    /// An operator lets a stopped saga go on.
+    Resumed,
 }
 
-const KINDS: [EventKind; 11] = [
+const KINDS: [EventKind; 13] = [
     EventKind::Sent,
     EventKind::Held,
     EventKind::Done,
@@ -80,6 +84,8 @@ const KINDS: [EventKind; 11] = [
     EventKind::Skipped,
     EventKind::DoneByOperator,
     EventKind::Aborted,
+    EventKind::Stopped,
+    EventKind::Resumed,
 ];
 
 impl EventKind {
@@ -97,6 +103,8 @@ impl EventKind {
             EventKind::Skipped => "skipped",
             EventKind::DoneByOperator => "done_by_operator",
             EventKind::Aborted => "aborted",
+            EventKind::Stopped => "stopped",
+            EventKind::Resumed => "resumed",
         }
     }
 }

@@ -27,7 +27,8 @@ pub struct Saga {
     pub version: u32,
     /// How far it has come.
     pub state: SagaState,
-    /// The first step that is not finished. Absent if the saga has ended.
+    /// The first step that is not finished. Absent if the saga has ended, or has stopped because a restore
+    /// has lost its win. `retry` or `compensate` resolves that.
     pub step: Option<String>,
     /// Its start.
     pub started_at: Time,
@@ -65,6 +66,7 @@ names! {
     SagaEvent {
         Sent = "sent", Held = "held", Done = "done", Refused = "refused", Failed = "failed", TimedOut = "timed_out", GaveUp = "gave_up",
         Retried = "retried", Skipped = "skipped", DoneByOperator = "done_by_operator", Aborted = "aborted",
+        Stopped = "stopped", Resumed = "resumed",
     }
 }
 

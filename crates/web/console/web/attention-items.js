@@ -14,9 +14,12 @@ const pause = (ms) =>
 // Whether dead letters are requests of customers, from an intake topic.
 const areClaims = ({ cause }) => cause === 'dibs.MalformedUser';
 
+// Whether a replay would dead-letter these events again. Their message says how to start their sagas.
+const needManualStart = ({ cause }) => ['dibs.ReusedEventId', 'dibs.ReplacedCoupon'].includes(cause);
+
 const PART_ITEMS = {
   refused_events: (t, cause) => eventItem(t, cause),
-  stuck_sagas: (t, group) => (group[0].unknown_outcome ? unknownOutcomeItem : sagaItem)(t, group),
+  stuck_sagas: (t, group) => stuckSagaItem(t, group),
   dead_letters: (t, group) => (areClaims(group) ? claimLetterItem : letterItem)(t, group),
 };
 
@@ -62,6 +65,25 @@ function eventItem(t, { reason, count: total, since, event }) {
     rest: async () => words.all((await post('refused-events', { reason })).retried),
     ask: words.ask(event),
     other: () => api(`refused-events/${encodeURIComponent(event)}`, { method: 'DELETE' }),
+  };
+}
+
+function stuckSagaItem(t, sagas) {
+  if (sagas[0].unknown_outcome) return unknownOutcomeItem(t, sagas);
+  return sagas[0].step ? sagaItem(t, sagas) : lostWinItem(t, sagas);
+}
+
+// A saga without a step has stopped, because a restore has lost its win.
+function lostWinItem(t, sagas) {
+  const words = { ...t.sagas, ...t.lostWin };
+  const [{ id }] = sagas;
+  return {
+    ...sagaItem(t, sagas),
+    title: words.title(sagas.length),
+    cause: words.cause,
+    words,
+    ask: words.ask(id),
+    other: () => post('sagas', { action: 'compensate', id }),
   };
 }
 
@@ -142,7 +164,7 @@ function letterItem(t, { topic, cause, count: total, first, message }) {
     return parts;
   };
   const replayed = (parts) => parts.reduce((sum, part) => sum + part.replayed, 0);
-  return {
+  const item = {
     id: `letter-${topic}-${cause}`,
     since: first,
     total,
@@ -150,6 +172,13 @@ function letterItem(t, { topic, cause, count: total, first, message }) {
     cause: words.cause(cause, message),
     facts: [[words.topic, topic]],
     words,
+    ask: words.ask(total),
+    other: () => all('drop', true),
+  };
+  if (needManualStart({ cause })) return item;
+
+  return {
+    ...item,
     async preview() {
       const parts = await all('replay', false);
       const records = replayed(parts);
@@ -167,7 +196,5 @@ function letterItem(t, { topic, cause, count: total, first, message }) {
       await post(`${path}/replay`, { cause, limit: 1, execute: true });
     },
     rest: async () => words.all(replayed(await all('replay', true))),
-    ask: words.ask(total),
-    other: () => all('drop', true),
   };
 }

@@ -52,6 +52,13 @@ export const words = {
         `주문 ${id}의 이 단계를 직접 되돌린 것으로 기록하고 다음 단계로 넘어갑니다. 서비스에는 요청하지 않습니다.`,
       skipped: '완료로 처리했습니다',
     },
+    lostWin: {
+      title: (n) => `복원으로 당첨이 유실되어 주문 ${count(n)}건이 멈췄습니다`,
+      cause: '영수증으로 당첨을 복구한 뒤 다시 시도하거나, 주문을 되돌리세요.',
+      other: '1건 되돌리기',
+      ask: (id) => `주문 ${id}에서 이미 처리한 단계를 모두 되돌립니다.`,
+      skipped: '되돌리기를 시작했습니다',
+    },
     unknownOutcome: {
       title: (step) => `취소된 주문의 ‘${step}’ 단계 결과를 확인해야 합니다`,
       cause: '결과를 모른 채 중단했고 자동으로 되돌릴 수 없습니다. 서비스가 처리했는지 확인하고 직접 되돌려 주세요.',
@@ -180,6 +187,13 @@ export const words = {
       ask: (id) =>
         `Records that you have undone this step of ${id} yourself, and goes on. The service gets no request.`,
       skipped: 'Marked as done',
+    },
+    lostWin: {
+      title: (n) => `A restore has lost the ${n === 1 ? 'win of an order' : `wins of ${count(n)} orders`}`,
+      cause: 'Recover the win from its receipt and retry, or undo the order.',
+      other: 'Undo one',
+      ask: (id) => `Undoes all steps of ${id}.`,
+      skipped: 'The order is being undone',
     },
     unknownOutcome: {
       title: (step) => `An order was cancelled with an unknown outcome of the step “${step}”`,

@@ -91,6 +91,10 @@ fn an_event_with_a_known_id_and_another_value_is_dead_lettered() {
     assert_eq!(shop.api.get("/v1/sagas").expect_status(200)["matching"], 2);
     let status = run_dibs(&["status", "--url", &shop.server.url()]);
     assert!(stdout(&status).contains("dibs.ReusedEventId"), "{status:?}");
+    assert!(
+        stdout(&status).contains("`dibs saga start`") && !stdout(&status).contains("Replay"),
+        "{status:?}"
+    );
 }
 
 #[test]

@@ -10,20 +10,20 @@ use tokio::{
 };
 
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Fault {
+pub(crate) enum Fault {
     Cut,
     Hang,
 }
 
-pub(super) struct Valve {
+pub(crate) struct Valve {
     /// The server's URL, with the port of the proxy.
-    pub(super) url: String,
+    pub(crate) url: String,
     fault: watch::Sender<Option<Fault>>,
     _runtime: Runtime,
 }
 
 impl Valve {
-    pub(super) fn before(url: &str) -> Valve {
+    pub(crate) fn before(url: &str) -> Valve {
         let server: Arc<str> =
             url.split(['/', '@']).find(|part| part.starts_with("127.0.0.1:")).unwrap().into();
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_io().build().unwrap();
@@ -38,7 +38,7 @@ impl Valve {
         Valve { url, fault, _runtime: runtime }
     }
 
-    pub(super) fn set(&self, fault: Option<Fault>) {
+    pub(crate) fn set(&self, fault: Option<Fault>) {
         self.fault.send_replace(fault);
     }
 }

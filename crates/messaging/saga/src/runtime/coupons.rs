@@ -16,6 +16,10 @@ pub struct Coupon {
     pub user: String,
     /// Its rank.
     pub rank: u32,
+    /// When it was claimed, in ms, as a coupon event says it. It is JSON, because another input can have a
+    /// field of this name.
+    #[serde(default)]
+    pub claimed_at: serde_json::Value,
 }
 
 /// Why a coupon was not given up.
@@ -41,4 +45,6 @@ pub enum CouponState {
     Cancelled,
     /// It was cancelled, and the live coupon with this rank has replaced it.
     ReplacedBy(u32),
+    /// The log was restored without its win.
+    Lost,
 }

@@ -12,7 +12,7 @@ use tokio::{
 };
 
 use super::{
-    SagaConfig,
+    SagaConfig, lost_wins,
     metrics::Gauges,
     node::{Node, Positions},
     now,
@@ -105,8 +105,10 @@ pub(crate) async fn take_part(
             .collect();
         assign(node, &saga_offsets, commands).await;
 
-        // The task that starts sagas ends when this set is dropped, before the next assignment.
+        // These tasks end when their set is dropped, before the next assignment.
         let mut starting = JoinSet::new();
+        let own = saga_offsets.into_keys().collect();
+        starting.spawn(lost_wins::stop_sagas(node.clone(), config.read_coupons.clone(), own));
         let positions = node.reset_positions();
         let event_offsets: Vec<_> =
             event_partitions.into_iter().map(|tp| (tp.clone(), offset(&tp))).collect();
@@ -119,7 +121,8 @@ pub(crate) async fn take_part(
             starting.spawn(start_sagas(node.clone(), rules, event_offsets, positions.clone()));
         }
 
-        let work = Duty { node, member: &mut member, positions: &positions, gauges: &mut gauges, sources };
+        let work =
+            Duty { node, config, member: &mut member, positions: &positions, gauges: &mut gauges, sources };
         work.run(task, stop).await;
     }
 
@@ -164,6 +167,7 @@ async fn existing_sources(node: &Node) -> Result<Sources, ClientError> {
 /// The work between two rebalances.
 struct Duty<'a> {
     node: &'a Node,
+    config: &'a SagaConfig,
     member: &'a mut GroupMember,
     positions: &'a Positions,
     gauges: &'a mut Gauges,
@@ -230,6 +234,10 @@ impl Duty<'_> {
     }
 
     async fn append_ticks(&self, ticked: &mut [u64]) -> Result<(), ClientError> {
+        if !(self.config.can_read_coupons)() {
+            return Ok(());
+        }
+
         let mut appended = Vec::new();
         for (number, partition) in self.node.running() {
             if partition.read().needs_tick(now()) && partition.applied() >= ticked[number] {

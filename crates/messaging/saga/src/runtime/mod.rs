@@ -15,6 +15,7 @@ mod duty;
 mod erasure;
 mod follower;
 mod log_writer;
+mod lost_wins;
 mod metrics;
 mod node;
 mod sender;
@@ -75,6 +76,8 @@ pub struct SagaConfig {
     pub read_coupons: ReadCoupons,
     /// Tells by its id whether an event had its sagas on other brokers, before a migration.
     pub is_earlier_event: IsEarlierEvent,
+    /// Tells whether coupons can be read now. Otherwise commands cannot leave, so none of them times out.
+    pub can_read_coupons: Arc<dyn Fn() -> bool + Send + Sync>,
     /// Where the tasks of the sagas report.
     pub health: Health,
 }

@@ -242,7 +242,8 @@ mod tests {
     #[test]
     fn an_input_has_a_complete_coupon_or_none() {
         let coupon = |input: &str| coupon_of(format!(r#"{{"key":"k","input":{input}}}"#).as_bytes());
-        let expected = Coupon { campaign: "summer".into(), user: "kim".into(), rank: 7 };
+        let expected =
+            Coupon { campaign: "summer".into(), user: "kim".into(), rank: 7, claimed_at: Value::Null };
         assert_eq!(coupon(r#"{"campaign":"summer","user":"kim","rank":7,"code":"A"}"#), Ok(Some(expected)));
         for none in [r#"{"user":"kim"}"#, "{}", "[]", "7"] {
             assert_eq!(coupon(none), Ok(None), "{none}");

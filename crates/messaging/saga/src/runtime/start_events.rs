@@ -96,7 +96,8 @@ impl StartRules {
 
             let id = saga_id(name, partition, event);
             match coupon {
-                None | Some(CouponState::NotCancelled) => {
+                // The saga of a lost win stops before its first command, where an operator sees it.
+                None | Some(CouponState::NotCancelled | CouponState::Lost) => {
                     starts.records.push((event.offset, start_record(name, &id, event)))
                 }
                 // The coupon was replaced, and this saga does not start for replacements. So neither the old
@@ -215,7 +216,13 @@ fn has_other_input(node: &Node, id: &str, value: &[u8]) -> bool {
 
     // A sender that repeats an event may format its JSON in another way.
     let parse = |json| serde_json::from_slice::<Value>(json).ok();
-    input != value.trim_ascii() && parse(&input) != parse(value)
+    input != value.trim_ascii() && parse(&input) != parse(value) && !is_same_win(&input, value)
+}
+
+/// The event of a win that is recovered after a restore keeps its id, and has another offset.
+fn is_same_win(input: &[u8], event: &[u8]) -> bool {
+    let parse = |json| serde_json::from_slice::<Coupon>(json).ok().filter(|win| win.claimed_at.is_i64());
+    parse(input).is_some_and(|win| Some(win) == parse(event))
 }
 
 /// Whether a start includes the campaign of an event, and the origin of its coupon.

@@ -121,6 +121,7 @@ fn config(client: &ClientConfig, cancelled: &Arc<Mutex<Vec<Coupon>>>) -> SagaCon
         health: dibs_health::Health::default(),
         connect: Arc::new(move || Cluster::connect(client.clone())),
         is_earlier_event: Arc::new(|_| false),
+        can_read_coupons: Arc::new(|| true),
         definitions: parse_definitions(DEFINITIONS).unwrap(),
         read_coupons: Arc::new(|coupons| {
             Box::pin(async move { Ok(vec![CouponState::NotCancelled; coupons.len()]) })
@@ -161,7 +162,12 @@ async fn events_and_callers_start_sagas_that_survive_their_node() {
         cluster.write_batch(&coupons, batch.finish(now as i64).into()).await.unwrap();
     }
     reach(&sagas, "fulfil:e-1", SagaState::Compensated).await;
-    let coupon = Coupon { campaign: "summer".into(), user: "poor".into(), rank: 8 };
+    let coupon = Coupon {
+        campaign: "summer".into(),
+        user: "poor".into(),
+        rank: 8,
+        claimed_at: serde_json::Value::Null,
+    };
     assert_eq!(*cancelled.lock().unwrap(), [coupon]);
     // A saga without a coupon has none to give up.
     sagas.start("fulfil", "b", br#"{"user":"poor"}"#.to_vec()).await.unwrap();

@@ -152,7 +152,7 @@ kinds! {
             "Commands of a saga get no reply in time."
             "Check the service that reads the topic. `dibs saga pause TOPIC` saves their retries meanwhile."
         StuckSagas("stuck_sagas", Warning)
-            "Sagas are stuck, because a step was not undone or its outcome is unknown."
+            "Sagas are stuck, because a step was not undone, its outcome is unknown, or a restore has lost their wins."
             "Resolve them in the console, or see `dibs saga list --state needs_attention`."
         OverdueSagas("overdue_sagas", Warning)
             "Sagas take longer than expected."

@@ -45,7 +45,9 @@ fn step(entry: &HistoryEntry) -> SagaStep {
     match entry.kind {
         _ if entry.text.is_empty() => {}
         EventKind::Done => reply = Some(json_of(&entry.text)),
-        EventKind::Refused | EventKind::Failed | EventKind::GaveUp => reason = Some(entry.text.clone()),
+        EventKind::Refused | EventKind::Failed | EventKind::GaveUp | EventKind::Stopped => {
+            reason = Some(entry.text.clone())
+        }
         _ => operator = Some(entry.text.clone()),
     }
 
@@ -77,6 +79,8 @@ fn event(kind: EventKind) -> SagaEvent {
         EventKind::Skipped => SagaEvent::Skipped,
         EventKind::DoneByOperator => SagaEvent::DoneByOperator,
         EventKind::Aborted => SagaEvent::Aborted,
+        EventKind::Stopped => SagaEvent::Stopped,
+        EventKind::Resumed => SagaEvent::Resumed,
     }
 }
 

@@ -5,7 +5,7 @@
 //! it.
 //!
 //! A line of a script is one of these, with a time in ms: `TIME start ID JSON`,
-//! `TIME reply CORRELATION JSON`, `TIME tick`, `TIME pause TOPIC`, `TIME resume TOPIC`, or
+//! `TIME reply CORRELATION JSON`, `TIME tick`, `TIME pause TOPIC`, `TIME resume TOPIC`, `TIME win-lost ID`, or
 //! `TIME retry|skip|done|compensate ID`. `snapshot` restores the machine from its snapshot. Lines that start
 //! with `#` are comments. Indented lines are the output.
 //!
@@ -31,6 +31,7 @@ fn record(line: &str) -> LogRecord {
         "nest-end" => empty_nest_reply(first, None),
         "upgrade" if first.is_empty() => LogRecord::upgrade(),
         "upgrade" => LogRecord { value: format!("\"{first}\"").into(), ..LogRecord::upgrade() },
+        "win-lost" => LogRecord::win_lost(first),
         "tick" => LogRecord::tick(),
         "pause" => LogRecord::pause(first),
         "resume" => LogRecord::resume(first),

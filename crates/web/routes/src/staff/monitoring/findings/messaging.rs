@@ -108,9 +108,9 @@ async fn read_sagas(app: &Arc<RouteState>) -> Result<Vec<Finding>, Problem> {
 
 fn describe_stuck(SagaPage { matching, sagas, .. }: &SagaPage) -> Option<Finding> {
     let describe = |saga: &Saga| {
-        let step = saga.step.as_deref().unwrap_or_default();
+        let step = saga.step.as_ref().map(|step| format!(" at {step}")).unwrap_or_default();
         let error = saga.describe_error().unwrap_or_default();
-        format!(". {} at {step} ({error:.200})", saga.id)
+        format!(". {}{step} ({error:.200})", saga.id)
     };
     let first: String = sagas.iter().map(describe).collect();
     (*matching > 0).then(|| Kind::StuckSagas.with(format!("{matching}{first}")))
