@@ -174,7 +174,8 @@ fn two_nodes_run_sagas_and_intake_and_erase_on_the_brokers() {
 
     let api = ready(&second);
     assert_eq!(api.get("/v1/dead-letters").expect_status(200)["groups"][0]["topic"], "requests");
-    assert!(api.get("/v1/health").text().contains("requests (dibs.MalformedUser)"));
+    let status = String::from_utf8(run_dibs(&["status", "--url", &second.url()]).stdout).unwrap();
+    assert!(status.contains("requests (dibs.MalformedUser)"), "{status}");
     let dropped = api.post("/v1/dead-letters/requests/drop", &json!({"execute": true}));
     assert_eq!(dropped.expect_status(200)["dropped"], 1);
 
@@ -257,7 +258,8 @@ fn a_restore_stops_the_sagas_of_lost_wins_and_does_not_rewind_intake() {
     let Shop { database, services, .. } = &shop;
     let mut node = shop.start("lost");
     create(&node, &campaign());
-    claim(&node, "c", "kept");
+    create(&node, &json!({"id": "earlier", "stock": 1}));
+    claim(&node, "earlier", "kept");
     services.wait_for("payments", "kept");
     database.dump();
 
@@ -318,7 +320,7 @@ fn a_migration_from_disk_waits_for_sagas_and_intake_and_repeats_no_saga() {
     claim(&single, "c", "kim");
     services.reply("payments", "kim", OK);
     ready(&single).post("/v1/campaigns/c/pause", &json!({})).expect_status(200);
-    services.0.send("requests", [message("kim")]);
+    services.0.send("requests", [message("park")]);
     assert!(single.stop().success());
     let error = shop.database.migrate(&folder, &shop.database.log, 3);
     assert!(error.contains("Unfinished sagas: 1") && error.contains("unread requests"), "{error}");
@@ -328,9 +330,6 @@ fn a_migration_from_disk_waits_for_sagas_and_intake_and_repeats_no_saga() {
     services.reply("parcels", "kim", OK);
     wait_for_sagas(&single, "completed", 1);
     wait_for_intake(&single, 1);
-    single.wait_for_ledger();
-    // Its saga proves that all earlier events are read.
-    claim(&single, "c", "park");
     services.reply("payments", "park", OK);
     services.reply("parcels", "park", OK);
     wait_for_sagas(&single, "completed", 2);

@@ -128,10 +128,7 @@ impl StartRules {
         event: &Record<'_>,
     ) -> impl Iterator<Item = (&str, &StartEvent)> {
         let starts = self.definitions.iter().filter_map(|saga| Some((&*saga.name, saga.start.as_ref()?)));
-        starts.filter(move |(_, start)| {
-            *start.topic == *partition.topic
-                && (start.event_type.is_none() || start.event_type.as_deref() == header(event, "ce_type"))
-        })
+        starts.filter(move |(_, start)| *start.topic == *partition.topic && has_type(start, event))
     }
 
     /// Returns the present state of the coupons of all `issued` events, by offset. Retries until it has them.
@@ -223,6 +220,11 @@ fn has_other_input(node: &Node, id: &str, value: &[u8]) -> bool {
 fn is_same_win(input: &[u8], event: &[u8]) -> bool {
     let parse = |json| serde_json::from_slice::<Coupon>(json).ok().filter(|win| win.claimed_at.is_i64());
     parse(input).is_some_and(|win| Some(win) == parse(event))
+}
+
+/// Whether a start includes the type of an event.
+pub(super) fn has_type(start: &StartEvent, event: &Record<'_>) -> bool {
+    start.event_type.is_none() || start.event_type.as_deref() == header(event, "ce_type")
 }
 
 /// Whether a start includes the campaign of an event, and the origin of its coupon.

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use dibs_client::{ClientError, Cluster, OffsetSpec, TopicPartition};
+use dibs_client::{ClientError, Cluster, TopicDescription, TopicPartition, TopicReader};
 use futures_util::future::LocalBoxFuture;
 
-use super::{duty::GROUP, erasure::read, snapshots::offsets};
-use crate::{Filter, Machine, SAGAS_TOPIC, SagaState};
+use super::{duty::GROUP, erasure::read, start_events::has_type};
+use crate::{Filter, Machine, SAGAS_TOPIC, SagaState, StartEvent};
 
 /// The work of the sagas that is not done.
 pub struct Unfinished {
@@ -26,9 +26,10 @@ pub fn find_unfinished(cluster: &Cluster) -> LocalBoxFuture<'_, Result<Option<Un
         let (machines, _) = read(cluster, &topic).await?;
 
         let mut start_topics = BTreeSet::new();
-        for name in machines.iter().flat_map(topics_of).collect::<BTreeSet<_>>() {
-            if has_unread_events(cluster, name).await? {
-                start_topics.insert(name.to_owned());
+        // Each partition has all definitions.
+        for start in machines.iter().take(1).flat_map(starts_of) {
+            if has_unread_events(cluster, start).await? {
+                start_topics.insert(start.topic.to_string());
             }
         }
         Ok(Some(Unfinished { sagas: machines.iter().map(count_open).sum(), start_topics }))
@@ -40,21 +41,24 @@ fn count_open(machine: &Machine) -> usize {
     open.map(|state| machine.select(&Filter { state: Some(state), ..Filter::default() }, None, 1).0).sum()
 }
 
-/// The start topics of the newest definitions.
-fn topics_of(machine: &Machine) -> impl Iterator<Item = &str> {
+/// The starts of the newest definitions.
+fn starts_of(machine: &Machine) -> impl Iterator<Item = &StartEvent> {
     let newest = machine.versions.iter().filter_map(|version| machine.definition(&version.definition.name));
-    newest.filter_map(|definition| Some(&*definition.start.as_ref()?.topic))
+    newest.filter_map(|definition| definition.start.as_ref())
 }
 
-async fn has_unread_events(cluster: &Cluster, name: &str) -> Result<bool, ClientError> {
-    let Some(topic) = cluster.find_topic(name).await? else { return Ok(false) };
-    let partitions = Vec::from_iter(topic.partitions.iter().map(|p| TopicPartition::new(name, p.index)));
-    let starts = offsets(cluster, &partitions, OffsetSpec::Earliest).await?;
-    let ends = offsets(cluster, &partitions, OffsetSpec::Latest).await?;
-    let committed = cluster.committed(GROUP, Some(&partitions)).await?;
+/// Whether an event of the start's type follows the committed offsets.
+async fn has_unread_events(cluster: &Cluster, start: &StartEvent) -> Result<bool, ClientError> {
+    let Some(topic) = cluster.find_topic(&start.topic).await? else { return Ok(false) };
+    let committed = cluster.committed(GROUP, None).await?;
 
-    Ok(partitions.iter().any(|partition| {
-        let next = committed.get(partition).map_or(0, |position| position.offset as u64);
-        next.max(starts[partition]) < ends[partition]
-    }))
+    let mut is_found = false;
+    for description in &topic.partitions {
+        let partition = TopicPartition::new(&topic.name, description.index);
+        let last_read = committed.get(&partition).map(|position| (partition, position.offset - 1));
+        let only = [TopicDescription { partitions: vec![description.clone()], ..topic.clone() }];
+        let mut reader = TopicReader::open(cluster, &only, None, last_read.as_ref()).await?;
+        while !is_found && reader.read_next(|_, event| is_found |= has_type(start, event)).await? {}
+    }
+    Ok(is_found)
 }
