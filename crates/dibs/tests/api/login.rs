@@ -252,7 +252,7 @@ fn a_token_without_the_required_claims_opens_no_route_of_users() {
     claim(&api, &token_with("kim", &login)).expect_status(201);
     let mut refusals = 0;
     for (name, value) in
-        [("type", json!("refresh")), ("type", Value::Null), ("app", json!({})), ("verified", json!(false))]
+        [("type", json!("signup")), ("type", Value::Null), ("app", json!({})), ("verified", json!(false))]
     {
         let mut claims = login.clone();
         claims[name] = value;
@@ -350,7 +350,7 @@ fn ids_that_look_the_same_are_one_user_in_every_route() {
     });
     for action in ["confirm", "cancel"] {
         let path = format!("/v1/campaigns/c/claims/{user}/{action}");
-        assert_eq!(api.post(&path, &Value::Null).expect_status(200)["rank"], 1);
+        assert_eq!(api.post(&path, &json!({"order": "A-1"})).expect_status(200)["rank"], 1);
     }
 }
 

@@ -86,6 +86,17 @@ fn a_token_with_critical_extensions_is_refused() {
 }
 
 #[test]
+fn a_refresh_token_is_no_login() {
+    for name in ["type", "typ", "token_type", "token_use"] {
+        for kind in ["refresh", "Refresh", "REFRESH"] {
+            assert!(judge(&secret(), &json!({ name: kind })).unwrap_err().contains("access token"), "{name}");
+        }
+        assert!(accepts(&secret(), &json!({ name: "access" })) && accepts(&secret(), &json!({ name: 7 })));
+    }
+    assert!(secret().user(&hmac_token(&json!({"alg": "HS256", "typ": "Refresh"}), &valid())).is_err());
+}
+
+#[test]
 fn a_token_that_reports_a_logout_is_no_login() {
     let accepts = |typ| secret().user(&hmac_token(&json!({"alg": "HS256", "typ": typ}), &valid())).is_ok();
     assert_eq!(

@@ -27,6 +27,8 @@ const MALFORMED: Refusal =
     Reason::Malformed.because("the JWT is malformed: expected HEADER.CLAIMS.SIGNATURE in base64url");
 pub(super) const UNREADABLE: Refusal = Reason::Malformed
     .because("the JWT's claims are malformed: they have broken Unicode, a number out of range or a deeply nested value");
+/// A login often signs its refresh tokens with the same key, and they last for weeks.
+const REFRESH_TOKEN: Refusal = Reason::Malformed.because("the JWT is a refresh token. Send the access token");
 const NO_KEY: Refusal = Reason::UnknownKey.because("no configured key fits the JWT's alg and kid");
 
 /// Returns the rules for the tokens that this key signs. A configured `issuer` or `audience` must be in the
@@ -115,6 +117,7 @@ impl<'t> Token<'t> {
                 Ok(claims) if claims.expires() + LEEWAY < jsonwebtoken::get_current_timestamp() => {
                     return Err(reason(&ErrorKind::ExpiredSignature.into()));
                 }
+                Ok(claims) if claims.is_of_refresh_token() => return Err(REFRESH_TOKEN),
                 Ok(claims) => return Ok(claims),
                 Err(error) => error,
             };
@@ -155,6 +158,10 @@ impl<'t> Token<'t> {
         let subtype = media_type.rsplit('/').next().unwrap_or_default();
         if ["logout+jwt", "secevent+jwt"].iter().any(|event| subtype.eq_ignore_ascii_case(event)) {
             return Err(Reason::Malformed.because("the JWT reports an event (typ), and is no login"));
+        }
+
+        if says_refresh(&header.typ) {
+            return Err(REFRESH_TOKEN);
         }
 
         let name = header.alg.as_str().ok_or(Reason::Malformed.because("the JWT's header has no alg"))?;
@@ -239,9 +246,25 @@ pub(super) struct Claims {
     aud: Value,
     #[serde(default)]
     exp: Value,
+    #[serde(default, rename = "type")]
+    kind: Value,
+    #[serde(default)]
+    typ: Value,
+    #[serde(default)]
+    token_type: Value,
+    #[serde(default)]
+    token_use: Value,
+}
+
+fn says_refresh(kind: &Value) -> bool {
+    kind.as_str().is_some_and(|kind| kind.eq_ignore_ascii_case("refresh"))
 }
 
 impl Claims {
+    fn is_of_refresh_token(&self) -> bool {
+        [&self.kind, &self.typ, &self.token_type, &self.token_use].into_iter().any(says_refresh)
+    }
+
     /// Reads the claims of a token that [`Token::verify`] has accepted before.
     pub(super) fn of_verified(token: &str) -> Result<Claims, Refusal> {
         insecure_decode_claims(token).map_err(|error| reason(&error))
