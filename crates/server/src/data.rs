@@ -357,7 +357,12 @@ pub fn load_secret(store: &Store, configured: Option<Secret>) -> anyhow::Result<
 /// Clients may append claims only while a server decides them (`is_serving`).
 pub fn own_topics(is_serving: bool) -> Vec<OwnedTopic> {
     let dead_letters = format!("{CLAIMS_TOPIC}{DEAD_LETTER_SUFFIX}");
-    let topic = |name: &str, read, produce| OwnedTopic { topic: name.to_owned(), read, produce };
+    let topic = |name: &str, read, produce| OwnedTopic {
+        topic: name.to_owned(),
+        read,
+        produce,
+        check_anonymous: None,
+    };
     vec![
         topic(CLAIMS_TOPIC, true, is_serving),
         topic(CODES_TOPIC, true, false),

@@ -14,6 +14,7 @@
 //!
 //! This crate handles no signals and prints nothing. It installs no logger and no recorder of metrics.
 
+mod anonymous_producers;
 mod beacon;
 mod clock;
 mod cluster_erasure;

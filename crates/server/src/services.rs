@@ -22,6 +22,7 @@ use dibs_sql::DatabaseUrl as LedgerUrl;
 use tokio::{sync::watch, task::JoinHandle};
 
 use crate::{
+    anonymous_producers::AnonymousProducers,
     beacon,
     clock::{check_against_database, check_start, record_time, watch_clock},
     config::{Redacted, ServerConfig, ServerSettings},
@@ -111,7 +112,7 @@ impl Services {
         let taking_over = start_issuing(&flow, &ledger, heartbeat.clone(), &config, stopped.clone()).await?;
 
         // Everything that reads or writes topics: events, sagas, attempts and intake.
-        let (broker, kafka) = start_broker(store, cluster.as_ref(), &config).await?;
+        let (broker, kafka, anonymous) = start_broker(store, cluster.as_ref(), &config).await?;
         let definitions = std::mem::take(&mut config.sagas);
         let sagas = start_sagas(definitions, kafka.clone(), &flow, stopped.clone()).await?;
         let log_in_database = cluster.as_ref().and_then(SharedLog::database);
@@ -165,6 +166,7 @@ impl Services {
         let host = Host { test_clock, sagas: sagas.as_ref().map(|(_, sagas, _)| sagas.clone()), ..host };
         let app = App::new(flow.clone(), secret.clone(), config.api, stopped);
         let app = Arc::new(app.with_presses(presses).with_shop(config.shop).with_tls(tls));
+        anonymous.attach(&app);
         let route_state = Arc::new(RouteState::new(app.clone(), host, kafka, intake_topics, metrics));
 
         Ok(Services {
@@ -400,16 +402,17 @@ async fn start_broker(
     store: Arc<Store>,
     cluster: Option<&SharedLog>,
     config: &ServerConfig,
-) -> anyhow::Result<(Option<Broker>, ClientConfig)> {
+) -> anyhow::Result<(Option<Broker>, ClientConfig, AnonymousProducers)> {
+    let anonymous = AnonymousProducers::default();
     if let Some(kafka) = cluster.and_then(SharedLog::kafka) {
-        return Ok((None, kafka.clone()));
+        return Ok((None, kafka.clone(), anonymous));
     }
-    let broker =
-        Broker::start_beside(store, config.kafka.clone(), data::own_topics(cluster.is_none())).await?;
+    let own_topics = anonymous.restrict(data::own_topics(cluster.is_none()));
+    let broker = Broker::start_beside(store, config.kafka.clone(), own_topics).await?;
     add_scram_users(&broker, &config.kafka_users)?;
     config.sagas.iter().flat_map(Definition::command_topics).for_each(|topic| broker.add_placeholder(topic));
     let built_in = broker.in_process();
-    Ok((Some(broker), ClientConfig::in_process(move || built_in.connect())))
+    Ok((Some(broker), ClientConfig::in_process(move || built_in.connect()), anonymous))
 }
 
 /// Names of the definitions, the sagas, and their task.

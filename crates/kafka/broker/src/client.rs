@@ -56,6 +56,11 @@ impl Client {
         }
     }
 
+    /// Whether the client has neither logged in nor shown a certificate.
+    pub(crate) fn is_anonymous(&self) -> bool {
+        self.auth().principal() == crate::security::ANONYMOUS
+    }
+
     /// The state of the client's authentication.
     pub(crate) fn auth(&self) -> MutexGuard<'_, Auth> {
         self.auth.lock().unwrap_or_else(PoisonError::into_inner)

@@ -51,4 +51,4 @@ pub use config::{BrokerConfig, ConfigError, Listener};
 pub use lag::LagMetrics;
 pub use security::Protocol;
 pub use server::{Broker, InProcess, StartError};
-pub use topics::OwnedTopic;
+pub use topics::{BatchCheck, OwnedTopic};

@@ -37,7 +37,7 @@ const REPLAY_BYTES: usize = 1 << 20;
 
 /// A topic that belongs to the program around the broker. That program creates the topic and commits its
 /// partitions. Clients cannot create, change, delete or shorten it.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct OwnedTopic {
     /// The topic's name.
     pub topic: String,
@@ -46,7 +46,12 @@ pub struct OwnedTopic {
     /// Whether clients may append to it. Transactions are always rejected, because the program reads a record
     /// as soon as it is durable.
     pub produce: bool,
+    /// Restricts what clients without a login may append.
+    pub check_anonymous: Option<BatchCheck>,
 }
+
+/// Accepts the bytes of a record batch, or tells the client why not.
+pub type BatchCheck = Arc<dyn Fn(&[u8]) -> Result<(), String> + Send + Sync>;
 
 /// All topics of a store.
 pub(crate) struct Topics {

@@ -1,6 +1,35 @@
-//! Tests of `dibs broker` with the data directory of `dibs serve`.
+//! What Kafka clients can do with the topics of `dibs serve`.
 
-use crate::support::broker::{Kafka, dibs_command, expect_exit, run_with_input};
+use serde_json::json;
+
+use crate::support::{
+    broker::{Kafka, dibs_command, expect_exit, run_with_input},
+    contract::Api,
+    server::{Server, wait_until},
+};
+
+#[test]
+fn a_client_without_a_login_writes_only_claims_once_the_server_has_keys() {
+    let mut server = Server::start(&["--kafka-listen", "127.0.0.1:0"]);
+    let (api, kafka) = (Api::new(&server.address), server.kafka_address());
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 5})).expect_status(201);
+    let produce = |topic: &str, value: &str| {
+        let with_key = ["--property", "parse.key=true", "--compression-codec", "gzip"];
+        let command = [&["produce", "--topic", topic, "--bootstrap-server", &kafka][..], &with_key].concat();
+        run_with_input(&command, format!("c\t{value}\n").as_bytes())
+    };
+    let restock = r#"{"type":"restock","units":1}"#;
+    expect_exit(&produce("dibs.claims", restock), 0);
+
+    api.post("/v1/api-keys", &json!({"name": "first", "role": "admin"})).expect_status(201);
+    let (_, error) = expect_exit(&produce("dibs.claims", restock), 1);
+    assert!(error.contains("only claims"), "{error}");
+    expect_exit(&produce("other", restock), 0);
+    expect_exit(&produce("dibs.claims", r#"{"type":"claim"}"#), 0);
+    expect_exit(&produce("dibs.claims", r#"{"type":"claim","user":"kim"}"#), 0);
+    wait_until("the claim", || (api.get("/v1/campaigns/c").json()["won"] == 1).then_some(()));
+    assert_eq!(api.get("/v1/campaigns/c").json()["stock"], 6);
+}
 
 #[test]
 fn topics_of_dibs_serve_are_read_only() {

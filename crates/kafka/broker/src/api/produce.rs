@@ -191,10 +191,18 @@ fn append(cx: &Context, topic: &Topic, data: PartitionProduceData, has_transacti
         return rejected(ResponseError::MessageTooLarge, "");
     }
 
-    match check_batch(cx, &batch, has_transactional_id) {
-        Ok(()) => try_append(partition, batch),
-        Err(rejection) => BatchState::Rejected(rejection),
+    if let Err(rejection) = check_batch(cx, &batch, has_transactional_id) {
+        return BatchState::Rejected(rejection);
     }
+
+    // Clients show the message of `INVALID_RECORD`. For an authorization error, they show only the topic.
+    if let Some(check) = dibs_rules.and_then(|rules| rules.check_anonymous.as_ref())
+        && cx.client.is_anonymous()
+        && let Err(why) = check(&batch)
+    {
+        return rejected(ResponseError::InvalidRecord, &why);
+    }
+    try_append(partition, batch)
 }
 
 /// Checks the rules for client batches that the log itself does not check.

@@ -309,7 +309,12 @@ async fn clients_cannot_create_owned_topics_or_read_secret_ones() {
     let store = Store::open(Arc::new(MemoryStorage::new(0)), StoreConfig::default()).unwrap();
     store.create_topic("secrets", 1).unwrap();
     store.create_topic("public", 1).unwrap();
-    let owned = |topic: &str, read| OwnedTopic { topic: topic.to_owned(), read, produce: false };
+    let owned = |topic: &str, read| OwnedTopic {
+        topic: topic.to_owned(),
+        read,
+        produce: false,
+        check_anonymous: None,
+    };
     let owned = vec![owned("secrets", false), owned("public", true), owned("later", true)];
     let config = BrokerConfig::new([("listeners", "PLAINTEXT://127.0.0.1:0")]).unwrap();
     let broker = Broker::start_beside(Arc::new(store), config, owned).await.unwrap();

@@ -21,7 +21,8 @@ async fn start() -> (Broker, Arc<Store>) {
     store.create_topic(TOPIC, 1).unwrap();
     let store = Arc::new(store);
     let config = BrokerConfig::new([("listeners", "PLAINTEXT://127.0.0.1:0")]).unwrap();
-    let owned = vec![OwnedTopic { topic: TOPIC.to_owned(), read: true, produce: true }];
+    let owned =
+        vec![OwnedTopic { topic: TOPIC.to_owned(), read: true, produce: true, check_anonymous: None }];
     (Broker::start_beside(store.clone(), config, owned).await.unwrap(), store)
 }
 
