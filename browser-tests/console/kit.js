@@ -60,7 +60,7 @@ export async function serve(args = [], key, accept = ['stock_in_first_round']) {
     async api(path, body, method = body === undefined ? 'GET' : 'POST') {
       const response = await fetch(`${url}/v1/${path}`, {
         method,
-        headers,
+        headers: /\/(restock|reduce)$/.test(path) ? { ...headers, 'idempotency-key': crypto.randomUUID() } : headers,
         body: typeof body === 'string' || Buffer.isBuffer(body) ? body : JSON.stringify(body),
       });
       const answer = await response.json();

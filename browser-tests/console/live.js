@@ -91,7 +91,7 @@ await test('the large number is that of the entrants in a draw, and that of the 
   for (const user of ['ann', 'bob', 'cho']) await claim(server, 'sale', user);
   await page.goto(`${server.url}/console/live#campaign=sale`);
   await see(page, '결제 대기 2장 · 대기 고객 1명');
-  await server.api('campaigns/sale/claims/ann/confirm', {});
+  await server.api('campaigns/sale/claims/ann/confirm', { order: 'A-1' });
   await shows(page, 'hero', '1');
   await see(page, '결제 대기 1장');
   await page.finish();

@@ -315,10 +315,10 @@ await test('a win from the waitlist has its own time, and a refused quantity is 
   // On a busy machine, the reservation may end before its payment.
   await until(async () => {
     await claim(server, 'queue', 'w1');
-    return (await server.api('campaigns/queue/claims/w1/confirm', {})).code;
+    return (await server.api('campaigns/queue/claims/w1/confirm', { order: 'A-1' })).code;
   });
   await claim(server, 'queue', 'w2');
-  await server.api('campaigns/queue/claims/w1/cancel', {});
+  await server.api('campaigns/queue/claims/w1/cancel', { order: 'A-1' });
   const won = await until(async () =>
     (await server.api('people?find=w2')).claims.find(({ state }) => state === 'expired'),
   );

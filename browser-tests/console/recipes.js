@@ -87,7 +87,7 @@ async function sell(server, recipe) {
   }
   await until(async () => !(await staff('')).queued);
   const { winners } = await staff('/winners?state=held');
-  for (const { user, rank } of winners) await staff(`/claims/${user}/confirm`, { rank });
+  for (const { user, rank } of winners) await staff(`/claims/${user}/confirm`, { rank, order: rank });
   for (const { rank, code } of (await staff('/winners?state=unused')).winners) {
     if (rank % 3 === 1) await server.api(`coupons/${code}/redeem`, { by: 'till' });
   }

@@ -192,7 +192,7 @@ await test('a till cannot undo the redemption of another till with the same name
   await lacks(second, '되돌리기');
   await see(second, '이름이 같은 다른 계산대');
   // The first till still shows its button, when the redemption is no longer its own.
-  await server.api(`coupons/${code}/unredeem`, {});
+  await server.api(`coupons/${code}/unredeem`, { order: (await server.api(`coupons/${code}`)).order });
   await scan(second, code, '사용 가능');
   await press(second, '사용 처리');
   await heading(second, '처리 완료');

@@ -147,7 +147,7 @@ await test('while all coupons are reserved, the page says that unpaid ones may r
 
   const page = await visit('late', 'reserved');
   await page.getByText('결제되지 않은 쿠폰은 다시 나올 수 있어요').first().waitFor();
-  await server.api('campaigns/reserved/claims/payer/confirm', {});
+  await server.api('campaigns/reserved/claims/payer/confirm', { order: 'A-1' });
   await page.reload();
   await page.getByText('선착순으로 마감됐어요').first().waitFor();
   await page.finish();
@@ -337,7 +337,7 @@ await test('after an expired reservation, a new press gets a new one', async () 
   await press(page, '다시 받기');
   await state(page, 'held');
   equal(new Set(front.claims).size, 2, 'keys of two presses');
-  await server.api('campaigns/held/claims/payer/confirm', { rank: 2 });
+  await server.api('campaigns/held/claims/payer/confirm', { rank: 2, order: 'A-2' });
   await comeBack(page);
   await state(page, 'won');
   await page.finish();

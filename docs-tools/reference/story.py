@@ -69,7 +69,7 @@ def use_coupons(server: Server, codes: list[str]) -> None:
     server.record("POST", f"{coupon}/redeem", {"by": "till 7", "order": "A-1042"})
     for part in ("results", "quantities.xlsx?lang=en", "winners", "winners.xlsx?lang=en", "coupons?limit=2"):
         server.record("GET", f"{SUMMER}/{part}")
-    server.record("POST", f"{coupon}/unredeem", {"by": "till 7"})
+    server.record("POST", f"{coupon}/unredeem", {"by": "till 7", "order": "A-1042"})
     server.record("POST", f"/v1/coupons/{codes[2]}/cancel", {"cancel_reason": "abuse"})
     server.record("POST", f"{SUMMER}/restock", {"units": 100}, key="second-delivery")
     server.record("POST", f"{SUMMER}/reduce", {"units": 20}, key="damaged-box")
@@ -88,7 +88,7 @@ def reserve_goods(server: Server) -> None:
         server.prepare(f"{goods}/claims", {"user": user, "choice": {"item": "mug"}})
     server.record("GET", f"{goods}/choices")
     server.record("POST", f"{goods}/claims/kim/extend", {"hold_seconds": 5400})
-    server.record("POST", f"{goods}/claims/kim/confirm")
+    server.record("POST", f"{goods}/claims/kim/confirm", {"order": "A-1001"})
     server.record("POST", f"{goods}/claims/lee/cancel")
     for action in ("pause", "resume", "close"):
         server.record("POST", f"{goods}/parts/{action}", {"per": {"item": "bag"}})

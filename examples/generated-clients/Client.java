@@ -30,7 +30,7 @@ public class Client {
         System.out.println("redeemed by " + used.getRedeemedBy() + " for order " + used.getOrder());
         dibs.unredeem(win.getCode(), null, null, null, null, new Unredeem().order("1001"));
 
-        CancelledClaim cancelled = dibs.cancel("spring", "kim", null, new WhichWin());
+        CancelledClaim cancelled = dibs.cancel("spring", "kim", null, new WhichWin().order("PAY-77"));
         System.out.println("refund " + cancelled.getConfirmingOrder());
     }
 }

@@ -29,8 +29,9 @@ def is_exempt(case: schemathesis.Case, response: schemathesis.Response) -> bool:
         # `null` counts as no body.
         case _, None:
             return not case.operation.definition.raw["requestBody"].get("required", False)
-        case "confirm", {"order": int(order)} if not isinstance(order, bool):
-            return is_valid("Confirm", {**case.body, "order": str(order)})
+        case "confirm" | "cancel" | "cancelCoupon" as operation, {"order": int(order)} if not isinstance(order, bool):
+            name = {"confirm": "Confirm", "cancel": "WhichWin", "cancelCoupon": "CancelCoupon"}[operation]
+            return is_valid(name, {**case.body, "order": str(order)})
         # A batch reports an invalid claim in its result.
         case "claimBatch", {"claims": list(claims)} if not all(is_valid("BatchedClaim", claim) for claim in claims):
             return all(

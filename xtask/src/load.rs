@@ -259,7 +259,8 @@ impl Client {
         let which = json!({"rank": win.rank});
         match (&win.code, self.random.u32(..20)) {
             (None, 0..10) => {
-                let confirmed = self.post(&of_claim("confirm"), Some(&which));
+                let confirmed =
+                    self.post(&of_claim("confirm"), Some(&json!({"rank": win.rank, "order": win.rank})));
                 win.code = confirmed.and_then(|reply| Some(reply.body["code"].as_str()?.to_owned()));
             }
             (None, 10..15) => drop(self.post(&of_claim("cancel"), Some(&which))),

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use dibs_flow::{Answer, Flow};
+use dibs_decide::{Campaign, Status, Win};
+use dibs_flow::{Answer, Flow, Spelling};
 use dibs_model::{CampaignId, Canceller, Command, UserId, Verdict, alias::is_alias};
 use dibs_saga::runtime::{CancelCoupon, CancelError, Coupon, CouponState, ReadCoupons};
 
@@ -24,17 +25,20 @@ async fn cancel(flow: &Flow, coupon: Coupon) -> Result<(), CancelError> {
     UserId::check(&coupon.user).map_err(|error| CancelError::Refused(error.to_string()))?;
     let partition = flow.partition(&coupon.campaign);
 
-    // An erasure replaces user ids by aliases. In a cluster, the saga's user id can differ from the log's:
-    // the erasure reaches the saga later, and a repeated erasure gives the saga another alias. So if the win
-    // in the log has an alias, use that one.
-    let alias = partition.state().campaign(&coupon.campaign).and_then(|campaign| {
-        campaign.win_by_rank(coupon.rank).filter(|win| is_alias(win.user)).map(|win| win.user.to_owned())
-    });
-    let user = alias.unwrap_or(coupon.user).into();
+    let user = partition
+        .state()
+        .campaign(&coupon.campaign)
+        .and_then(|campaign| Some(find_win(campaign, &coupon)?.user.to_owned()));
+    let user = user.unwrap_or(coupon.user).into();
 
     // With a rank, a repeated command has no further effect.
-    let command =
-        Command::Cancel { user, rank: Some(coupon.rank), key: "".into(), by: Some(Canceller::Saga) };
+    let command = Command::Cancel {
+        user,
+        rank: Some(coupon.rank),
+        key: "".into(),
+        by: Some(Canceller::Saga),
+        order: None,
+    };
     let answer = partition.command(&coupon.campaign, &command, SAGA_ACTOR).await;
     let Answer { verdict, .. } = answer.map_err(|error| CancelError::Unavailable(error.to_string()))?;
 
@@ -66,17 +70,28 @@ pub(crate) fn read_coupons(flow: Arc<Flow>) -> ReadCoupons {
     })
 }
 
-fn state_of(flow: &Flow, Coupon { campaign, user, rank }: &Coupon) -> CouponState {
-    let partition = flow.partition(campaign);
-    let is_cancelled =
-        partition.state().campaign(campaign).and_then(|found| found.win_by_rank(*rank)).is_some_and(|win| {
-            // A topic can have the events of another installation, with the same campaign and rank.
-            !win.status.is_live() && (win.user == user || is_alias(win.user))
-        });
-    if !is_cancelled {
-        return CouponState::NotCancelled;
+fn state_of(flow: &Flow, coupon: &Coupon) -> CouponState {
+    let state = flow.partition(&coupon.campaign).state();
+    let Some(campaign) = state.campaign(&coupon.campaign) else { return CouponState::NotCancelled };
+    let Some(win) = find_win(campaign, coupon) else { return CouponState::NotCancelled };
+
+    let current = campaign.win_by_rank(campaign.last_replacement(win.rank)).unwrap_or(win);
+    match current.status {
+        Status::Cancelled => CouponState::Cancelled,
+        Status::Expired => CouponState::Expired,
+        _ if current.rank == coupon.rank => CouponState::NotCancelled,
+        _ => CouponState::ReplacedBy(current.rank),
     }
-    partition
-        .live_successor(campaign, *rank)
-        .map_or(CouponState::Cancelled, |(rank, _)| CouponState::ReplacedBy(rank))
+}
+
+/// The win that a saga names. A topic can have the events of another installation, with the same campaign and
+/// rank, so the user must match too.
+///
+/// An erasure replaces user ids by aliases. In a cluster, it reaches the saga later, and a repeated erasure
+/// gives the saga another alias. So a win with an alias matches any user.
+fn find_win<'c>(campaign: &'c Campaign, coupon: &Coupon) -> Option<Win<'c>> {
+    let spelling = Spelling::new(&coupon.user);
+    campaign
+        .win_by_rank(coupon.rank)
+        .filter(|win| win.user == spelling.in_campaign(campaign) || is_alias(win.user))
 }

@@ -77,7 +77,9 @@ class PythonClient(unittest.TestCase):
         win = expect(Win, answer)
         if definition.hold_seconds:
             self.assertEqual(win.state, "held")
-            win = expect(Win, confirm.sync_detailed(id, request.user, client=dibs, body=Confirm(rank=win.rank)))
+            win = expect(
+                Win, confirm.sync_detailed(id, request.user, client=dibs, body=Confirm(rank=win.rank, order="A-1"))
+            )
         self.assertEqual(win.state, "won")
         self.assertEqual(win.to_dict().get("choice"), recipe.claim.get("choice"))
 

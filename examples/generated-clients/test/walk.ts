@@ -46,7 +46,7 @@ export async function walk(recipe: Recipe): Promise<void> {
   let win: Schemas['Win'] = claim;
   if (created.hold_seconds) {
     assert.equal(win.state, 'held');
-    const body = { rank: win.rank };
+    const body = { rank: win.rank, order: 'A-1' };
     win = expectData(await dibs.POST('/v1/campaigns/{id}/claims/{user}/confirm', { ...ofUser, body }));
   }
   assert.equal(win.state, 'won');

@@ -102,7 +102,7 @@ pub(crate) enum CampaignCommand {
         /// keys
         #[arg(long, value_name = "KEY=VALUE", value_parser = parse_pair)]
         per: Vec<(String, String)>,
-        /// Idempotency key. A retry with the same key adds nothing
+        /// Idempotency key. A retry with the same key adds nothing [default: random]
         #[arg(long)]
         key: Option<String>,
         #[command(flatten)]
@@ -327,7 +327,18 @@ fn restock(
         let rows = Preview::of(&dry_run.json).format_for_prompt();
         Ok(format!("{rows}Add {} coupons to {}?", request.units, describe(&dry_run)))
     })?;
-    api.post(&path, key, body)
+    api.post(&path, Some(&key_or_random(key)?), body)
+}
+
+/// The idempotency key for a route that needs one. Each run of a command without `--key` counts.
+fn key_or_random(key: Option<&str>) -> anyhow::Result<String> {
+    match key {
+        Some(key) => Ok(key.to_owned()),
+        None => Ok(format!(
+            "{:016x}",
+            getrandom::u64().context("cannot get random bytes from the operating system")?
+        )),
+    }
 }
 
 fn create(api: &ApiClient, command: &CreateCampaign) -> anyhow::Result<()> {

@@ -98,7 +98,7 @@ pub(crate) enum CouponCommand {
     Unredeem {
         /// Code of the coupon
         code: String,
-        /// Only if this order has used it
+        /// The order that has used it. Required if there was one
         #[arg(long)]
         order: Option<String>,
     },
@@ -110,6 +110,9 @@ pub(crate) enum CouponCommand {
         /// Why it is cancelled. After abuse, it still counts against the limits of its user, card or device
         #[arg(long, value_parser = reasons())]
         reason: Option<CancelReason>,
+        /// The order that is refunded. Required for a paid coupon, unless your role is support or higher
+        #[arg(long)]
+        order: Option<String>,
         #[command(flatten)]
         confirm: Confirm,
     },
@@ -133,7 +136,7 @@ pub(crate) fn run_coupon(command: &CouponCommand, api: &ApiClient) -> anyhow::Re
             None,
             &Unredeem { order: order.clone().map(Into::into), ..Unredeem::default() },
         )?,
-        CouponCommand::Cancel { code, reason, confirm } => {
+        CouponCommand::Cancel { code, reason, order, confirm } => {
             let path = format!("/v1/coupons/{}", encode_segment(code));
             let question = || {
                 let coupon = api.get(&path)?.read::<Win>()?;
@@ -141,7 +144,11 @@ pub(crate) fn run_coupon(command: &CouponCommand, api: &ApiClient) -> anyhow::Re
                 Ok(format!("Cancel the coupon of {user} in {campaign} permanently?"))
             };
             confirm.ask_and_send(api, question, |api| {
-                api.post(&format!("{path}/cancel"), None, &CancelCoupon { cancel_reason: *reason })
+                api.post(
+                    &format!("{path}/cancel"),
+                    None,
+                    &CancelCoupon { cancel_reason: *reason, order: order.clone().map(Into::into) },
+                )
             })?
         }
     };

@@ -23,11 +23,12 @@ pub(crate) fn roll_orders_back(api: &Api<'_>) {
         redeem(json!(2)).expect_problem(409, "already_redeemed");
         let other = undo(json!({ "order": 2 })).expect_status(200);
         assert_eq!((&other["verdict"], &other["state"]), (&json!("not_redeemed"), &json!("redeemed")));
-        for other in [json!({ "by": "app" }), json!({ "by": "app", "order": "1" })] {
-            undo(other).expect_problem(409, "not_redeemed");
-        }
-        for wrong in [json!({ "order_id": 2 }), json!({ "order": null }), json!({ "order": "" })] {
+        undo(json!({ "by": "app", "order": "1" })).expect_problem(409, "not_redeemed");
+        for wrong in [json!({ "order_id": 2 }), json!({ "order": "" })] {
             undo(wrong).expect_problem(422, "invalid_request");
+        }
+        for unnamed in [json!({}), json!({ "by": "web" }), json!({ "order": null })] {
+            assert_eq!(undo(unnamed).expect_problem(422, "invalid_request")["field"], "order");
         }
         api.post(&path("cancel"), &Value::Null).expect_problem(409, "in_use");
         for verdict in ["unredeemed", "not_redeemed"] {
@@ -55,11 +56,8 @@ pub(crate) fn pay_once(api: &Api<'_>) {
         .expect_problem(404, "unknown_campaign");
     extend("nobody", 900).expect_problem(409, "no_such_win");
     assert_eq!(extend("slow", 900).expect_status(200)["verdict"], "extended");
-    let with_key = |key: &str| api.post_with_key(&path("kim", "confirm"), key, &Value::Null);
-    with_key("payment-1").expect_status(200);
-    let unknown = with_key("payment-2").expect_problem(409, "already_confirmed");
-    assert!(unknown["detail"].as_str().unwrap().contains("If the user has paid twice"), "{unknown}");
-    with_key("payment-1").expect_status(200);
+    let unnamed = api.post(&path("kim", "confirm"), &Value::Null).expect_problem(422, "invalid_request");
+    assert_eq!(unnamed["field"], "order");
     api.advance(700);
     extend("slow", 30 * 86_400).expect_problem(409, "hold_limit");
     extend("gone", 900).expect_problem(409, "expired");

@@ -115,7 +115,7 @@ pub(crate) fn check_ended_coupons(coverage: &Coverage) {
 
         api.claim("free", "late").expect_problem(410, "closed");
         assert_eq!((&get("free")["state"], &get("free/checks")["ready"]), (&json!("closed"), &json!(false)));
-        post("held/claims/ann/confirm", Value::Null).expect_problem(410, "coupon_expired");
+        post("held/claims/ann/confirm", json!({"order": "A-1"})).expect_problem(410, "coupon_expired");
         wait_until("the reservations have expired", || (get("waiting")["held"] == 0).then_some(()));
         assert_eq!(
             api.get("/v1/campaigns/waiting/claims/cho")

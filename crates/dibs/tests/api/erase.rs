@@ -262,7 +262,7 @@ fn send_the_id_in_every_request(api: &Api<'_>) {
     let encoded: String = GONE.bytes().map(|byte| format!("%{byte:02X}")).collect();
     for (user, in_path, by) in [(GONE, &*encoded, format!("app of {GONE}")), (STAYS, STAYS, "till".into())] {
         post("/v1/campaigns/c/claims", json!({"user": user}));
-        let won = post(&format!("/v1/campaigns/c/claims/{in_path}/confirm"), json!({}));
+        let won = post(&format!("/v1/campaigns/c/claims/{in_path}/confirm"), json!({"order": "A-1"}));
         for (action, body) in
             [("redeem", json!({"by": by})), ("unredeem", json!({})), ("redeem", json!({"by": by}))]
         {

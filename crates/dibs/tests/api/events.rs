@@ -40,7 +40,7 @@ fn every_change_of_coupons_and_campaigns_is_an_event() {
     api.claim("e", "ann").expect_status(201);
     api.claim("e", "bob").expect_status(202);
     api.post("/v1/campaigns/e/claims/ann/cancel", &Value::Null).expect_status(200);
-    let won = api.post("/v1/campaigns/e/claims/bob/confirm", &Value::Null).expect_status(200);
+    let won = api.post("/v1/campaigns/e/claims/bob/confirm", &json!({"order": "A-1"})).expect_status(200);
     let code = won["code"].as_str().unwrap();
     api.post(&format!("/v1/coupons/{code}/redeem"), &json!({"by": "till 7"})).expect_status(200);
     api.post(&format!("/v1/coupons/{code}/unredeem"), &json!({})).expect_status(200);

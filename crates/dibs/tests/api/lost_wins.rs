@@ -38,7 +38,7 @@ fn the_receipt_of_a_reservation_says_that_it_restores_no_payment() {
     api.post("/v1/campaigns", &json!({ "id": "c", "stock": 3, "hold_seconds": 60 })).expect_status(201);
     let receipt = |user| api.claim("c", user).expect_status(201)["receipt"].take();
     let (paid, copied) = (receipt("kim"), receipt("lee"));
-    api.post("/v1/campaigns/c/claims/kim/confirm", &json!({})).expect_status(200);
+    api.post("/v1/campaigns/c/claims/kim/confirm", &json!({"order": "A-1"})).expect_status(200);
     back_up(&first, &copy);
     let request = json!({ "receipts": [paid, copied, receipt("park")] });
     let second = Server::start_in(&copy, &["--test-clock", "--missing-wins", "1"]);

@@ -28,7 +28,7 @@ fn write_requests(server: &Server, campaign: &str, code: &str) -> Vec<(String, V
         (path("/grants"), json!({"user": "g", "grant_reason": "complaint"})),
         (path("/pause"), Value::Null),
         (path("/resume"), Value::Null),
-        (path("/claims/u/confirm"), Value::Null),
+        (path("/claims/u/confirm"), json!({"order": "A-1"})),
         (path("/claims/u/extend"), json!({"hold_seconds": 1})),
         (format!("/v1/coupons/{code}/redeem"), json!({"by": "till"})),
         (format!("/v1/coupons/{code}/unredeem"), Value::Null),

@@ -48,7 +48,7 @@ pub(crate) fn check_responses(coverage: &Coverage) {
     )
     .expect_status(201);
     assert_eq!(api.claim("summer", "kim").expect_status(201)["confirm_by"], Value::Null);
-    let confirm = || api.post("/v1/campaigns/summer/claims/kim/confirm", &Value::Null);
+    let confirm = || api.post("/v1/campaigns/summer/claims/kim/confirm", &json!({"order": "A-1"}));
     confirm().expect_problem(425, "queued");
     api.post("/v1/campaigns/summer/claims/kim/extend", &json!({"hold_seconds": 60}))
         .expect_problem(425, "queued");

@@ -8,7 +8,10 @@ use serde_json::{Value, json};
 use crate::support::{contract::Api, http::Response, ledger::wait_for_exact_ledger, server::Server};
 
 fn act(api: &Api<'_>, user: &str, action: &str) -> Response {
-    api.post(&format!("/v1/campaigns/c/claims/{user}/{action}"), &Value::Null)
+    api.post(
+        &format!("/v1/campaigns/c/claims/{user}/{action}"),
+        &json!({"order": (action == "confirm").then_some(user)}),
+    )
 }
 
 #[test]
@@ -20,7 +23,8 @@ fn a_buyer_whose_card_was_declined_can_reserve_again() {
     act(&api, "kim", "cancel").expect_status(200);
     assert_eq!(api.claim("c", "kim").expect_status(201)["state"], "held");
     for action in ["confirm", "cancel"] {
-        api.post(&format!("/v1/campaigns/c/claims/kim/{action}"), &json!({"rank": 2})).expect_status(200);
+        api.post(&format!("/v1/campaigns/c/claims/kim/{action}"), &json!({"rank": 2, "order": "A-1"}))
+            .expect_status(200);
     }
     assert_eq!(api.claim("c", "kim").expect_status(200)["state"], "cancelled", "a paid coupon still counts");
 }

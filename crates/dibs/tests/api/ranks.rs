@@ -35,15 +35,18 @@ fn a_late_request_without_a_rank_leaves_a_newer_reservation_alone() {
 
     for (action, body) in [
         ("confirm", json!({"order": "one seat"})),
-        ("confirm", json!({"rank": null})),
+        ("confirm", json!({"rank": null, "order": "A-1"})),
         ("extend", json!({"hold_seconds": 600})),
         ("cancel", json!({})),
     ] {
         assert_eq!(send(&api, action, "", &body).expect_problem(422, "invalid_request")["field"], "rank");
     }
-    send(&api, "confirm", "", &json!({"rank": 1})).expect_problem(409, "expired");
+    send(&api, "confirm", "", &json!({"rank": 1, "order": "A-1"})).expect_problem(409, "expired");
     assert_eq!(state(&api), "held");
-    assert_eq!(send(&api, "confirm", "", &json!({"rank": 2})).expect_status(200)["quantity"], 4);
+    assert_eq!(
+        send(&api, "confirm", "", &json!({"rank": 2, "order": "A-1"})).expect_status(200)["quantity"],
+        4
+    );
 }
 
 #[test]

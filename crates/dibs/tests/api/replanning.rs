@@ -152,7 +152,7 @@ fn a_reservation_lasts_as_long_as_a_bank_transfer() {
             assert_eq!(extend(DAY, 200)["verdict"], "held");
             api.advance(2 * DAY);
             assert_eq!(extend(30 * DAY, 409)["verdict"], "hold_limit");
-            send(api, "claims/kim/confirm", json!({}), 200);
+            send(api, "claims/kim/confirm", json!({"order": "A-1"}), 200);
         },
     );
 }

@@ -111,7 +111,7 @@ fn the_workbook_without_cancelled_coupons_leaves_out_unpaid_reservations() {
     for user in ["paid", "unpaid"] {
         api.claim("c", user).expect_status(201);
     }
-    api.post("/v1/campaigns/c/claims/paid/confirm", &json!({})).expect_status(200);
+    api.post("/v1/campaigns/c/claims/paid/confirm", &json!({"order": "A-1"})).expect_status(200);
 
     let workbook = api.get_as_admin("/v1/campaigns/c/winners.xlsx?lang=en&without_cancelled=true").bytes;
     let options = dibs_sheets::CodeFileOptions {

@@ -63,7 +63,7 @@ fn cancel_gives_up_the_waitlist_place_before_the_coupon() {
 /// Campaigns of older versions have rules 1, under which the log itself does not recognize the retry.
 #[test]
 fn a_retried_cancel_under_rules_1_gives_up_the_waitlist_place_only() {
-    let mut server = Server::start(&["--admin-key", ADMIN_KEY, "--kafka-listen", "127.0.0.1:0"]);
+    let mut server = Server::start(&["--kafka-listen", "127.0.0.1:0"]);
     let create = r#"c:{"type":"create","title":"old","stock":1,"per_user_limit":2,"waitlist":5}"#;
     let kafka = server.kafka_address();
     let mut produce = dibs_command(&["produce", "--topic", "dibs.claims", "--bootstrap-server", &kafka]);
@@ -179,7 +179,7 @@ fn service_confirms_requires_an_api_key_to_confirm() {
     api.claim("c", "kim").expect_status(201);
     let confirm = "/v1/campaigns/c/claims/kim/confirm";
     api.call("POST", confirm, &[("x-user", "kim")], b"").expect_problem(401, "admin_key_required");
-    api.post(confirm, &Value::Null).expect_status(200);
+    api.post(confirm, &json!({"order": "A-1"})).expect_status(200);
 }
 
 #[test]

@@ -198,7 +198,7 @@ fn service_keys_act_for_any_user_beside_jwts() {
     let confirm = "/v1/campaigns/c/claims/kim/confirm";
     call(&api, Some(&viewer), "POST", confirm, &Value::Null).expect_problem(403, "wrong_role");
     assert_eq!(
-        call(&api, Some(&service), "POST", confirm, &Value::Null).expect_status(200)["verdict"],
+        call(&api, Some(&service), "POST", confirm, &json!({"order": "A-1"})).expect_status(200)["verdict"],
         "confirmed"
     );
     let shown =

@@ -72,6 +72,7 @@ fn call_one_server(coverage: &Coverage) {
     checkout::roll_orders_back(&api);
     checkout::refuse_other_stores(&api);
     checkout::pay_once(&api);
+    crate::orders::refund_once(&api);
     list_coupons(&server, &api);
     call_operator_endpoints(&api);
     watch_a_campaign(&api);
@@ -322,7 +323,8 @@ fn remove_codes(api: &Api<'_>) {
     for user in ["payer-1", "payer-2"] {
         api.claim("wrong", user).expect_status(201);
     }
-    let confirmed = api.post("/v1/campaigns/wrong/claims/payer-2/confirm", &Value::Null).expect_status(200);
+    let confirmed =
+        api.post("/v1/campaigns/wrong/claims/payer-2/confirm", &json!({"order": "A-1"})).expect_status(200);
     assert_eq!(confirmed["code"], "W-1");
     let counts = json!({"total": 3, "used": 1, "unused": 2, "removed": 1, "codes": ["W-2", "W-3"]});
     assert_eq!(codes("").expect_status(200), counts);
@@ -340,7 +342,8 @@ fn remove_codes(api: &Api<'_>) {
     let page = codes("").expect_status(200);
     assert_eq!((&page["codes"], page["unused"].as_u64()), (&json!(["W-2", "W-4"]), Some(3)));
     assert_eq!(codes(&format!("&after={}", page["next"])).expect_status(200)["codes"], json!(["W-5"]));
-    let paid = api.post("/v1/campaigns/wrong/claims/payer-1/confirm", &Value::Null).expect_status(200);
+    let paid =
+        api.post("/v1/campaigns/wrong/claims/payer-1/confirm", &json!({"order": "A-1"})).expect_status(200);
     assert_eq!(paid["code"], "W-2");
     assert_eq!(api.get_as_admin("/v1/coupons/w2").expect_status(200)["user"], "payer-1");
     post("/remove", "").expect_problem(422, "invalid_request");
@@ -432,19 +435,23 @@ fn confirm_wins(api: &Api<'_>) {
     // The win expires without a request.
     api.advance(600);
     assert_eq!(state("a"), "expired");
-    let late = api.post(&path("a", "confirm"), &Value::Null).expect_problem(409, "expired");
+    let late = api.post(&path("a", "confirm"), &json!({"order": "A-1"})).expect_problem(409, "expired");
     assert!(late["detail"].as_str().unwrap().contains("refund"), "{late}");
     api.post(&path("a", "cancel"), &json!({"rank": 1})).expect_problem(409, "expired");
     // The user may try again, behind those who wait.
     api.claim("held", "a").expect_status(202);
-    api.post(&path("b", "confirm"), &Value::Null).expect_status(200);
+    api.post(&path("b", "confirm"), &json!({"order": "A-1"})).expect_status(200);
     let kept = api.get_as_admin("/v1/campaigns/held/claims/b").expect_status(200);
     assert_eq!(kept["state"], "won");
     assert!(kept["code"].is_string());
-    assert_eq!(api.post(&path("b", "confirm"), &Value::Null).expect_status(200)["verdict"], "confirmed");
-    api.post(&path("nobody", "confirm"), &Value::Null).expect_problem(409, "no_such_win");
+    assert_eq!(
+        api.post(&path("b", "confirm"), &json!({"order": "A-1"})).expect_status(200)["verdict"],
+        "confirmed"
+    );
+    api.post(&path("nobody", "confirm"), &json!({"order": "A-1"})).expect_problem(409, "no_such_win");
     api.post(&path("nobody", "cancel"), &Value::Null).expect_problem(409, "no_such_win");
-    api.post(&path("a", "confirm"), &json!({"rank": 0})).expect_problem(422, "invalid_request");
+    api.post(&path("a", "confirm"), &json!({"rank": 0, "order": "A-1"}))
+        .expect_problem(422, "invalid_request");
     api.post(&path("a", "cancel"), &json!({"rank": "x"})).expect_problem(422, "invalid_request");
     for what in ["confirm", "cancel"] {
         let none = format!("/v1/campaigns/none/claims/u/{what}");
@@ -470,7 +477,8 @@ fn cancel_wins(api: &Api<'_>) {
     api.post(&format!("/v1/coupons/{code}/redeem"), &json!({"by": "till"}))
         .expect_problem(409, "no_such_win");
     api.post(&format!("/v1/coupons/{code}/unredeem"), &Value::Null).expect_problem(409, "no_such_win");
-    api.post("/v1/campaigns/given/claims/a/confirm", &Value::Null).expect_problem(409, "no_such_win");
+    api.post("/v1/campaigns/given/claims/a/confirm", &json!({"order": "A-1"}))
+        .expect_problem(409, "no_such_win");
 }
 
 fn claim_several_coupons_per_user(api: &Api<'_>) {

@@ -643,7 +643,7 @@ fn check_pending_withdrawals(coverage: &Coverage) {
     shop.db().execute_batch("ALTER TABLE wallet RENAME used TO spent").unwrap();
     let refuses = |user: &str, code: &str, status, problem| {
         for (path, body) in [
-            (format!("/v1/campaigns/c/claims/{user}/confirm"), Value::Null),
+            (format!("/v1/campaigns/c/claims/{user}/confirm"), json!({ "order": "A-1" })),
             (format!("/v1/campaigns/c/claims/{user}/extend"), json!({ "hold_seconds": 60 })),
             (format!("/v1/coupons/{code}/redeem"), json!({ "by": "web" })),
         ] {

@@ -512,7 +512,7 @@ fn the_row_of_a_paid_coupon_stays_although_the_standby_has_cancelled_its_reserva
     api.claim("held", "kim").expect_status(201);
     fs::remove_dir_all(&pair.copy).unwrap();
     back_up(&pair.first, &pair.copy);
-    api.post("/v1/campaigns/held/claims/kim/confirm", &Value::Null).expect_status(200);
+    api.post("/v1/campaigns/held/claims/kim/confirm", &json!({"order": "A-1"})).expect_status(200);
     pair.first.stop();
     let (mounted, away) = (pair.folder.path().join("db"), pair.folder.path().join("away"));
     fs::rename(&mounted, &away).unwrap();

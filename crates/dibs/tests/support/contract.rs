@@ -40,9 +40,18 @@ impl<'a> Api<'a> {
         Api { address: address.to_owned(), coverage: Some(coverage) }
     }
 
+    /// Sends a request. A restock or a reduction gets a new `Idempotency-Key`, unless it has that header.
     #[track_caller]
     pub(crate) fn call(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Response {
-        let response = Connection::open(&self.address).request(method, path, headers, body);
+        let key = fastrand::u64(..).to_string();
+        let mut headers = headers.to_vec();
+        let route = path.split('?').next().unwrap_or_default();
+        let needs_key = route.ends_with("/restock") || route.ends_with("/reduce");
+        if needs_key && !headers.iter().any(|(name, _)| name.ends_with("idempotency-key")) {
+            headers.push(("idempotency-key", &key));
+        }
+
+        let response = Connection::open(&self.address).request(method, path, &headers, body);
         self.check_documented(method, path, &response);
         response
     }

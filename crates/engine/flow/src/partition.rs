@@ -418,8 +418,7 @@ impl Partition {
     pub fn live_successor(&self, campaign: &str, rank: Rank) -> Option<(Rank, String)> {
         let state = self.state();
         let campaign = state.campaign(campaign)?;
-        let last =
-            std::iter::successors(campaign.replaced_by(rank), |rank| campaign.replaced_by(*rank)).last()?;
+        let last = campaign.last_replacement(campaign.replaced_by(rank)?);
         let win = campaign.win_by_rank(last).filter(|win| win.status.is_live())?;
         Some((last, without_entry(win.user).to_owned()))
     }

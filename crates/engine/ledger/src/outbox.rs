@@ -105,6 +105,13 @@ impl OutboxRow {
         Some(OutboxRow { payload: to_json(&Payload { order: None, ..payload }), ..self.clone() })
     }
 
+    /// Whether this is the `cancelled` event of a replaced coupon. Earlier releases gave it the order that
+    /// paid.
+    pub fn is_of_replacement(&self) -> bool {
+        serde_json::from_str::<Payload<'_>>(&self.payload)
+            .is_ok_and(|payload| payload.cancelled_by.as_deref() == Some(Canceller::Grant.name()))
+    }
+
     /// Creates the row for an event of a campaign. `campaign` must already contain the change.
     pub fn of_campaign(offset: Offset, kind: EventKind, campaign: &Campaign) -> OutboxRow {
         OutboxRow::of_round(offset, kind, campaign, 0)
@@ -402,6 +409,8 @@ impl Payload<'_> {
     /// because it would lead to that person.
     fn with_details(kind: EventKind, coupon: &Coupon) -> Payload<'_> {
         let order = match kind {
+            // A shop refunds the order of a `cancelled` event, and a replacement is no refund.
+            EventKind::Cancelled if coupon.details.is_replaced => None,
             EventKind::Confirmed | EventKind::Cancelled => coupon.details.confirming_order.as_deref(),
             EventKind::Redeemed => coupon.details.order.as_deref(),
             EventKind::Unredeemed => coupon.details.undone_order.as_deref(),

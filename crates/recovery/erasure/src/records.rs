@@ -80,7 +80,8 @@ impl Erasure {
         if let Command::Claim { params: Some(params), .. } = command {
             self.erase_facts(campaign, &mut params.facts);
         }
-        if let Command::Confirm { user, order, .. } = command
+        if let Command::Confirm { user, order, .. } | Command::Cancel { user, order: Some(order), .. } =
+            command
             && !order.is_empty()
             && (self.alias(campaign, user).is_some() || self.has_id(order, ""))
         {

@@ -39,6 +39,7 @@ mod pace;
 mod parts;
 mod quantities;
 mod recall;
+mod refunds;
 mod reservations;
 mod retries;
 mod returns;
@@ -95,6 +96,7 @@ use self::{
     pace::Pace,
     parts::Parts,
     recall::Recall,
+    refunds::Refunds,
     reservations::Reservations,
     returns::Returns,
     rounds::Rounds,
@@ -132,6 +134,7 @@ pub struct Campaign {
     reservations: Reservations,
     coupons: Coupons,
     orders: Orders,
+    refunds: Refunds,
     withdrawals: Withdrawals,
     grants: Grants,
     /// Empty after the campaign is closed. A claim is served as soon as it can win, with a few exceptions.
@@ -174,6 +177,7 @@ encode_fields!(Campaign {
     reservations,
     coupons,
     orders,
+    refunds,
     withdrawals,
     grants,
     waitlist,
@@ -219,6 +223,7 @@ impl Campaign {
             reservations: Reservations::default(),
             coupons: Coupons::default(),
             orders: Orders::default(),
+            refunds: Refunds::default(),
             withdrawals: Withdrawals::default(),
             grants: Grants::default(),
             waitlist: Queue::default(),
@@ -298,7 +303,9 @@ impl Campaign {
             Command::Extend { user, rank, seconds, key } => {
                 self.extend(context, (user, *rank), *seconds, key)
             }
-            Command::Cancel { user, rank, key, by } => self.cancel(context, (user, *rank), key, *by, emit),
+            Command::Cancel { user, rank, key, by, order } => {
+                self.cancel(context, (user, *rank), key, (*by, order.as_deref()), emit)
+            }
             Command::Leave { .. } if self.is_retry(command) == Some(true) => Verdict::Cancelled,
             Command::Leave { user, .. } => self.leave(user, context.now),
             Command::Release { rank } => self.finish_withdrawal(context, *rank, emit),
@@ -311,7 +318,8 @@ impl Campaign {
             Command::RedeemFor { rank, by, order, sender } => {
                 self.redeem_for(context, *rank, Till { by, sender: sender.as_deref() }, order, emit)
             }
-            Command::UnredeemFor { rank, by, order, key, sender } => {
+            Command::UnredeemFor { .. } if self.omits_redeeming_order(command) => Verdict::WrongOrder,
+            Command::UnredeemFor { rank, by, order, key, sender, .. } => {
                 self.unredeem_for(*rank, Till { by, sender: sender.as_deref() }, order, key, emit)
             }
             Command::Restock { units, key, per } => self.restock(context, *units, per, key, emit),

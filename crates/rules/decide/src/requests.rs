@@ -86,13 +86,16 @@ impl<'c> Request<'c> {
     }
 
     /// Checksum of the command's JSON, which is a stable format.
-    /// It omits the sender, and the rules of a grant or a change, so that a retry still matches an attempt
+    /// It omits the sender, and the rules that a record states, so that a retry still matches an attempt
     /// from an older release, which recorded neither.
     pub(crate) fn digest(&self) -> u32 {
         let mut command = self.command.clone();
         match &mut command {
-            Command::Cancel { by, .. } => *by = None,
-            Command::UnredeemFor { sender, .. } => *sender = None,
+            Command::Cancel { by, order, .. } => {
+                *by = None;
+                order.take_if(|order| order.is_empty());
+            }
+            Command::UnredeemFor { sender, is_order_exact, .. } => (*sender, *is_order_exact) = (None, false),
             Command::Grant { grant, .. } => grant.counts_from_opening = false,
             Command::Change { change, .. } => *change = SpecChange::new(change.values().clone()),
             _ => {}

@@ -81,6 +81,9 @@ pub enum Command<'a> {
         key: Cow<'a, str>,
         /// Who cancels, if that is known.
         by: Option<Canceller>,
+        /// The order that is refunded, or empty for none. A coupon that another order has paid for then
+        /// stays. `None` cancels a coupon whichever order has paid for it.
+        order: Option<Cow<'a, str>>,
     },
     /// Gives up a place on the waitlist, and never a win.
     Leave {
@@ -154,6 +157,8 @@ pub enum Command<'a> {
         /// As in `redeem`. With it, an undo that overtakes the redemption of its order blocks that
         /// redemption.
         sender: Option<Cow<'a, str>>,
+        /// Whether an empty `order` means only a redemption without an order.
+        is_order_exact: bool,
     },
     /// Increases the stock.
     Restock {
@@ -267,6 +272,7 @@ pub enum Command<'a> {
 /// The rules version that adds `leave`, `upgrade`, `set_quantity`, cancellations for abuse, and validity that
 /// counts from the opening. Only a record that states it has one of these meanings.
 const RULES_12: u32 = 12;
+const RULES_13: u32 = 13;
 
 impl<'a> Command<'a> {
     /// The rules version that its record states. An older program stops at a version that it does not know.
@@ -274,6 +280,9 @@ impl<'a> Command<'a> {
         match self {
             Command::Create(spec) => Some(spec.rules),
             Command::Brake { brake, .. } => brake.stated_rules(),
+            Command::Cancel { order: Some(_), .. } | Command::UnredeemFor { is_order_exact: true, .. } => {
+                Some(RULES_13)
+            }
             Command::Leave { .. }
             | Command::Upgrade
             | Command::Cancel { by: Some(Canceller::StaffForAbuse), .. } => Some(RULES_12),
@@ -304,7 +313,7 @@ impl<'a> Command<'a> {
         rank: Option<Rank>,
         key: impl Into<Cow<'a, str>>,
     ) -> Command<'a> {
-        Command::Cancel { user: user.into(), rank, key: key.into(), by: None }
+        Command::Cancel { user: user.into(), rank, key: key.into(), by: None, order: None }
     }
 
     /// A redemption without an order and a sender.

@@ -5,7 +5,7 @@
 ///
 /// What versions 11 and 12 add also reaches older campaigns, through a record that
 /// [states](crate::Command::stated_rules) that version.
-pub const RULES: u32 = 12;
+pub const RULES: u32 = 13;
 
 /// A behaviour that only campaigns with newer rules have. docs/decisions/README.md lists the reasons under
 /// "Rules".

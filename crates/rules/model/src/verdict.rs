@@ -118,6 +118,8 @@ pub enum Verdict {
     },
     /// `cancel`: the campaign does not let customers cancel this coupon, or no longer.
     NotCancellable,
+    /// `cancel`, `unredeem`: an order that the command does not name has paid for the coupon, or has used it.
+    WrongOrder,
     /// `extend`: the reservation has at least the time that was asked for, now or earlier by the same
     /// request.
     Extended {
@@ -283,4 +285,5 @@ verdicts! {
     Verdict::PassesWaitlist { .. } => 48 "passes_waitlist",
     Verdict::Queued => 49 "queued",
     Verdict::NotExtended { .. } => 50 "not_extended",
+    Verdict::WrongOrder => 51 "wrong_order",
 }

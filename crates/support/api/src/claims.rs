@@ -38,12 +38,16 @@ pub struct ClaimRequest {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Rank(#[schemars(range(min = 1))] pub u32);
 
-/// Selects one of a user's wins.
-#[derive(Deserialize, JsonSchema)]
+/// Selects the win that is cancelled.
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WhichWin {
     /// Required once the user has had two wins. Without it, a user on the waitlist gives up that place.
     pub rank: Option<Rank>,
+    /// The order that is refunded. Only the order that has paid for a coupon cancels it. Leave it out for a
+    /// failed payment. A whole number is accepted too.
+    #[schemars(transform = order_number)]
+    pub order: Option<Value>,
 }
 
 /// Confirms a reservation.
@@ -52,8 +56,8 @@ pub struct WhichWin {
 pub struct Confirm {
     /// Required once the user has had two wins.
     pub rank: Option<Rank>,
-    /// The order that pays for the win. The same order again is a retry, and another one gets
-    /// `already_confirmed`. A whole number is accepted too.
+    /// The order that pays for the win. Required, unless customers confirm for themselves. The same order
+    /// again is a retry, and another one gets `already_confirmed`. A whole number is accepted too.
     #[schemars(transform = order_number)]
     pub order: Option<Value>,
 }

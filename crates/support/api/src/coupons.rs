@@ -51,9 +51,10 @@ pub struct Redeem {
 #[skip_serializing_none]
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 pub struct Unredeem {
-    /// Undoes only the redemption of this order. If it has none, the response is 200 with the verdict
-    /// `not_redeemed`. A redemption that this undo has overtaken is rejected. A whole number is accepted too.
-    #[schemars(transform = order_number, extend("x-null-meaning" = "`null` is rejected if an order has redeemed the coupon."))]
+    /// Required if an order has redeemed the coupon. If this one has not, the response is 200 with the
+    /// verdict `not_redeemed`. A redemption that this undo has overtaken is rejected. A whole number is
+    /// accepted too.
+    #[schemars(transform = order_number)]
     pub order: Option<Value>,
     /// Undoes only a redemption with this `by`.
     #[schemars(length(min = 1, max = limits::REDEEMER_BYTES))]
@@ -66,6 +67,10 @@ pub struct Unredeem {
 pub struct CancelCoupon {
     /// Why the coupon is cancelled. Staff see it later.
     pub cancel_reason: Option<CancelReason>,
+    /// The order that is refunded. Required if an order has paid for the coupon, unless the API key has the
+    /// role `support`, `operator` or `admin`. A whole number is accepted too.
+    #[schemars(transform = order_number)]
+    pub order: Option<Value>,
 }
 
 /// A page of a user's coupons and unconfirmed wins.

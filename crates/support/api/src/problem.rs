@@ -128,8 +128,8 @@ problem_types! {
     Expired("expired", 409, "The hold has run out")
     /// The coupon has been redeemed, or the shop's table does not have it as unused.
     InUse("in_use", 409, "The coupon has been used")
-    /// Staff have replaced the coupon, so nothing was cancelled. Cancel the coupon with `current_rank`
-    /// instead.
+    /// Staff have replaced the coupon, so nothing was changed. To refund it, cancel the coupon with
+    /// `current_rank`.
     Replaced("replaced", 409, "Another coupon has replaced this one")
     /// Customers cannot cancel this coupon, or no longer. See `service_cancels` and `cancel_until`.
     NotCancellable("not_cancellable", 409, "Only the shop can cancel this coupon")
@@ -138,6 +138,11 @@ problem_types! {
     CancellationPending("cancellation_pending", 503, "The coupon is being cancelled", retry after 1)
     /// Another order or `Idempotency-Key` has confirmed the win. Void this payment.
     AlreadyConfirmed("already_confirmed", 409, "Another payment has confirmed the win")
+    /// This order was refunded, or the coupon that it has paid for was cancelled. Do not deliver, and do not
+    /// refund it again.
+    Refunded("refunded", 409, "The order has been refunded")
+    /// An order has paid for the coupon, and the request names none or another one. The coupon stays valid.
+    WrongOrder("wrong_order", 409, "Another order has paid for the coupon")
     /// The reservation cannot last that long. Nothing was changed.
     HoldLimit("hold_limit", 409, "The hold cannot be extended that far")
     /// The win waits for its turn. Nothing was changed.

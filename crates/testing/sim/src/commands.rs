@@ -216,7 +216,13 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
             let by = random.bool().then(|| pick(random, &Canceller::ALL));
             match random.bool().then_some(rank) {
                 None if kind == CommandKind::Leave => Command::Leave { user, key },
-                rank => Command::Cancel { user, rank, key, by },
+                rank => Command::Cancel {
+                    user,
+                    rank,
+                    key,
+                    by,
+                    order: pick(random, &[None, Some(""), Some("A")]).map(Into::into),
+                },
             }
         }
         CommandKind::Checkout => Command::Checkout { is_in_shop: random.u32(..4) > 0 },
@@ -226,7 +232,10 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
         CommandKind::Redeem => Command::Redeem { rank, by: user, key, sender },
         CommandKind::Unredeem => Command::Unredeem { rank, key },
         CommandKind::RedeemFor => Command::RedeemFor { rank, by: user, order, sender },
-        CommandKind::UnredeemFor => Command::UnredeemFor { rank, by: "".into(), order, key, sender },
+        CommandKind::UnredeemFor => {
+            let order = if random.bool() { order } else { "".into() };
+            Command::UnredeemFor { rank, by: "".into(), order, key, sender, is_order_exact: random.bool() }
+        }
         // The large value exceeds the number of codes of some patterns.
         CommandKind::Restock => {
             let per = Keys::from_iter((random.u32(..4) == 0).then_some(("store", "b")));

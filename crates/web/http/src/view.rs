@@ -243,7 +243,7 @@ pub fn recalled(app: &App, id: &str) -> Problem {
 pub fn check_not_replaced(app: &App, caller: &Caller, id: &str, rank: Rank) -> Result<(), Problem> {
     let Some((current, user)) = app.flow.partition(id).live_successor(id, rank) else { return Ok(()) };
     Err(Problem::new(ProblemType::Replaced)
-        .detail(format!("nothing was cancelled. The current coupon has rank {current}"))
+        .detail(format!("nothing was changed. The current coupon has rank {current}"))
         .with(|members| {
             members.current_rank = Some(dibs_api::claims::Rank(current));
             members.current_user = caller.is_shop().then_some(user);

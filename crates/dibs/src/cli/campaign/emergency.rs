@@ -48,7 +48,7 @@ pub(crate) enum EmergencyCommand {
         /// keys
         #[arg(long, value_name = "KEY=VALUE", value_parser = parse_pair)]
         per: Vec<(String, String)>,
-        /// Idempotency key. A retry with the same key removes nothing
+        /// Idempotency key. A retry with the same key removes nothing [default: random]
         #[arg(long)]
         key: Option<String>,
     },
@@ -81,7 +81,7 @@ struct Request<'a> {
     target: &'a Target,
     route: &'static str,
     body: Value,
-    key: Option<&'a str>,
+    key: Option<String>,
     /// Verb phrase that precedes the campaign's name in messages.
     deed: String,
     /// Whether it cannot be undone, and so asks first.
@@ -113,7 +113,10 @@ impl EmergencyCommand {
             EmergencyCommand::Reduce { target, units, per, key } => {
                 let body = json!(Reduce { units: *units, per: by_name(per)? });
                 let deed = format!("take {units} coupons out of");
-                Request { key: key.as_deref(), ..Request::new(target, "reduce", body, &deed) }
+                Request {
+                    key: Some(super::key_or_random(key.as_deref())?),
+                    ..Request::new(target, "reduce", body, &deed)
+                }
             }
         };
         Ok(request)
@@ -144,7 +147,7 @@ impl<'a> Request<'a> {
     /// Sends a dry run. Returns its result as JSON and as text.
     fn predict(&self, api: &ApiClient) -> anyhow::Result<(Value, String)> {
         let path = format!("{}?dry_run=true", self.path());
-        let response = api.post(&path, self.key, &self.body)?.read::<DryRunResponse>()?;
+        let response = api.post(&path, self.key.as_deref(), &self.body)?.read::<DryRunResponse>()?;
         let rows = Preview::of(&response.json).format_rows();
         let trial = response.typed.trial;
 
@@ -192,7 +195,7 @@ pub(super) fn run(command: &EmergencyCommand, api: &ApiClient) -> anyhow::Result
         })?;
     }
 
-    let campaign = api.post(&request.path(), request.key, &request.body)?.into_body()?;
+    let campaign = api.post(&request.path(), request.key.as_deref(), &request.body)?.into_body()?;
     if let Some(warning) = describe_not_found(campaign["recall"]["not_found"].as_u64()) {
         eprintln!("Warning: {warning}");
     }

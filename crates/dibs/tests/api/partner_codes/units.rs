@@ -23,7 +23,8 @@ fn a_cancelled_coupon_keeps_its_unit_and_a_cancelled_reservation_does_not() {
     let api = Api::new(&server.address);
     create(&api, "c", &json!({"stock": 1, "waitlist": 2, "hold_seconds": 60}));
     let act = |user: &str, action: &str| {
-        api.post(&format!("/v1/campaigns/c/claims/{user}/{action}"), &json!({})).expect_status(200)
+        api.post(&format!("/v1/campaigns/c/claims/{user}/{action}"), &json!({"order": "A-1"}))
+            .expect_status(200)
     };
     for user in ["kim", "lee", "park"] {
         api.claim("c", user);

@@ -205,7 +205,7 @@ fn no_paid_recipe_gives_a_customer_a_coupon_without_the_shop() {
             assert!(!response.text().contains(r#""code":"#), "{}", response.text());
         }
 
-        api.post("/v1/campaigns/c/claims/kim/confirm", &first).expect_status(200);
+        api.post("/v1/campaigns/c/claims/kim/confirm", &json!({"order": "A-1"})).expect_status(200);
         as_kim("POST", "/campaigns/c/claims/me/cancel", &first).expect_problem(409, "not_cancellable");
     }
 }

@@ -226,7 +226,7 @@ impl World {
                 for key in ["a", "b"] {
                     claim(key).expect_status(201);
                 }
-                at(json!({"rank": 1})).or(json!({"rank": 2}))
+                at(json!({"rank": 1, "order": "A-1"})).or(json!({"rank": 2, "order": "A-1"}))
             }
             "claims/{user}/extend" => {
                 for key in ["a", "b"] {

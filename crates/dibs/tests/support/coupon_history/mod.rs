@@ -186,9 +186,9 @@ impl History {
                 }
                 (format!("{campaign}/claims"), body)
             }
-            8..11 => (format!("{claim}/confirm"), json!({})),
+            8..11 => (format!("{claim}/confirm"), json!({ "order": 1 })),
             11..13 => (format!("{claim}/extend"), json!({ "hold_seconds": 20 * 86_400 })),
-            13..15 => (format!("{claim}/cancel"), json!({})),
+            13..15 => (format!("{claim}/cancel"), json!({ "order": self.random.bool().then_some(1) })),
             15 => (format!("/v1/coupons/{}/redeem", self.any_code()), json!({ "by": "pos" })),
             16 => (format!("{campaign}/publish"), json!({})),
             17 if self.any_node().call("DELETE", &campaign, &[], b"").status == 200 => {

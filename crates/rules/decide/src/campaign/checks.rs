@@ -51,7 +51,10 @@ impl Campaign {
             Command::DeleteDraft => (!self.can_delete()).then_some(Verdict::Conflict),
             Command::Recover(lost) => self.check_recovery(lost, now).err(),
             Command::Draw { seed, .. } => self.refuse_draw(seed, now),
-            Command::Cancel { user, rank: Some(rank), by, .. } => self.refuse_cancel(user, *rank, *by, now),
+            Command::Cancel { user, rank: Some(rank), by, order, .. } => {
+                self.refuse_cancel(user, *rank, (*by, order.as_deref()), now)
+            }
+            Command::UnredeemFor { .. } if self.omits_redeeming_order(command) => Some(Verdict::WrongOrder),
             Command::UnredeemFor { rank, by, order, sender, .. }
                 if self.is_used_by_other(*rank, Till { by, sender: sender.as_deref() }, order) =>
             {

@@ -164,7 +164,7 @@ impl Campaign {
         }
     }
 
-    fn is_undone_by(&self, rank: Rank, key: &str) -> bool {
+    pub(super) fn is_undone_by(&self, rank: Rank, key: &str) -> bool {
         self.requests.coupons.get(Action::Unredeem, rank, key).is_some()
     }
 

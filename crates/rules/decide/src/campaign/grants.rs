@@ -84,6 +84,14 @@ impl Campaign {
         self.grants.successors.get(&rank).copied()
     }
 
+    /// Rank of the coupon that stands for this one now. It is `rank` itself if nothing has replaced it.
+    pub fn last_replacement(&self, mut rank: Rank) -> Rank {
+        while let Some(next) = self.replaced_by(rank) {
+            rank = next;
+        }
+        rank
+    }
+
     /// Whether the owner has got a new coupon in place of this one. Only the new one counts towards limits.
     pub(super) fn is_reissued(&self, win: &Win<'_>) -> bool {
         self.replaced_by(win.rank)

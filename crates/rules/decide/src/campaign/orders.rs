@@ -11,7 +11,7 @@
 use alloc::{boxed::Box, collections::BTreeMap};
 
 use dibs_model::{
-    Rank, Verdict,
+    Command, Rank, Verdict,
     alias::{REDEEMER, names_owner},
 };
 
@@ -112,6 +112,13 @@ impl Campaign {
         let may_be_rival =
             self.is_rival(rank, till, order) && (till.by.is_empty() || !self.is_sender(rank, till));
         is_other_till || is_other_order || may_be_rival
+    }
+
+    /// Whether an undo must name the order that has redeemed its coupon, and names none. The retry of an
+    /// accepted undo passes, because it changes nothing.
+    pub(super) fn omits_redeeming_order(&self, undo: &Command<'_>) -> bool {
+        let Command::UnredeemFor { rank, order, key, is_order_exact: true, .. } = undo else { return false };
+        order.is_empty() && self.order(*rank).is_some() && !self.is_undone_by(*rank, key)
     }
 
     /// Redeems a coupon for an order. The order takes the place of an idempotency key.

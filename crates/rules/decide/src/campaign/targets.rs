@@ -45,11 +45,19 @@ impl Campaign {
         }
 
         match command {
-            Command::Confirm { order, .. } if let Some(rank) = self.rank_confirmed_by(user, order) => {
+            Command::Confirm { order, .. } | Command::Cancel { order: Some(order), .. }
+                if let Some(rank) = self.rank_of_payment(user, order) =>
+            {
                 return Ok(with_rank(command, rank));
             }
             // The payment may be for the claim that waits.
             Command::Confirm { .. } if self.is_waiting_last(user) => return Err(NoTarget::NoWin),
+            // A refund never gives up a place on the waitlist.
+            Command::Cancel { order: Some(order), .. } if !order.is_empty() => {
+                if self.is_waiting_last(user) {
+                    return Err(NoTarget::NoWin);
+                }
+            }
             Command::Cancel { .. } => {
                 let leave = Command::Leave { user: user.clone(), key: key.clone() };
                 let has_left = self.latest_claim(user) == Some(LatestClaim::Left);

@@ -154,7 +154,7 @@ impl Campaign {
         context: Context<'_>,
         (user, rank): (&str, Option<Rank>),
         key: &str,
-        by: Option<Canceller>,
+        (by, order): (Option<Canceller>, Option<&str>),
         emit: &mut impl FnMut(Event),
     ) -> Verdict {
         if self.is_fixed_entry(user, context.now) {
@@ -175,7 +175,11 @@ impl Campaign {
         let Some((rank, status)) = self.find_win(user, rank, Status::is_live) else {
             return Verdict::NoSuchWin;
         };
-        if let Some(refusal) = self.refuse_cancel(user, rank, by, context.now) {
+        let refusal = self.refuse_cancel(user, rank, (by, order), context.now);
+        if let Some(order) = order {
+            self.record_refund(rank, order, refusal);
+        }
+        if let Some(refusal) = refusal {
             return refusal;
         }
 
@@ -209,13 +213,16 @@ impl Campaign {
         &self,
         user: &str,
         rank: Rank,
-        by: Option<Canceller>,
+        (by, order): (Option<Canceller>, Option<&str>),
         now: Timestamp,
     ) -> Option<Verdict> {
         let is_forbidden = by == Some(Canceller::Customer) && !self.spec().lets_customers_cancel(now);
         match self.find_win(user, Some(rank), Status::is_live) {
             _ if self.is_fixed_entry(user, now) => Some(Verdict::DrawPending),
             None => Some(Verdict::NoSuchWin),
+            Some(_) if order.is_some_and(|order| self.is_paid_by_other(rank, order)) => {
+                Some(Verdict::WrongOrder)
+            }
             Some((_, Status::Redeemed)) => Some(Verdict::InUse),
             Some((_, Status::Won)) if is_forbidden && !self.is_withdrawing_rank(rank) => {
                 Some(Verdict::NotCancellable)

@@ -141,6 +141,7 @@ fn goals() -> Vec<&'static str> {
         "hold_limit",
         "not_extended",
         "not_cancellable",
+        "wrong_order",
         "a release",
         "a sweep",
         "a spent unit",

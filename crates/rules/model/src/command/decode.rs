@@ -8,7 +8,7 @@ use serde::{
     de::{self, DeserializeSeed, IntoDeserializer, MapAccess, Visitor, value::MapAccessDeserializer},
 };
 
-use super::{Brake, Canceller, Command, CommandKind, Grant, LostWin, RULES_12, canonical};
+use super::{Brake, Canceller, Command, CommandKind, Grant, LostWin, RULES_12, RULES_13, canonical};
 use crate::{
     CampaignSpec, ClaimParams, IdempotencyKey, Keys, Rank, Rule, Salt, Setting, SpecChange, SpecError,
     Timestamp, UserId, Zone,
@@ -162,15 +162,7 @@ impl<'a> RawCommand<'a> {
                 seconds: seconds(json)?,
                 key: self.key()?,
             },
-            CommandKind::Cancel => Command::Cancel {
-                user: self.user()?,
-                rank: self.rank,
-                key: self.key_or_empty(),
-                by: match canceller(json) {
-                    Some(Canceller::Staff) if self.rules == Some(RULES_12) => Some(Canceller::StaffForAbuse),
-                    by => by,
-                },
-            },
+            CommandKind::Cancel => self.cancel(json)?,
             CommandKind::Leave => Command::Leave { user: self.user()?, key: self.key()? },
             CommandKind::Checkout => Command::Checkout { is_in_shop: read_again::<Checkout>(json)?.in_shop },
             CommandKind::Release => Command::Release { rank: self.rank()? },
@@ -221,6 +213,27 @@ impl<'a> RawCommand<'a> {
         })
     }
 
+    fn cancel(&self, json: &[u8]) -> Result<Command<'a>, Malformed> {
+        #[derive(Default, Deserialize)]
+        #[serde(default)]
+        struct Refund {
+            cancel_order: Option<String>,
+            for_abuse: bool,
+        }
+        let refund = if self.rules == Some(RULES_13) { read_again(json)? } else { Refund::default() };
+
+        let is_for_abuse = self.rules == Some(RULES_12) || refund.for_abuse;
+        let by = match canceller(json) {
+            Some(Canceller::Staff) if is_for_abuse => Some(Canceller::StaffForAbuse),
+            by => by,
+        };
+        let order = match refund.cancel_order {
+            Some(order) if !order.is_empty() => Some(check_order(order)?),
+            empty => empty.map(Cow::Owned),
+        };
+        Ok(Command::Cancel { user: self.user()?, rank: self.rank, key: self.key_or_empty(), by, order })
+    }
+
     fn unredeem_for(&self, json: &[u8]) -> Result<Command<'a>, Malformed> {
         Ok(Command::UnredeemFor {
             by: if self.by.is_some() { self.by()? } else { Cow::default() },
@@ -228,6 +241,7 @@ impl<'a> RawCommand<'a> {
             order: order(json)?.unwrap_or_default(),
             key: self.key()?,
             sender: sender(json)?,
+            is_order_exact: self.rules == Some(RULES_13),
         })
     }
 

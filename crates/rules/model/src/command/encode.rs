@@ -29,14 +29,11 @@ impl Command<'_> {
             Command::Extend { user, rank, seconds, key } => {
                 object.text("user", user).optional_number("rank", *rank).number("seconds", seconds).key(key)
             }
-            Command::Cancel { user, rank, key, by } => {
-                let by = by.map_or("", Canceller::name);
-                object
-                    .text("user", user)
-                    .optional_number("rank", *rank)
-                    .key(key)
-                    .optional_text("cancelled_by", by)
-            }
+            Command::Cancel { user, rank, key, by, order } => write_canceller(
+                object.text("user", user).optional_number("rank", *rank).key(key),
+                *by,
+                order.as_deref(),
+            ),
             Command::Leave { user, key } => object.text("user", user).key(key),
             Command::Checkout { is_in_shop } => object.json("in_shop", is_in_shop),
             Command::Expire { rank } | Command::Release { rank } | Command::Keep { rank } => {
@@ -49,7 +46,7 @@ impl Command<'_> {
             Command::RedeemFor { rank, by, order, sender } => {
                 object.number("rank", rank).text("by", by).text("order", order).sender(sender.as_deref())
             }
-            Command::UnredeemFor { rank, by, order, key, sender } => object
+            Command::UnredeemFor { rank, by, order, key, sender, .. } => object
                 .number("rank", rank)
                 .optional_text("by", by)
                 .optional_text("order", order)
@@ -108,6 +105,19 @@ fn encode_claim(object: ObjectWriter<'_>, user: &str, key: &str, params: Option<
         object = object.params(params);
     }
     object.end();
+}
+
+fn write_canceller<'o>(
+    object: ObjectWriter<'o>,
+    by: Option<Canceller>,
+    order: Option<&str>,
+) -> ObjectWriter<'o> {
+    let object = object.optional_text("cancelled_by", by.map_or("", Canceller::name));
+    let Some(order) = order else { return object };
+
+    // Without an order, the rules version of the record says that it is for abuse.
+    let object = object.text("cancel_order", order);
+    if by == Some(Canceller::StaffForAbuse) { object.raw("for_abuse", b"true") } else { object }
 }
 
 fn write_spec<'o>(mut object: ObjectWriter<'o>, spec: &CampaignSpec) -> ObjectWriter<'o> {

@@ -96,10 +96,23 @@ fn command_json_equals_the_stored_samples() {
         })),
         Command::Settle { units: 3 },
         Command::RedeemFor { rank: 3, by: "web".into(), order: "A-1".into(), sender: None },
-        Command::UnredeemFor { rank: 3, by: "".into(), order: "A-1".into(), key: "".into(), sender: None },
+        Command::UnredeemFor {
+            rank: 3,
+            by: "".into(),
+            order: "A-1".into(),
+            key: "".into(),
+            sender: None,
+            is_order_exact: false,
+        },
         Command::Confirm { user: "u".into(), rank: None, key: "".into(), order: "A-1".into() },
         Command::Extend { user: "u".into(), rank: Some(3), seconds: 300, key: "k".into() },
-        Command::Cancel { user: "u".into(), rank: None, key: "".into(), by: Some(Canceller::Customer) },
+        Command::Cancel {
+            user: "u".into(),
+            rank: None,
+            key: "".into(),
+            by: Some(Canceller::Customer),
+            order: None,
+        },
         Command::Checkout { is_in_shop: true },
         Command::Release { rank: 3 },
         Command::Keep { rank: 3 },
@@ -111,6 +124,19 @@ fn command_json_equals_the_stored_samples() {
     for line in &lines {
         assert_eq!(Command::decode(line.as_bytes()).unwrap().to_json(), line.as_bytes());
     }
+}
+
+#[test]
+fn the_json_of_commands_that_respect_orders_is_a_format() {
+    for line in [
+        r#"{"type":"cancel","rules":13,"user":"u","rank":3,"cancelled_by":"backend","cancel_order":""}"#,
+        r#"{"type":"cancel","rules":13,"user":"u","cancelled_by":"staff","cancel_order":"A-1","for_abuse":true}"#,
+        r#"{"type":"unredeem_for","rules":13,"rank":3,"by":"web"}"#,
+    ] {
+        assert_eq!(Command::decode(line.as_bytes()).unwrap().to_json(), line.as_bytes());
+    }
+    let unmarked = br#"{"type":"cancel","user":"u","cancel_order":7}"#;
+    assert_eq!(Command::decode(unmarked), Ok(Command::cancel("u", None, "")));
 }
 
 #[test]
@@ -180,9 +206,9 @@ fn create_without_rules_version_means_version_1() {
     };
     assert_eq!(rules(r#"{"type":"create","title":"t","stock":1}"#), Ok(1));
     assert_eq!(rules(r#"{"type":"create","rules":2,"title":"t","stock":1}"#), Ok(2));
-    for unknown in [0, 13] {
+    for unknown in [0, 14] {
         let json = alloc::format!(r#"{{"type":"create","rules":{unknown},"title":"t","stock":1}}"#);
-        assert_eq!(rules(&json), Err(alloc::format!("rules is {unknown}, it must be 1 to 12")));
+        assert_eq!(rules(&json), Err(alloc::format!("rules is {unknown}, it must be 1 to 13")));
     }
 }
 

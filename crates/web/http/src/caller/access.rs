@@ -139,6 +139,11 @@ impl Caller {
         self.user.as_deref()
     }
 
+    /// Whether a customer has sent the request with their own login, and without an API key.
+    pub(crate) fn is_customer(&self) -> bool {
+        self.user.is_some() && self.key.is_empty()
+    }
+
     /// Whether the caller may say what is true of a user.
     pub(crate) fn may_state_facts(&self) -> bool {
         self.role.is_some_and(|role| ACT_FOR_USER.contains(&role))

@@ -32,7 +32,11 @@ const LATE_PAYMENT: &str = "the user has no reservation any more, and gets no co
     To give a payment more time, call extend before confirm_by";
 const OTHER_ORDER: &str = "another order has paid for this win. Refund this one, and do not cancel the win";
 const UNKNOWN_ORDER: &str = "another request has confirmed this win. If the user has paid twice, refund one payment, and do not \
-    cancel the win. Send order with every confirmation, so that Dibs can tell a retry from a second payment";
+    cancel the win";
+const MISSING_ORDER: &str =
+    "order: send the number of the order that pays, so that Dibs can tell a retry from a second payment";
+const PAID_COUPON: &str = "the coupon stays valid. If another payment has failed or was refunded, nothing is left to do. \
+    To refund the coupon, send the order that has paid for it as order";
 
 /// Checks the optional rank that a body has named.
 fn checked_rank(rank: Option<dibs_api::claims::Rank>) -> Result<Option<Rank>, Problem> {
@@ -127,9 +131,16 @@ pub async fn confirm(
     if service_confirms {
         caller.must_act_for_users()?;
     }
+    if order.is_empty() && !caller.is_customer() {
+        return Err(Problem::invalid(MISSING_ORDER).field("order"));
+    }
 
     let command = Command::Confirm { user: user.into(), rank, key: key.into(), order: order.as_str().into() };
-    let (verdict, _) = app.send(&id, &name_target(&app, &id, &command)?, &caller.key, None).await?;
+    let command = name_target(&app, &id, &command)?;
+    let (verdict, _) = app.send(&id, &command, &caller.key, None).await?;
+    if let Command::Confirm { user, rank: Some(rank), .. } = &command {
+        check_order_is_open(&app, &caller, &id, (user, *rank), &order)?;
+    }
 
     match verdict {
         Verdict::Confirmed { rank } if let Some(advice) = other_payment(&app, &id, rank, key, &order) => {
@@ -142,6 +153,29 @@ pub async fn confirm(
         }
         other => Err(rejected_payment(&app, &id, other)),
     }
+}
+
+/// Rejects a payment that the shop must neither deliver nor refund: it is refunded already, or it has paid
+/// for a coupon that staff have replaced.
+fn check_order_is_open(
+    app: &App,
+    caller: &Caller,
+    id: &str,
+    (user, rank): (&str, Rank),
+    order: &str,
+) -> Result<(), Problem> {
+    let has_paid = {
+        let state = app.flow.partition(id).state();
+        let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
+        if campaign.win_by_rank(rank).is_none_or(|win| win.user != user) {
+            return Ok(());
+        }
+        if campaign.is_refunded(rank, order) {
+            return Err(Problem::new(ProblemType::Refunded));
+        }
+        campaign.confirming_order(rank) == Some(order)
+    };
+    if has_paid { check_not_replaced(app, caller, id, rank) } else { Ok(()) }
 }
 
 /// What to do if a request with another idempotency key or order has confirmed the win.
@@ -190,14 +224,25 @@ pub async fn cancel(
     Body(body): Body,
 ) -> Result<Response, Problem> {
     let user = caller.user_in(&app, &id, &user)?;
-    let rank_in_body = if body.is_empty() { None } else { parse::<WhichWin>(&body)?.rank };
+    let which: WhichWin = if body.is_empty() { WhichWin::default() } else { parse(&body)? };
     let key = idempotency_key(&headers)?;
-    let by = Some(if caller.proven_user().is_some() { Canceller::Customer } else { Canceller::Backend });
+    let by = if caller.proven_user().is_some() { Canceller::Customer } else { Canceller::Backend };
+    let order = match which.order {
+        Some(order) => {
+            // Only the shop knows whether it has refunded an order.
+            caller.must_act_for_users()?;
+            Some(order_of(order)?)
+        }
+        // The campaign's settings say whether customers can cancel a paid coupon.
+        None if caller.is_customer() => None,
+        None => Some(String::new()),
+    };
     let request = Command::Cancel {
         user: user.as_str().into(),
-        rank: checked_rank(rank_in_body)?,
+        rank: checked_rank(which.rank)?,
         key: key.into(),
-        by,
+        by: Some(by),
+        order: order.map(Into::into),
     };
 
     let mut command = name_target(&app, &id, &request)?;
@@ -206,6 +251,9 @@ pub async fn cancel(
         // The user's turn has come meanwhile. Answer as if the request had arrived after that.
         command = name_target(&app, &id, &request)?;
         (verdict, _) = app.send(&id, &command, &caller.key, None).await?;
+    }
+    if verdict == Verdict::WrongOrder {
+        return Err(Problem::verdict(verdict).detail(PAID_COUPON));
     }
     if verdict != Verdict::Cancelled {
         return Err(app.with_cancellation_obstacle(Problem::verdict(verdict)));

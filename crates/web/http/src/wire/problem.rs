@@ -222,6 +222,7 @@ pub(crate) fn type_of(verdict: Verdict) -> ProblemType {
         Verdict::NoSuchWin => ProblemType::NoSuchWin,
         Verdict::InUse => ProblemType::InUse,
         Verdict::NotCancellable => ProblemType::NotCancellable,
+        Verdict::WrongOrder => ProblemType::WrongOrder,
         Verdict::Withdrawing { .. } => ProblemType::CancellationPending,
         Verdict::HoldLimit { .. } => ProblemType::HoldLimit,
         Verdict::Queued => ProblemType::Queued,

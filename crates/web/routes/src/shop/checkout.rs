@@ -15,7 +15,6 @@ use dibs_flow::{
 };
 use dibs_model::{CampaignId, Canceller, Command, Rank, Timestamp, Verdict, limits::REDEEMER_BYTES};
 use hyper::{Method, StatusCode};
-use serde_json::Value;
 
 use super::{
     coupons::{find, shown},
@@ -23,7 +22,7 @@ use super::{
 };
 use crate::{
     RouteState,
-    caller::access::Caller,
+    caller::access::{Caller, GRANT},
     table_reader::{Demand, WAIT},
     view::{self, expired_rows},
     wire::{
@@ -199,7 +198,6 @@ pub(crate) async fn unredeem(write: Arc<Write>) -> Result<PreparedWrite, Problem
 
     let (id, rank) = find(&write.app, &write.caller, write.peer, &write.variable, &write.query()?)?;
     write.log.set_campaign(id.as_str());
-    refuse_null_order(&write, &id, rank)?;
 
     // Answer the retry of a finished undo from the journal. The log could not recognise the retry after an
     // erasure, because it forgets the idempotency keys of an erased owner.
@@ -270,9 +268,16 @@ fn undo_command(
             order: order.into(),
             key: "".into(),
             sender: Some(write.caller.key.to_string().into()),
+            is_order_exact: false,
         },
-        (None, Some(by)) => Command::UnredeemFor { rank, by: by.into(), order: "".into(), key, sender: None },
-        (None, None) => Command::Unredeem { rank, key },
+        (None, by) => Command::UnredeemFor {
+            rank,
+            by: by.unwrap_or_default().into(),
+            order: "".into(),
+            key,
+            sender: None,
+            is_order_exact: true,
+        },
     })
 }
 
@@ -297,6 +302,11 @@ impl Undo {
             None => Some(Verdict::Unredeemed { rank: *rank }),
             // The order does not have the coupon, which is what a rollback wants.
             Some(Verdict::NotRedeemed) if is_free_of_order => Some(Verdict::NotRedeemed),
+            Some(Verdict::WrongOrder) => {
+                let why =
+                    "order: an order has redeemed the coupon. Send the order that you roll back or refund";
+                return Err(Problem::invalid(why).field("order"));
+            }
             Some(other) => return Err(Problem::verdict(other)),
         };
 
@@ -311,17 +321,6 @@ impl Undo {
             self.order.as_ref().is_some_and(|order| campaign.is_free_of_order(self.rank, till, order))
         })
     }
-}
-
-/// Rejects `"order": null` for a coupon that an order has redeemed. A variable that was never set would undo
-/// another order's use.
-fn refuse_null_order(write: &Write, id: &CampaignId, rank: Rank) -> Result<(), Problem> {
-    let is_null = write.optional_body::<Value>()?.get("order").is_some_and(Value::is_null);
-    if is_null && write.campaign(id.as_str(), |campaign| campaign.order(rank).is_some())? {
-        let why = "order: it is null, and an order has redeemed the coupon. Send the order, or leave it out";
-        return Err(Problem::invalid(why).field("order"));
-    }
-    Ok(())
 }
 
 /// Work that gives a coupon another status, or leaves it as it is. The rank names the coupon, and no erasure
@@ -347,7 +346,13 @@ fn work_on(
 
 /// `POST /v1/coupons/{code}/cancel`: staff cancel an unused coupon.
 pub(crate) async fn cancel(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
-    let CancelCoupon { cancel_reason: reason } = write.optional_body()?;
+    let CancelCoupon { cancel_reason: reason, order } = write.optional_body()?;
+    let order = match order {
+        Some(order) => Some(order_of(order)?.into()),
+        // Staff decide about a paid coupon themselves. A backend may only be late with a failed payment.
+        None if write.caller.role().is_some_and(|role| GRANT.contains(&role)) => None,
+        None => Some("".into()),
+    };
     let (id, rank) = find(&write.app, &write.caller, write.peer, &write.variable, &write.query()?)?;
     write.log.set_campaign(id.as_str());
     let win = write.campaign(id.as_str(), |campaign| {
@@ -363,13 +368,15 @@ pub(crate) async fn cancel(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
         ));
     }
 
-    let command = Command::Cancel { user: user.into(), rank: Some(rank), key: "".into(), by: Some(by) };
+    let command =
+        Command::Cancel { user: user.into(), rank: Some(rank), key: "".into(), by: Some(by), order };
     let predicted_refusal = write.predict(id.as_str(), &command)?;
     let dry_run = try_cancellation(write.clone(), id.clone(), rank, status, predicted_refusal);
     let work = work_on(&write, "cancel", &id, rank, Some(Status::Cancelled))?;
 
     let effect = async move {
         if status == Status::Won
+            && predicted_refusal != Some(Verdict::WrongOrder)
             && let Some(reason) = reason
         {
             store_reason(&write.app, id.clone(), rank, reason).await?;
@@ -423,6 +430,9 @@ async fn reject_cancellation(
     match refusal {
         None => Ok(()),
         Some(Verdict::InUse) => Err(explain_in_use(app, id.as_str(), rank).await),
+        Some(Verdict::WrongOrder) => Err(Problem::verdict(Verdict::WrongOrder).detail(
+            "send the order that has paid for the coupon as order. An API key with the role support can leave it out",
+        )),
         Some(other) => Err(Problem::verdict(other)),
     }
 }
@@ -514,6 +524,8 @@ pub(crate) async fn read_row(app: &Arc<RouteState>, coupon: Option<Coupon>) -> R
 
 #[cfg(test)]
 mod tests {
+    use serde_json::Value;
+
     use super::*;
 
     #[test]

@@ -46,6 +46,7 @@ pub(super) fn routes() -> impl Iterator<Item = Route> {
             .body::<Part>(),
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/reduce", brakes::reduce)
             .named("campaigns", "reduce", "Take free units out of the stock")
+            .note("It needs an `Idempotency-Key`, except in a dry run.")
             .body::<Reduce>(),
     ];
     let all = of_coupons.into_iter().chain(of_claims.map(|route| route.problems(&[Closed, DrawPending])));

@@ -138,6 +138,7 @@ fn running() -> Vec<Route> {
                  SHA-256 of `CAMPAIGN:USER`."),
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/restock", campaigns::restock)
             .named("campaigns", "restock", "Add coupons to the stock. Users on the waitlist get them first")
+            .note("It needs an `Idempotency-Key`, except in a dry run.")
             .body::<Restock>()
             .answers::<Campaign>()
             .with_revision()

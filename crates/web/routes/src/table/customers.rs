@@ -26,8 +26,8 @@ use crate::{
         AdminKeyRequired, AlreadyConfirmed, AlreadyRedeemed, CancellationPending, Cancelled, CheckoutInShop,
         Closed, CouponExpired, DrawPending, Expired, HoldLimit, InUse, KafkaFailed, LedgerUnavailable,
         LimitReached, NoClaim, NoEffect, NoSuchWin, NotCancellable, NotEligible, NotOpen, NotRedeemed,
-        NotYetValid, Paused, Queued, Recalled, RedemptionsStopped, Replaced, SoldOut, TooManyStreams,
-        WrongStore,
+        NotYetValid, Paused, Queued, Recalled, RedemptionsStopped, Refunded, Replaced, SoldOut,
+        TooManyStreams, WrongOrder, WrongStore,
     },
 };
 
@@ -101,7 +101,7 @@ fn claims() -> Vec<Route> {
             .with_optional_body()
             .answers::<Win>()
             .appends_command()
-            .problems(&[AdminKeyRequired, NoSuchWin, Queued, Expired, CouponExpired, Recalled, AlreadyConfirmed, CancellationPending]),
+            .problems(&[AdminKeyRequired, NoSuchWin, Queued, Expired, CouponExpired, Recalled, AlreadyConfirmed, Refunded, Replaced, CancellationPending]),
         route(Command, Key(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/extend", wins::extend)
             .named("claims", "extend", "Give a reservation more time, for a slow payment")
             .for_backend()
@@ -116,7 +116,7 @@ fn claims() -> Vec<Route> {
             .with_optional_body()
             .answers::<CancelledClaim>()
             .appends_command()
-            .problems(&[NoSuchWin, DrawPending, InUse, Replaced, Expired, NotCancellable, CancellationPending]),
+            .problems(&[AdminKeyRequired, NoSuchWin, DrawPending, InUse, Replaced, Expired, NotCancellable, WrongOrder, CancellationPending]),
         read(User(READ_USER), "/v1/users/{user}/coupons", coupons::of_user)
             .named("coupons", "couponsOfUser", "List a user's coupons of all campaigns")
             .for_backend()
@@ -180,6 +180,7 @@ fn checkout() -> Vec<Route> {
             .problems(BY_CODE)
             .problems(&[
                 InUse,
+                WrongOrder,
                 Replaced,
                 DrawPending,
                 Expired,

@@ -97,6 +97,16 @@ impl Write {
         if is_known { as_sent } else { command(key.digest.clone().into()) }
     }
 
+    /// Rejects a write without an idempotency key, if its retry would count a second time.
+    pub(crate) fn require_key(&self) -> Result<(), Problem> {
+        if self.key.is_some() || self.dry_run == Some(true) {
+            return Ok(());
+        }
+        Err(Problem::invalid(
+            "send a unique Idempotency-Key header, and the same one with each retry. Without it, a retry would change the stock twice",
+        ))
+    }
+
     /// Whether the log has accepted this command of an earlier try.
     pub(crate) fn has_sent(&self, id: &str, command: &Command<'_>) -> bool {
         // A change is computed from the state, so its retry can differ.

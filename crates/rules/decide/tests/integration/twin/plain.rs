@@ -320,7 +320,9 @@ impl Twin {
             Command::Claim { user, key, .. } => self.claim(&spec, user, key),
             Command::Confirm { user, rank, key, order } => self.confirm(user, *rank, key, order),
             Command::Extend { user, rank, seconds, key } => self.extend(user, *rank, *seconds, key),
-            Command::Cancel { user, rank, key, by } => self.cancel(user, *rank, key, *by),
+            Command::Cancel { user, rank, key, by, order } => {
+                self.cancel(user, *rank, key, *by, order.as_deref())
+            }
             Command::Leave { user, .. } => self.leave(user),
             Command::Checkout { is_in_shop } => {
                 self.is_checkout_in_shop = *is_in_shop;
@@ -336,7 +338,12 @@ impl Twin {
             Command::RedeemFor { rank, by, order, sender } => {
                 self.redeem_for(*rank, Till { by, sender: sender.as_deref() }, order)
             }
-            Command::UnredeemFor { rank, by, order, key, sender } => {
+            Command::UnredeemFor { rank, order, key, is_order_exact: true, .. }
+                if order.is_empty() && self.needs_order(*rank, key) =>
+            {
+                Verdict::WrongOrder
+            }
+            Command::UnredeemFor { rank, by, order, key, sender, .. } => {
                 self.unredeem_for(*rank, Till { by, sender: sender.as_deref() }, order, key)
             }
             Command::Restock { units, key, .. } => self.restock(&spec, *units, key),
@@ -760,7 +767,14 @@ impl Twin {
         if self.leave_waitlist(user) || has_left { Verdict::Cancelled } else { Verdict::NoSuchWin }
     }
 
-    fn cancel(&mut self, user: &str, rank: Option<u32>, key: &str, by: Option<Canceller>) -> Verdict {
+    fn cancel(
+        &mut self,
+        user: &str,
+        rank: Option<u32>,
+        key: &str,
+        by: Option<Canceller>,
+        order: Option<&str>,
+    ) -> Verdict {
         if self.awaits_draw() && self.now >= self.draw_end() && self.waitlist.iter().any(|(u, ..)| u == user)
         {
             return Verdict::DrawPending;
@@ -790,6 +804,9 @@ impl Twin {
             _ => self.find(user, rank, Status::is_live),
         };
         let Some(i) = found else { return Verdict::NoSuchWin };
+        if order.is_some_and(|order| self.has_other_payment(i, order)) {
+            return Verdict::WrongOrder;
+        }
         let (rank, spec) = (i as u32 + 1, self.spec.as_ref().unwrap());
         let is_late = spec.service_cancels || self.now >= spec.cancel_until.0;
         let is_cancellable = self.wins[i].status.is_pending() || self.wins[i].status == Status::Won;

@@ -184,8 +184,9 @@ fn commands_of_win(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) 
             (
                 which(),
                 option::of(select(&[Canceller::Customer, Canceller::Staff, Canceller::StaffForAbuse][..])),
+                option::of(text(&["", "A", "B"])),
             )
-                .prop_map(|((user, rank, key), by)| Command::Cancel { user, rank, key, by })
+                .prop_map(|((user, rank, key), by, order)| Command::Cancel { user, rank, key, by, order })
                 .boxed(),
         ),
         CommandKind::Checkout => {
@@ -210,16 +211,18 @@ fn commands_of_win(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) 
                 .boxed(),
         ),
         CommandKind::UnredeemFor => {
-            let fields = (till(), text(&["", "", "pos", "web"]), text(&["", "A", "A", "B"]), key());
+            let fields =
+                (till(), text(&["", "", "pos", "web"]), text(&["", "A", "A", "B"]), key(), any::<bool>());
             (
                 12,
                 fields
-                    .prop_map(|((rank, _, sender), by, order, key)| Command::UnredeemFor {
+                    .prop_map(|((rank, _, sender), by, order, key, is_order_exact)| Command::UnredeemFor {
                         rank,
                         by,
                         order,
                         key,
                         sender,
+                        is_order_exact,
                     })
                     .boxed(),
             )

@@ -163,6 +163,7 @@ pub(crate) async fn reduce(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
     let Reduce { units, per } = write.body()?;
     check_units(units)?;
     let per = keys_of(&per)?;
+    write.require_key()?;
 
     let stock = write.campaign(id, Campaign::stock)?;
     let changes = vec![difference("stock", stock, stock.saturating_sub(units))];

@@ -107,6 +107,7 @@ pub(crate) async fn restock(write: Arc<Write>) -> Result<PreparedWrite, Problem>
     let Restock { units, per, accept } = write.body()?;
     check_units(units)?;
     let per = keys_of(&per)?;
+    write.require_key()?;
 
     let command = write.keyed(id, |key| Command::Restock { units, key, per: per.clone() });
     let mut work = Work { subject: subject(&per), count: Some(units), ..work("restock", Some(id)) };

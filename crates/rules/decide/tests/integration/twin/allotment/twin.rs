@@ -113,8 +113,8 @@ impl Twin {
             waitlist,
             left,
             restocks,
-            was_resized: create["rules"] == 12,
-            is_upgraded: create["rules"] == 12,
+            was_resized: create["rules"].as_u64() >= Some(12),
+            is_upgraded: create["rules"].as_u64() >= Some(12),
             stops,
             reached,
         }

@@ -25,9 +25,11 @@ fn scope<'c>(command: &'c Command<'_>) -> Option<(String, &'c str)> {
 
 fn without_sender(command: &Command<'static>) -> Command<'static> {
     match command.clone() {
-        Command::Cancel { user, rank, key, .. } => Command::cancel(user, rank, key),
+        Command::Cancel { user, rank, key, order, .. } => {
+            Command::Cancel { user, rank, key, by: None, order: order.filter(|order| !order.is_empty()) }
+        }
         Command::UnredeemFor { rank, by, order, key, .. } => {
-            Command::UnredeemFor { rank, by, order, key, sender: None }
+            Command::UnredeemFor { rank, by, order, key, sender: None, is_order_exact: false }
         }
         Command::Grant { user, key, mut grant } => {
             grant.counts_from_opening = false;

@@ -1,6 +1,6 @@
 //! Redemptions that name an order, and their tills.
 
-use dibs_decide::Till;
+use dibs_decide::{Status, Till};
 use dibs_model::{Timestamp, Verdict};
 
 use super::Twin;
@@ -16,6 +16,17 @@ impl Twin {
     pub(super) fn has_other_sender(&self, rank: u32, till: Till<'_>) -> bool {
         let first = self.wins.get(rank as usize - 1).and_then(|win| win.sender.as_deref());
         first.is_some() && till.sender.is_some() && first != till.sender
+    }
+
+    pub(super) fn has_other_payment(&self, i: usize, order: &str) -> bool {
+        let last = std::iter::successors(Some(i), |i| self.wins[*i].successor).last().unwrap();
+        [Status::Won, Status::Redeemed].contains(&self.wins[last].status)
+            && self.wins[i].payment.as_deref().is_some_and(|paid| !paid.is_empty() && paid != order)
+    }
+
+    pub(super) fn needs_order(&self, rank: u32, key: &str) -> bool {
+        self.orders.iter().any(|(used, _)| *used == rank)
+            && self.request("unredeem", &rank.to_string(), key).is_none()
     }
 
     pub(super) fn redeem_for(&mut self, rank: u32, till: Till<'_>, order: &str) -> Verdict {

@@ -51,7 +51,7 @@ impl Event {
     }
 
     fn cancel(&mut self, user: &str) -> Verdict {
-        self.apply(&Command::Cancel { user: user.into(), rank: None, key: "".into(), by: None })
+        self.apply(&Command::cancel(user, None, ""))
     }
 
     fn end_entries(&mut self) {

@@ -1,0 +1,59 @@
+//! Only the order that has paid for a coupon refunds it (docs/decisions/0068).
+//!
+//! A payment provider's notices arrive late, twice, and in any sequence.
+//!
+//! Example: Kim's first card is declined, and order 1002 pays for rank 7 with her second one.
+//! The notice of the first card then cancels rank 7 without an order, and gets `WrongOrder`.
+
+use dibs_model::{Rank, Verdict};
+
+use super::Campaign;
+use crate::{
+    encoding::encode_fields,
+    requests::{Action, RequestHistory},
+    winners::Status,
+};
+
+#[derive(Default)]
+pub(super) struct Refunds {
+    /// Refunded orders that have not paid for their win: second payments, and those whose refund has
+    /// overtaken their `confirm`.
+    unconfirmed: RequestHistory,
+}
+
+encode_fields!(Refunds { unconfirmed });
+
+impl Campaign {
+    /// Whether an order needs no further refund. A `cancel` has named it, or the coupon that it has paid for
+    /// has ended, whose event names it. A replacement is no end.
+    pub fn is_refunded(&self, rank: Rank, order: &str) -> bool {
+        if self.confirming_order(rank) != Some(order) {
+            return self.refunds.unconfirmed.get(Action::Cancel, rank, order).is_some();
+        }
+        self.winners.get(self.last_replacement(rank)).is_some_and(|win| !win.status.is_live())
+    }
+
+    /// The user's win that this order has paid for, or for which it was refunded.
+    pub(super) fn rank_of_payment(&self, user: &str, order: &str) -> Option<Rank> {
+        let mut ranks = self.winners.wins_of(user).map(|win| win.rank);
+        self.rank_confirmed_by(user, order).or_else(|| ranks.find(|rank| self.is_refunded(*rank, order)))
+    }
+
+    /// Whether another order has paid for a coupon that still exists, perhaps as its replacement.
+    pub(super) fn is_paid_by_other(&self, rank: Rank, order: &str) -> bool {
+        let exists = self
+            .winners
+            .get(self.last_replacement(rank))
+            .is_some_and(|win| matches!(win.status, Status::Won | Status::Redeemed));
+        exists && self.confirming_order(rank).is_some_and(|paying| paying != order)
+    }
+
+    /// Remembers the order of a `cancel`. After any other `refusal` than these, the customer keeps the coupon
+    /// for this order.
+    pub(super) fn record_refund(&mut self, rank: Rank, order: &str, refusal: Option<Verdict>) {
+        let has_no_coupon = matches!(refusal, None | Some(Verdict::WrongOrder | Verdict::Expired { .. }));
+        if has_no_coupon && self.confirming_order(rank) != Some(order) {
+            self.refunds.unconfirmed.insert(Action::Cancel, rank, order, rank);
+        }
+    }
+}
