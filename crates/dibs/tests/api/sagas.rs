@@ -3,6 +3,7 @@
 mod accounts;
 mod queues;
 mod starts;
+mod wins;
 
 use std::path::PathBuf;
 

@@ -34,6 +34,8 @@ pub struct Command {
     pub value: Vec<u8>,
     /// Offset of the record that caused the command.
     pub offset: u64,
+    /// Whether its service may have it already: from another node, or from a delivery that has failed.
+    pub may_have_left: bool,
 }
 
 impl Command {
@@ -86,6 +88,7 @@ impl Command {
             protocol: version.reply_rules(task).protocol.unwrap_or_default(),
             value,
             offset,
+            may_have_left: false,
         }
     }
 }

@@ -90,6 +90,13 @@ impl Machine {
             }
             Some(Input::Replace { place, text }) => self.replace_text(place, text),
             Some(Input::Reply(correlation)) => self.reply(&correlation, record, out),
+            Some(Input::WinCancelled { command, is_unsent }) => {
+                if let Some(row) = self.table.find(command.id) {
+                    self.change(row, out, |saga, machine| {
+                        saga.follow_cancellation(machine.now, &command, is_unsent)
+                    });
+                }
+            }
         }
     }
 

@@ -3,7 +3,8 @@
 use dibs_client::batch::{Header, Record};
 
 use crate::{
-    Definition, MAX_INPUT, SagaState, TextPlace, queues::FirstReply, reply::RulesVersion, stored::Direction,
+    Command, Definition, MAX_INPUT, SagaState, TextPlace, queues::FirstReply, reply::RulesVersion,
+    stored::Direction,
 };
 
 /// Names the kind of a record that Dibs writes.
@@ -16,6 +17,10 @@ const OPERATOR_HEADER: &str = "dibs-operator";
 const TEXT_HEADER: &str = "dibs-text";
 /// Kind of the record that asks for a snapshot.
 const SNAPSHOT: &str = "snapshot";
+/// Kind of the record that says that a command was withheld, because its win was cancelled.
+const WIN_CANCELLED: &str = "win-cancelled";
+/// Its value if no service can have that command.
+const UNSENT: &[u8] = b"unsent";
 /// Header of commands and replies that says which command a reply answers.
 pub const CORRELATION_HEADER: &str = "kafka_correlationId";
 
@@ -127,6 +132,12 @@ impl LogRecord {
         LogRecord::new(action.name(), id, Vec::new()).with(OPERATOR_HEADER, operator)
     }
 
+    /// Says that a command is not sent, because the win of its saga was cancelled.
+    pub fn win_cancelled(command: &Command) -> LogRecord {
+        let value = if command.may_have_left { Vec::new() } else { UNSENT.to_vec() };
+        LogRecord::new(WIN_CANCELLED, &command.saga, value).with(CORRELATION_HEADER, &command.correlation)
+    }
+
     /// Holds all commands to a topic.
     pub fn pause(topic: &str) -> LogRecord {
         LogRecord::new("pause", topic, Vec::new())
@@ -172,6 +183,7 @@ pub(crate) enum Input<'a> {
     Resume(&'a str),
     Replace { place: TextPlace<'a>, text: &'a [u8] },
     Reply(Correlation<'a>),
+    WinCancelled { command: Correlation<'a>, is_unsent: bool },
 }
 
 impl<'a> Input<'a> {
@@ -222,6 +234,10 @@ impl<'a> Input<'a> {
             }
             "upgrade" => Input::Upgrade(serde_json::from_slice(value).ok()?),
             "tick" => Input::Tick(serde_json::from_slice(value).unwrap_or_default()),
+            WIN_CANCELLED => Input::WinCancelled {
+                command: Correlation::parse(text(correlation)?)?,
+                is_unsent: value == UNSENT,
+            },
             "pause" => Input::Pause(key?),
             "resume" => Input::Resume(key?),
             // The remaining kinds are the actions of operators.

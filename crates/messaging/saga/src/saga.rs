@@ -7,6 +7,7 @@ use crate::{
     definition::COUPON_STEP,
     holds::Holds,
     queues::Queues,
+    record::Correlation,
     reply::{Outcome, Reply},
     reply_rules::{DEFAULT_RULES, ReplyRules},
     stored::{Direction, Entry, Event, EventKind, Header, Mark, StoredSaga, Task, put_event, put_mark},
@@ -22,6 +23,8 @@ const FIRST_BACKOFF_MS: u64 = 1_000;
 const MAX_BACKOFF_MS: u64 = 60_000;
 /// Reason of the event that marks an unknown outcome.
 const UNKNOWN_OUTCOME: &[u8] = b"the outcome is unknown, and the step has no compensation";
+/// Reason of the event that ends a saga because of its win.
+const WIN_CANCELLED: &[u8] = b"the win was cancelled";
 
 /// A definition with what is computed from it.
 #[derive(Clone, Debug)]
@@ -515,6 +518,18 @@ impl Saga {
                 return;
             }
             self.dispatch(now, task, holds);
+        }
+    }
+
+    /// Begins the compensation, because the runtime has withheld this command. If the command is not open any
+    /// more, the saga has ended, is being undone, or is checked again before its next command.
+    pub(crate) fn follow_cancellation(&mut self, now: u64, command: &Correlation<'_>, is_unsent: bool) {
+        let Some(step) = self.version.step_number(command.step) else { return };
+        let task = Task { step, direction: Direction::Execute };
+        if self.unanswered().contains(&(task, command.attempt)) {
+            // A step whose only attempt was refused has had no effect, and needs no compensation.
+            let kind = if is_unsent { EventKind::Refused } else { EventKind::GaveUp };
+            self.push(now, kind, task, WIN_CANCELLED);
         }
     }
 

@@ -2,20 +2,33 @@
 
 use std::{pin::Pin, sync::Arc};
 
+use serde::{Deserialize, Deserializer, de::Error};
+use serde_json::Value;
+
 /// Gives up a coupon, so that the next user on the waitlist gets it. Is called again after an error, and must
 /// then have no further effect.
 pub type CancelCoupon = Arc<dyn Fn(Coupon) -> BoxFuture<Result<(), CancelError>> + Send + Sync>;
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// The coupon of a saga, from its input.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Coupon {
     /// Id of the campaign.
     pub campaign: String,
     /// The user who has it.
+    #[serde(deserialize_with = "user_id")]
     pub user: String,
     /// Its rank.
     pub rank: u32,
+}
+
+/// Reads a string or a whole number, as a claim does.
+fn user_id<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    match Value::deserialize(from)? {
+        Value::String(user) => Ok(user),
+        Value::Number(user) if !user.is_f64() => Ok(user.to_string()),
+        _ => Err(D::Error::custom("user must be a string or a whole number")),
+    }
 }
 
 /// Why a coupon was not given up.
@@ -37,8 +50,10 @@ pub type ReadCoupons = Arc<dyn Fn(Vec<Coupon>) -> BoxFuture<Result<Vec<CouponSta
 pub enum CouponState {
     /// Its user has it, or it does not belong to this installation.
     NotCancelled,
-    /// Its unit was released.
+    /// It was cancelled, or its last replacement was.
     Cancelled,
+    /// It was not confirmed in time, or has returned unused.
+    Expired,
     /// It was cancelled, and the live coupon with this rank has replaced it.
     ReplacedBy(u32),
 }

@@ -139,6 +139,7 @@ async fn assign(node: &Node, own: &BTreeMap<usize, u64>, commands: &mpsc::Sender
             }
             replica.machine.next_offset()
         };
+        missing.iter_mut().for_each(|command| command.may_have_left = true);
         // If the sender has stopped, the whole node starts again.
         let _ = commands.send(Work { partition: number, next, commands: missing }).await;
     }

@@ -10,6 +10,7 @@
 //! runs a partition: `duty` sends its commands and ticks, and takes its snapshots.
 
 mod api;
+mod cancelled_wins;
 mod coupons;
 mod duty;
 mod erasure;
@@ -65,7 +66,7 @@ pub struct SagaConfig {
     pub definitions: Vec<Definition>,
     /// Gives up the coupon of a failed saga.
     pub cancel_coupon: CancelCoupon,
-    /// Tells which coupons are cancelled before their sagas start.
+    /// Tells which coupons are cancelled, before a saga starts and before each of its steps.
     pub read_coupons: ReadCoupons,
     /// Where the tasks of the sagas report.
     pub health: Health,
@@ -163,7 +164,12 @@ async fn run_node(
         Arc::new(Node::new(cluster, writer, machines, &config.definitions, started, config.health.clone()));
     let (commands, queue) = mpsc::channel(QUEUED_BATCHES);
     tasks.spawn(follower::follow(node.clone(), commands.clone()));
-    tasks.spawn(sender::send_commands(node.clone(), config.cancel_coupon.clone(), queue));
+    tasks.spawn(sender::send_commands(
+        node.clone(),
+        config.cancel_coupon.clone(),
+        config.read_coupons.clone(),
+        queue,
+    ));
     tasks.spawn(topics::watch(node.clone(), topic, config.definitions.clone()));
 
     let working = async {

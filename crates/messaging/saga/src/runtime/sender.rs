@@ -15,7 +15,7 @@ use tokio::{
 };
 
 use super::{
-    CancelCoupon, CancelError, Coupon,
+    CancelCoupon, CancelError, Coupon, ReadCoupons,
     node::Node,
     topic_queue::{Delivery, TopicQueue},
 };
@@ -35,6 +35,7 @@ pub(crate) struct Work {
 struct Sender {
     node: Arc<Node>,
     cancel_coupon: CancelCoupon,
+    read_coupons: ReadCoupons,
     topics: BTreeMap<String, TopicQueue>,
     /// At most one for each topic, so that no topic waits for another one.
     deliveries: JoinSet<Delivery>,
@@ -47,9 +48,10 @@ struct Sender {
 pub(crate) async fn send_commands(
     node: Arc<Node>,
     cancel_coupon: CancelCoupon,
+    read_coupons: ReadCoupons,
     mut queue: mpsc::Receiver<Work>,
 ) -> ClientError {
-    let mut sender = Sender::new(node, cancel_coupon);
+    let mut sender = Sender::new(node, cancel_coupon, read_coupons);
     loop {
         let retry_at = sender.topics.values().filter_map(TopicQueue::retry_at).min();
         tokio::select! {
@@ -77,10 +79,11 @@ pub(crate) async fn send_commands(
 }
 
 impl Sender {
-    fn new(node: Arc<Node>, cancel_coupon: CancelCoupon) -> Sender {
+    fn new(node: Arc<Node>, cancel_coupon: CancelCoupon, read_coupons: ReadCoupons) -> Sender {
         Sender {
             node,
             cancel_coupon,
+            read_coupons,
             topics: BTreeMap::new(),
             deliveries: JoinSet::new(),
             reached: BTreeMap::new(),
@@ -113,7 +116,7 @@ impl Sender {
         let now = Instant::now();
         for (topic, queue) in &mut self.topics {
             if queue.is_due(now) {
-                self.deliveries.spawn(queue.send(&self.node, topic));
+                self.deliveries.spawn(queue.send(&self.node, &self.read_coupons, topic));
             }
         }
     }
@@ -214,7 +217,9 @@ mod tests {
             0,
             dibs_health::Health::default(),
         ));
-        let mut sender = Sender::new(node.clone(), Arc::new(|_| Box::pin(async { Ok(()) })));
+        let read_coupons: ReadCoupons = Arc::new(|_| Box::pin(async { Ok(Vec::new()) }));
+        let mut sender =
+            Sender::new(node.clone(), Arc::new(|_| Box::pin(async { Ok(()) })), read_coupons.clone());
         let command = |topic: &str, offset| Command {
             target: Target::Topic(topic.to_owned()),
             saga: "fulfil:1".to_owned(),
@@ -223,10 +228,11 @@ mod tests {
             protocol: ReplyProtocol::Spring,
             value: b"{}".to_vec(),
             offset,
+            may_have_left: false,
         };
         sender.accept(Work { partition: 0, next: 5, commands: vec![command("hangs", 4)] }).await;
         // Nobody runs this delivery, so it never ends.
-        drop(sender.topics.get_mut("hangs").unwrap().send(&node, "hangs"));
+        drop(sender.topics.get_mut("hangs").unwrap().send(&node, &read_coupons, "hangs"));
         let commands = vec![command("works", 6), command("hangs", 6)];
         sender.accept(Work { partition: 0, next: 7, commands }).await;
         sender.start_deliveries();

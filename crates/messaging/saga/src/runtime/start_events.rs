@@ -94,7 +94,7 @@ impl StartRules {
                     );
                     failure = Some(("dibs.ReplacedCoupon", message));
                 }
-                Some(CouponState::Cancelled | CouponState::ReplacedBy(_)) => {}
+                Some(CouponState::Cancelled | CouponState::Expired | CouponState::ReplacedBy(_)) => {}
             }
         }
 

@@ -7,7 +7,7 @@ use dibs_health::{Task, TaskKind};
 use dibs_trace::Kind;
 use tokio::time::{Instant, timeout};
 
-use super::{log_writer::producer_config, node::Node, now};
+use super::{ReadCoupons, cancelled_wins, log_writer::producer_config, node::Node, now};
 use crate::{CORRELATION_HEADER, Command, SAGAS_TOPIC};
 
 /// Commands that may wait for a topic that accepts them. Then the log is not read any further.
@@ -87,6 +87,7 @@ impl TopicQueue {
     pub(super) fn send(
         &mut self,
         node: &Arc<Node>,
+        read_coupons: &ReadCoupons,
         topic: &str,
     ) -> impl Future<Output = Delivery> + Send + use<> {
         let mut batch = mem::take(&mut self.waiting);
@@ -97,17 +98,18 @@ impl TopicQueue {
         self.sending = Some(batch.first.clone());
 
         let node = node.clone();
+        let read_coupons = read_coupons.clone();
         let topic = topic.to_owned();
         let producer = self.producer.take();
         async move {
-            let result = deliver(&node, &topic, producer, &batch.commands).await;
+            let result = deliver(&node, &read_coupons, &topic, producer, &batch.commands).await;
             Delivery { topic, batch, result }
         }
     }
 
     /// Puts the commands back if the topic did not accept them.
     pub(super) fn complete(&mut self, delivery: Delivery) {
-        let Delivery { topic, batch, result } = delivery;
+        let Delivery { topic, mut batch, result } = delivery;
         let commands = batch.commands.len();
         self.sending = None;
         self.task.report(&result);
@@ -120,6 +122,7 @@ impl TopicQueue {
             Err(error) => {
                 tracing::warn!(topic, %error, commands, "commands cannot be sent, trying again");
                 self.retry_at = Some(Instant::now() + RETRY);
+                batch.commands.iter_mut().for_each(|(_, command)| command.may_have_left = true);
                 let later = mem::replace(&mut self.waiting, batch);
                 later.commands.into_iter().for_each(|(partition, command)| self.push(partition, command));
             }
@@ -149,6 +152,7 @@ fn still_open(node: &Node, batch: Batch) -> Batch {
 /// its saga's partition. Opens a producer if none is given, and returns it for the next call.
 async fn deliver(
     node: &Node,
+    read_coupons: &ReadCoupons,
     topic: &str,
     producer: Option<Producer>,
     commands: &[(usize, Command)],
@@ -157,6 +161,8 @@ async fn deliver(
         Some(producer) => producer,
         None => open_producer(node, topic).await?,
     };
+
+    let commands = cancelled_wins::withhold(node, read_coupons, commands).await?;
 
     let at = Instant::now();
     let timestamp = now() as i64;
