@@ -22,6 +22,7 @@ use dibs_sql::DatabaseUrl as LedgerUrl;
 use tokio::{sync::watch, task::JoinHandle};
 
 use crate::{
+    anonymous_producers::AnonymousProducers,
     beacon,
     clock::{check_against_database, check_start, record_time, watch_clock},
     config::{Redacted, ServerConfig, ServerSettings},
@@ -114,7 +115,7 @@ impl Services {
         let taking_over = start_issuing(&flow, &ledger, heartbeat.clone(), &config, stopped.clone()).await?;
 
         // Everything that reads or writes topics: events, sagas, attempts and intake.
-        let (broker, kafka) = start_broker(store, cluster.as_ref(), &config).await?;
+        let (broker, kafka, anonymous) = start_broker(store, cluster.as_ref(), &config).await?;
         let own_topics = own_topics.unwrap_or_else(|| OwnTopics::BesideLog(Box::new(kafka.clone())));
         let definitions = std::mem::take(&mut config.sagas);
         let sagas = start_sagas(definitions, &own_topics, &flow, stopped.clone()).await?;
@@ -166,6 +167,7 @@ impl Services {
         let host = Host { test_clock, sagas: sagas.as_ref().map(|(_, sagas, _)| sagas.clone()), ..host };
         let app = App::new(flow.clone(), secret.clone(), config.api, stopped);
         let app = Arc::new(app.with_presses(presses).with_shop(config.shop).with_tls(tls));
+        anonymous.attach(&app);
         let route_state = Arc::new(RouteState::new(app.clone(), host, kafka, intake_topics, metrics));
 
         Ok(Services {
@@ -401,12 +403,13 @@ async fn start_broker(
     store: Arc<Store>,
     cluster: Option<&SharedLog>,
     config: &ServerConfig,
-) -> anyhow::Result<(Option<Broker>, ClientConfig)> {
+) -> anyhow::Result<(Option<Broker>, ClientConfig, AnonymousProducers)> {
+    let anonymous = AnonymousProducers::default();
     if let Some(kafka) = cluster.and_then(SharedLog::kafka) {
-        return Ok((None, kafka.clone()));
+        return Ok((None, kafka.clone(), anonymous));
     }
-    let broker =
-        Broker::start_beside(store, config.kafka.clone(), data::own_topics(cluster.is_none())).await?;
+    let own_topics = anonymous.restrict(data::own_topics(cluster.is_none()));
+    let broker = Broker::start_beside(store, config.kafka.clone(), own_topics).await?;
     add_scram_users(&broker, &config.kafka_users)?;
     if cluster.is_none() {
         config
@@ -416,7 +419,7 @@ async fn start_broker(
             .for_each(|topic| broker.add_placeholder(topic));
     }
     let built_in = broker.in_process();
-    Ok((Some(broker), ClientConfig::in_process(move || built_in.connect())))
+    Ok((Some(broker), ClientConfig::in_process(move || built_in.connect()), anonymous))
 }
 
 /// Names of the definitions, the sagas, and their task.

@@ -203,6 +203,7 @@ fn sagas_and_intake_continue_after_an_outage_of_either_server() {
 
     shop.signal_brokers(Signal::STOP);
     assert_eq!(claim(&node, "c", "lee")["verdict"], "won");
+    ready(&node).get("/v1/sagas").expect_status(503);
     shop.signal_brokers(Signal::CONT);
     shop.services.wait_for("payments", "lee");
 
@@ -257,7 +258,7 @@ fn a_restore_stops_the_sagas_of_lost_wins_and_does_not_rewind_intake() {
     let shop = Shop::open("DIBS_TEST_POSTGRES");
     let Shop { database, services, .. } = &shop;
     let mut node = shop.start("lost");
-    create(&node, &campaign());
+    create(&node, &json!({"id": "c", "stock": 10, "intake_topic": "requests", "intake_user_field": "user"}));
     create(&node, &json!({"id": "earlier", "stock": 1}));
     claim(&node, "earlier", "kept");
     services.wait_for("payments", "kept");
@@ -265,7 +266,7 @@ fn a_restore_stops_the_sagas_of_lost_wins_and_does_not_rewind_intake() {
 
     let change = json!({"intake_user_field": "member"});
     ready(&node).post("/v1/campaigns/c/change", &change).expect_status(200);
-    services.0.send("requests", [message("lee")]);
+    services.0.send("requests", [message(r#"{"user":"lee","member":"lee"}"#)]);
     let receipt = claim(&node, "c", "kim")["receipt"].take();
     services.reply("payments", "lee", OK);
     services.wait_for("parcels", "lee");

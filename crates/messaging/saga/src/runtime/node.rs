@@ -216,7 +216,12 @@ impl Node {
     /// Waits until this node has applied everything that is in the log now. Without this, it could deny that
     /// a saga exists.
     pub(crate) async fn catch_up(&self) -> Result<(), ClientError> {
-        in_time(self.reach(&self.ends().await?)).await
+        // The limit includes the question, which the client would repeat for a minute if Kafka is down.
+        in_time(async {
+            self.reach(&self.ends().await?).await;
+            Ok(())
+        })
+        .await?
     }
 
     /// Offsets after the last records of all partitions.
@@ -276,7 +281,7 @@ impl Node {
 }
 
 /// Limits how long a caller waits for this node to read the log.
-async fn in_time(reading: impl Future<Output = ()>) -> Result<(), ClientError> {
+async fn in_time<T>(reading: impl Future<Output = T>) -> Result<T, ClientError> {
     timeout(CATCH_UP_TIMEOUT, reading).await.map_err(|_| ClientError::Timeout {
         what: format!("{SAGAS_TOPIC} was not read to its end"),
         seconds: CATCH_UP_TIMEOUT.as_secs(),

@@ -112,7 +112,7 @@ impl StartRules {
                     );
                     failure = Some((REPLACED_COUPON, message));
                 }
-                Some(CouponState::Cancelled | CouponState::ReplacedBy(_)) => {}
+                Some(CouponState::Cancelled | CouponState::Expired | CouponState::ReplacedBy(_)) => {}
             }
         }
 
