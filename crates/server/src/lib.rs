@@ -14,6 +14,7 @@
 //!
 //! This crate handles no signals and prints nothing. It installs no logger and no recorder of metrics.
 
+mod anonymous_producers;
 mod beacon;
 mod clock;
 mod cluster_erasure;
@@ -28,6 +29,7 @@ mod event_topic;
 mod host;
 mod ledger;
 pub mod memory;
+pub mod migration;
 mod own_page;
 mod presses;
 pub mod protections;
@@ -43,6 +45,7 @@ pub mod standby;
 mod take_over;
 mod test_clock;
 mod test_database;
+mod topics;
 
 pub use clock::check_clock;
 pub use database_restore::DatabaseRestore;

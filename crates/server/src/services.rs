@@ -22,6 +22,7 @@ use dibs_sql::DatabaseUrl as LedgerUrl;
 use tokio::{sync::watch, task::JoinHandle};
 
 use crate::{
+    anonymous_producers::AnonymousProducers,
     beacon,
     clock::{check_against_database, check_start, record_time, watch_clock},
     config::{Redacted, ServerConfig, ServerSettings},
@@ -34,13 +35,15 @@ use crate::{
     host::{ServerLedger, build_host},
     ledger::open_ledger,
     memory,
+    migration::is_earlier_event,
     presses::PressThread,
-    saga_coupons::{cancel_coupon, read_coupons},
+    saga_coupons::{can_read_coupons, cancel_coupon, read_coupons},
     shared_log::SharedLog,
     stamp,
     take_over::{SharedLedger, TakeOver, prepare_folder, save_receipts},
     test_clock::TimedParts,
     test_database::{TestDatabase, check_table_for_tests},
+    topics::OwnTopics,
 };
 
 /// How long the start waits for the ledger to open. The server then starts without it.
@@ -76,6 +79,7 @@ impl Services {
         tls: Option<Tls>,
         stopped: watch::Receiver<bool>,
     ) -> anyhow::Result<Services> {
+        let own_topics = OwnTopics::register(settings, &config).await?;
         let (store, shared_ledger) = open_folder(&mut config).await?;
         let heartbeat = shared_ledger.as_ref().map(|shared| shared.heartbeat.clone());
         let secret = data::load_secret(&store, config.secret.clone())?;
@@ -111,20 +115,18 @@ impl Services {
         let taking_over = start_issuing(&flow, &ledger, heartbeat.clone(), &config, stopped.clone()).await?;
 
         // Everything that reads or writes topics: events, sagas, attempts and intake.
-        let (broker, kafka) = start_broker(store, cluster.as_ref(), &config).await?;
+        let (broker, kafka, anonymous) = start_broker(store, cluster.as_ref(), &config).await?;
+        let own_topics = own_topics.unwrap_or_else(|| OwnTopics::BesideLog(Box::new(kafka.clone())));
         let definitions = std::mem::take(&mut config.sagas);
-        let sagas = start_sagas(definitions, kafka.clone(), &flow, stopped.clone()).await?;
+        let sagas = start_sagas(definitions, &own_topics, &flow, stopped.clone()).await?;
         let log_in_database = cluster.as_ref().and_then(SharedLog::database);
         let source = log_in_database.map(|log| event_source(log.id()));
-        let relaying = publish_events(&flow, &config, source, kafka.clone(), stopped.clone())?;
+        let relaying = publish_events(&flow, &config, source, own_topics, stopped.clone())?;
         let local_topics = Arc::new(LocalTopics::open(flow.store()));
         let intake_topics: Arc<dyn IntakeTopics> = match &cluster {
             Some(cluster) => cluster.intake_topics(),
             None => local_topics.clone(),
         };
-        if let Some(gate) = config.gate.take() {
-            tokio::spawn(gate.run(secret.fingerprint(), flow.clone(), stopped.clone()));
-        }
 
         let saga_names = sagas.as_ref().map_or(&[][..], |(names, ..)| names);
         let server_ledger = ServerLedger { ledger: ledger.clone(), flow: flow.clone(), risks };
@@ -165,6 +167,7 @@ impl Services {
         let host = Host { test_clock, sagas: sagas.as_ref().map(|(_, sagas, _)| sagas.clone()), ..host };
         let app = App::new(flow.clone(), secret.clone(), config.api, stopped);
         let app = Arc::new(app.with_presses(presses).with_shop(config.shop).with_tls(tls));
+        anonymous.attach(&app);
         let route_state = Arc::new(RouteState::new(app.clone(), host, kafka, intake_topics, metrics));
 
         Ok(Services {
@@ -400,16 +403,23 @@ async fn start_broker(
     store: Arc<Store>,
     cluster: Option<&SharedLog>,
     config: &ServerConfig,
-) -> anyhow::Result<(Option<Broker>, ClientConfig)> {
+) -> anyhow::Result<(Option<Broker>, ClientConfig, AnonymousProducers)> {
+    let anonymous = AnonymousProducers::default();
     if let Some(kafka) = cluster.and_then(SharedLog::kafka) {
-        return Ok((None, kafka.clone()));
+        return Ok((None, kafka.clone(), anonymous));
     }
-    let broker =
-        Broker::start_beside(store, config.kafka.clone(), data::own_topics(cluster.is_none())).await?;
+    let own_topics = anonymous.restrict(data::own_topics(cluster.is_none()));
+    let broker = Broker::start_beside(store, config.kafka.clone(), own_topics).await?;
     add_scram_users(&broker, &config.kafka_users)?;
-    config.sagas.iter().flat_map(Definition::command_topics).for_each(|topic| broker.add_placeholder(topic));
+    if cluster.is_none() {
+        config
+            .sagas
+            .iter()
+            .flat_map(Definition::command_topics)
+            .for_each(|topic| broker.add_placeholder(topic));
+    }
     let built_in = broker.in_process();
-    Ok((Some(broker), ClientConfig::in_process(move || built_in.connect())))
+    Ok((Some(broker), ClientConfig::in_process(move || built_in.connect()), anonymous))
 }
 
 /// Names of the definitions, the sagas, and their task.
@@ -418,7 +428,7 @@ type RunningSagas = (Vec<String>, Sagas, JoinHandle<()>);
 /// Starts the sagas. `None` without definitions.
 async fn start_sagas(
     definitions: Vec<Definition>,
-    client: ClientConfig,
+    topics: &OwnTopics,
     flow: &Arc<Flow>,
     stopped: watch::Receiver<bool>,
 ) -> anyhow::Result<Option<RunningSagas>> {
@@ -427,10 +437,12 @@ async fn start_sagas(
     }
     let names = definitions.iter().map(|definition| definition.name.to_string()).collect();
     let config = SagaConfig {
-        client,
+        connect: topics.connector(),
         definitions,
+        is_earlier_event: is_earlier_event(flow),
         cancel_coupon: cancel_coupon(flow.clone()),
         read_coupons: read_coupons(flow.clone()),
+        can_read_coupons: can_read_coupons(flow.clone()),
         health: flow.health().clone(),
     };
     let (sagas, running) = dibs_saga::runtime::start(config, stopped).await.context(InvalidConfig)?;

@@ -17,6 +17,14 @@ pub enum ClusterError {
     /// The cluster cannot be reached, or rejects a request.
     #[error("the Kafka cluster cannot be used: {0}")]
     Client(#[from] ClientError),
+    /// The brokers have the fingerprint of another secret.
+    #[error(
+        "these Kafka brokers belong to an installation with another secret. All nodes of one installation need the same \
+         --secret-file. A second installation, such as staging, needs brokers of its own, which `dibs broker` can be. Never give \
+         it the secret of the first: it would run its sagas, and give out its coupons. If the first one is gone for good, delete \
+         its topics and consumer groups (docs/database-log.md#sagas-and-intake-topics)"
+    )]
+    OtherInstallation,
     /// Topics have settings with which the log could lose or change records.
     #[error("these settings of the topics are not safe for Dibs. Change them, then start again:\n{0}")]
     Settings(String),
@@ -168,35 +176,6 @@ pub enum ClusterError {
     /// A thread cannot be started.
     #[error("cannot start a thread: {0}")]
     Thread(#[from] std::io::Error),
-}
-
-/// What is wrong with the URL of Redis. No message quotes the URL, which may contain a password.
-#[derive(Debug, thiserror::Error)]
-pub enum GateUrlError {
-    /// The URL begins with another scheme.
-    #[error("use redis://, redis-sentinel:// or redis-cluster://, and rediss for TLS")]
-    Scheme,
-    /// A host is missing, or a port is no number.
-    #[error("an address is HOST:PORT. In a password, write '/', '?' and '#' as %2F, %3F and %23")]
-    Address,
-    /// The user or the password is not UTF-8.
-    #[error("it is not encoded in UTF-8")]
-    Encoding,
-    /// The URL names a sentinel, but not its master.
-    #[error("add ?sentinelServiceName=NAME, the name by which the sentinels know the master")]
-    MissingMaster,
-    /// The path is no number.
-    #[error("the path is the number of a database, such as /1")]
-    Database,
-    /// The URL asks for TLS, and the certificates of the system cannot be read.
-    #[error(transparent)]
-    Certificates(#[from] dibs_outbound::CallError),
-    /// The URL asks for TLS, and the system has no usable certificate.
-    #[error("the system trusts no certificate: set SSL_CERT_FILE to a PEM file")]
-    NoCertificate,
-    /// TLS cannot be configured.
-    #[error(transparent)]
-    Tls(#[from] rustls::Error),
 }
 
 impl ClusterError {

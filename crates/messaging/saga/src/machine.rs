@@ -79,6 +79,11 @@ impl Machine {
             None => {}
             Some(Input::Define(definition)) => self.define(*definition),
             Some(Input::Start { saga, id, input }) => self.start(saga, id, input, out),
+            Some(Input::WinLost(id)) => {
+                if let Some(row) = self.table.find(id) {
+                    self.change(row, out, |saga, machine| saga.stop(machine.now));
+                }
+            }
             Some(Input::Upgrade(rules)) => self.rules = self.rules.max(rules),
             Some(Input::Tick(replies)) => self.tick(replies, out),
             Some(Input::Pause(topic)) => self.holds.pause(topic),
@@ -90,6 +95,13 @@ impl Machine {
             }
             Some(Input::Replace { place, text }) => self.replace_text(place, text),
             Some(Input::Reply(correlation)) => self.reply(&correlation, record, out),
+            Some(Input::WinCancelled { command, is_unsent }) => {
+                if let Some(row) = self.table.find(command.id) {
+                    self.change(row, out, |saga, machine| {
+                        saga.follow_cancellation(machine.now, &command, is_unsent)
+                    });
+                }
+            }
         }
     }
 

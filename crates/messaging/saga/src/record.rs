@@ -3,7 +3,8 @@
 use dibs_client::batch::{Header, Record};
 
 use crate::{
-    Definition, MAX_INPUT, SagaState, TextPlace, queues::FirstReply, reply::RulesVersion, stored::Direction,
+    Command, Definition, MAX_INPUT, SagaState, TextPlace, queues::FirstReply, reply::RulesVersion,
+    stored::Direction,
 };
 
 /// Names the kind of a record that Dibs writes.
@@ -16,6 +17,10 @@ const OPERATOR_HEADER: &str = "dibs-operator";
 const TEXT_HEADER: &str = "dibs-text";
 /// Kind of the record that asks for a snapshot.
 const SNAPSHOT: &str = "snapshot";
+/// Kind of the record that says that a command was withheld, because its win was cancelled.
+const WIN_CANCELLED: &str = "win-cancelled";
+/// Its value if no service can have that command.
+const UNSENT: &[u8] = b"unsent";
 /// Header of commands and replies that says which command a reply answers.
 pub const CORRELATION_HEADER: &str = "kafka_correlationId";
 
@@ -49,8 +54,11 @@ impl Action {
         }
     }
 
-    /// Whether the action changes a saga in this state.
-    pub(crate) fn applies_to(self, state: SagaState, has_unknown_outcome: bool) -> bool {
+    /// Whether the action changes a saga in this state. A stopped saga needs attention, and has no step.
+    pub(crate) fn applies_to(self, state: SagaState, has_step: bool, has_unknown_outcome: bool) -> bool {
+        if state == SagaState::NeedsAttention && !has_step {
+            return matches!(self, Action::Retry | Action::Compensate);
+        }
         match self {
             Action::Retry if has_unknown_outcome => false,
             Action::Retry | Action::Skip | Action::Done => !state.is_final(),
@@ -109,6 +117,11 @@ impl LogRecord {
         LogRecord::new("start", id, input).with(SAGA_HEADER, saga)
     }
 
+    /// Stops a saga, because a restored log lacks its win.
+    pub fn win_lost(id: &str) -> LogRecord {
+        LogRecord::new("win-lost", id, Vec::new())
+    }
+
     /// Says that time has passed. The machine compares the record's timestamp with its timeouts.
     pub fn tick() -> LogRecord {
         LogRecord::new("tick", "", Vec::new())
@@ -125,6 +138,12 @@ impl LogRecord {
     /// An operator's command for one saga.
     pub fn act(action: Action, id: &str, operator: &str) -> LogRecord {
         LogRecord::new(action.name(), id, Vec::new()).with(OPERATOR_HEADER, operator)
+    }
+
+    /// Says that a command is not sent, because the win of its saga was cancelled.
+    pub fn win_cancelled(command: &Command) -> LogRecord {
+        let value = if command.may_have_left { Vec::new() } else { UNSENT.to_vec() };
+        LogRecord::new(WIN_CANCELLED, &command.saga, value).with(CORRELATION_HEADER, &command.correlation)
     }
 
     /// Holds all commands to a topic.
@@ -165,6 +184,7 @@ impl LogRecord {
 pub(crate) enum Input<'a> {
     Define(Box<Definition>),
     Start { saga: &'a str, id: &'a str, input: &'a [u8] },
+    WinLost(&'a str),
     Upgrade(RulesVersion),
     Tick(Vec<FirstReply>),
     Act { action: Action, id: &'a str, operator: &'a [u8] },
@@ -172,6 +192,7 @@ pub(crate) enum Input<'a> {
     Resume(&'a str),
     Replace { place: TextPlace<'a>, text: &'a [u8] },
     Reply(Correlation<'a>),
+    WinCancelled { command: Correlation<'a>, is_unsent: bool },
 }
 
 impl<'a> Input<'a> {
@@ -222,8 +243,13 @@ impl<'a> Input<'a> {
             }
             "upgrade" => Input::Upgrade(serde_json::from_slice(value).ok()?),
             "tick" => Input::Tick(serde_json::from_slice(value).unwrap_or_default()),
+            WIN_CANCELLED => Input::WinCancelled {
+                command: Correlation::parse(text(correlation)?)?,
+                is_unsent: value == UNSENT,
+            },
             "pause" => Input::Pause(key?),
             "resume" => Input::Resume(key?),
+            "win-lost" => Input::WinLost(key?),
             // The remaining kinds are the actions of operators.
             _ => {
                 let action = Action::ALL.into_iter().find(|action| action.name() == kind)?;

@@ -12,7 +12,7 @@ use tokio::{
 };
 
 use super::{
-    coupons::ReadCoupons,
+    SagaConfig, lost_wins,
     metrics::Gauges,
     node::{Node, Positions},
     now,
@@ -24,7 +24,7 @@ use super::{
 use crate::{Definition, LogRecord, SAGAS_TOPIC};
 
 /// The consumer group. Its offsets say which commands were sent.
-const GROUP: &str = "dibs-sagas";
+pub(super) const GROUP: &str = "dibs-sagas";
 /// How often timeouts are checked.
 const TICK: Duration = Duration::from_millis(50);
 /// Ticks between two commits of the offsets.
@@ -64,8 +64,7 @@ pub(crate) async fn define(node: &Node, definitions: &[Definition]) -> Result<()
 /// of `dibs.sagas`, and starts sagas for the events in the assigned partitions of other topics (the sources).
 pub(crate) async fn take_part(
     node: &Arc<Node>,
-    definitions: &[Definition],
-    read_coupons: &ReadCoupons,
+    config: &SagaConfig,
     commands: &mpsc::Sender<Work>,
     task: &Task,
     stop: &mut watch::Receiver<bool>,
@@ -106,17 +105,24 @@ pub(crate) async fn take_part(
             .collect();
         assign(node, &saga_offsets, commands).await;
 
-        // The task that starts sagas ends when this set is dropped, before the next assignment.
+        // These tasks end when their set is dropped, before the next assignment.
         let mut starting = JoinSet::new();
+        let own = saga_offsets.into_keys().collect();
+        starting.spawn(lost_wins::stop_sagas(node.clone(), config.read_coupons.clone(), own));
         let positions = node.reset_positions();
         let event_offsets: Vec<_> =
             event_partitions.into_iter().map(|tp| (tp.clone(), offset(&tp))).collect();
         if !event_offsets.is_empty() {
-            let rules = StartRules { definitions: definitions.to_vec(), read_coupons: read_coupons.clone() };
+            let rules = StartRules {
+                definitions: config.definitions.clone(),
+                read_coupons: config.read_coupons.clone(),
+                is_earlier_event: config.is_earlier_event.clone(),
+            };
             starting.spawn(start_sagas(node.clone(), rules, event_offsets, positions.clone()));
         }
 
-        let work = Duty { node, member: &mut member, positions: &positions, gauges: &mut gauges, sources };
+        let work =
+            Duty { node, config, member: &mut member, positions: &positions, gauges: &mut gauges, sources };
         work.run(task, stop).await;
     }
 
@@ -139,6 +145,7 @@ async fn assign(node: &Node, own: &BTreeMap<usize, u64>, commands: &mpsc::Sender
             }
             replica.machine.next_offset()
         };
+        missing.iter_mut().for_each(|command| command.may_have_left = true);
         // If the sender has stopped, the whole node starts again.
         let _ = commands.send(Work { partition: number, next, commands: missing }).await;
     }
@@ -161,6 +168,7 @@ async fn existing_sources(node: &Node) -> Result<Sources, ClientError> {
 /// The work between two rebalances.
 struct Duty<'a> {
     node: &'a Node,
+    config: &'a SagaConfig,
     member: &'a mut GroupMember,
     positions: &'a Positions,
     gauges: &'a mut Gauges,
@@ -227,6 +235,10 @@ impl Duty<'_> {
     }
 
     async fn append_ticks(&self, ticked: &mut [u64]) -> Result<(), ClientError> {
+        if !(self.config.can_read_coupons)() {
+            return Ok(());
+        }
+
         let mut appended = Vec::new();
         for (number, partition) in self.node.running() {
             if partition.read().needs_tick(now()) && partition.applied() >= ticked[number] {
