@@ -1,7 +1,11 @@
 //! `dibs campaign change`
 
 use anyhow::Context;
-use dibs_api::{campaigns::Campaign, journal::Difference};
+use dibs_api::{
+    campaigns::Campaign,
+    journal::Difference,
+    settings::{IN_CHANGE, Settings},
+};
 use dibs_model::Setting;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -33,11 +37,19 @@ pub(crate) struct ChangeCampaign {
     confirm: Confirm,
 }
 
+#[derive(Serialize)]
+struct Request<'a> {
+    #[serde(flatten)]
+    settings: Settings<IN_CHANGE>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    unset: &'a [String],
+}
+
 pub(super) fn run(command: &ChangeCampaign, api: &ApiClient) -> anyhow::Result<()> {
     let ChangeCampaign { id, settings, accept, dry_run, confirm } = command;
     api.follow_test_clock();
-    let daily = &settings.daily;
-    let mut settings = settings.values.clone();
+    let ChangedSettings { values, daily, unset } = settings;
+    let mut settings = values.clone();
     if daily.is_given() || settings.contains(Setting::Zone) {
         let definition = fetch(api, id)?.typed.definition;
         let definition =
@@ -49,7 +61,7 @@ pub(super) fn run(command: &ChangeCampaign, api: &ApiClient) -> anyhow::Result<(
     }
 
     let path = format!("/v1/campaigns/{}/change", encode_segment(id));
-    let body = accept.beside(&settings);
+    let body = accept.beside(Request { settings, unset });
     if *dry_run { print_dry_run(api, &path, &body) } else { send(api, &path, &body, *confirm) }
 }
 

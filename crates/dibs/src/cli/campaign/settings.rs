@@ -4,7 +4,7 @@ use clap::{
     Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, error::ErrorKind, parser::ValueSource,
     value_parser,
 };
-use dibs_api::settings::{IN_CHANGE, IN_CREATION, Settings};
+use dibs_api::settings::{IN_CHANGE, IN_CREATION, Settings, UNSET};
 use dibs_model::{
     Setting, Timestamp,
     campaign::{Kind, Value},
@@ -21,12 +21,14 @@ pub(super) type ChangedSettings = SettingArgs<IN_CHANGE>;
 pub(super) struct SettingArgs<const PLACE: u8> {
     pub(super) values: Settings<PLACE>,
     pub(super) daily: DailyRounds,
+    /// The names of the settings that return to their defaults.
+    pub(super) unset: Vec<String>,
 }
 
 impl<const PLACE: u8> Args for SettingArgs<PLACE> {
     fn augment_args(command: Command) -> Command {
         if PLACE == IN_CHANGE {
-            let command = command.args(Settings::<PLACE>::all().map(change_option));
+            let command = command.args(Settings::<PLACE>::all().map(change_option)).arg(unset_option());
             DailyRounds::IDS
                 .into_iter()
                 .fold(DailyRounds::augment_args(command), |command, id| command.mut_arg(id, hide_default))
@@ -47,12 +49,15 @@ impl<const PLACE: u8> FromArgMatches for SettingArgs<PLACE> {
             .filter_map(|setting| Some((setting, field(matches, setting)?)))
             .peekable();
         let daily = DailyRounds::from_arg_matches(matches)?;
+        let names = matches.try_get_many::<String>(UNSET).ok().flatten().into_iter().flatten();
+        let unset = Vec::from_iter(names.map(|name| name.replace('-', "_")));
+
         // With a required group, clap would list all options in one line.
-        if fields.peek().is_none() && !daily.is_given() {
+        if fields.peek().is_none() && !daily.is_given() && unset.is_empty() {
             let message = "give at least one setting, such as --stock 200. --help lists them\n";
             return Err(clap::Error::raw(ErrorKind::MissingRequiredArgument, message));
         }
-        Ok(SettingArgs { values: fields.collect(), daily })
+        Ok(SettingArgs { values: fields.collect(), daily, unset })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -118,6 +123,15 @@ fn change_option(setting: Setting) -> Arg {
         Kind::Time => arg.value_parser(parse_new_opening),
         _ => arg,
     }
+}
+
+fn unset_option() -> Arg {
+    Arg::new(UNSET)
+        .long(UNSET)
+        .value_name("SETTINGS")
+        .value_delimiter(',')
+        .action(ArgAction::Append)
+        .help("Settings that return to their defaults, such as closes_at")
 }
 
 /// The defaults are those of `create`. With `change`, an omitted option keeps the campaign's value.
