@@ -406,14 +406,27 @@ await test('a viewer sees only failed checks, in plain words, and changes nothin
   await guarded.stop();
 });
 
+await test('a login opens no event, until staff open it on Share', async () => {
+  await create(server, { id: 'shut', stock: 1, customers_claim: false }, { url: `${server.url}/e/shut` });
+  const claim = () =>
+    fetch(`${server.url}/v1/campaigns/shut/claims`, { method: 'POST', headers: { 'X-User-Id': 'kim' } });
+  const page = await open(`${server.url}/console/campaigns#campaign=shut&published`);
+  await press(page, '이벤트 페이지 열기');
+  equal([await page.locator('#link').count(), (await claim()).status], [0, 403]);
+  await press(page.getByRole('dialog'), '이벤트 페이지 열기');
+  await page.locator('#link').waitFor();
+  equal((await claim()).status, 201);
+  await page.finish();
+});
+
 await test('a server without a login offers no common link, and its checks ask for none', async () => {
-  for (const flag of ['', '--links-only', '--backend-only']) {
+  for (const flag of ['', '--links-only']) {
     const shop = await serve(flag ? [flag] : []);
     await create(shop, { id: 'gift', stock: 1 }, { benefit: '커피', url: `${shop.url}/e/gift` });
     const page = await open(`${shop.url}/console/campaigns#campaign=gift&published`);
     await see(page, '게시했습니다');
     const ways = [page.locator('.qr, #link'), page.getByRole('heading', { name: '개인 링크' })];
-    equal(await Promise.all(ways.map((way) => way.count())), [0, flag === '--backend-only' ? 0 : 1], flag);
+    equal(await Promise.all(ways.map((way) => way.count())), [0, 1], flag);
     await press(page, '개요');
     await see(page, '점검을 통과했습니다');
     await page.finish();

@@ -34,6 +34,12 @@ export async function showMore(page) {
   }
 }
 
+// The lines of the summary, once the server has planned the latest answers.
+export async function summary(page) {
+  await page.locator('#readback:not([aria-busy="true"])').waitFor({ state: 'attached' });
+  return (await page.getByRole('region', { name: '규칙 요약' }).innerText()).split(/\n+/);
+}
+
 export async function saveDraft(page) {
   await press(page, '임시 저장');
   await shown(page, '방금 저장했습니다');
@@ -82,7 +88,7 @@ export async function paste(page, name, text) {
 }
 
 const sorted = (object) => Object.entries(object).sort(([a], [b]) => a.localeCompare(b));
-const NOT_RULES = ['id', 'title', 'partition', 'created_offset', 'draw', 'round', 'stock_is_sum'];
+const NOT_RULES = ['id', 'title', 'partition', 'created_offset', 'draw', 'round', 'stock_is_sum', 'definition'];
 
 // The rules of a stored campaign, without the orders and spellings that mean the same.
 export function rulesOf(campaign) {

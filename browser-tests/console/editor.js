@@ -21,6 +21,7 @@ import {
   saveDraft,
   showMore,
   shown,
+  summary,
   upload,
 } from './editor-kit.js';
 import './editor-page.js';
@@ -30,7 +31,6 @@ import { amend } from './staff-kit.js';
 const server = await serve();
 const stored = (id, part = '') => server.api(`campaigns/${id}${part}`);
 const codesOf = async (id) => (await stored(id, '/codes')).codes;
-const summary = async (page) => (await page.getByRole('region', { name: '규칙 요약' }).innerText()).split(/\n+/);
 
 const folder = join(process.env.EXAMPLES, 'events');
 const examples = readdirSync(folder).map((name) => JSON.parse(readFileSync(join(folder, name), 'utf8')));
@@ -189,7 +189,9 @@ const hardEvents = {
     'daily',
     async (page) => {
       await press(page, '오픈 시각 추가');
-      await fill(page, { 시작일: '2030-05-01', 종료일: '2030-05-05', [HOUR]: '17:00', '2번째 오픈': '19:00' });
+      await fill(page, { 시작일: '2030-05-01', 종료일: '2030-05-06', [HOUR]: '17:00', '2번째 오픈': '19:00' });
+      await press(page, '쉬는 날 추가');
+      await fill(page, { '쉬는 날 1': '2030-05-05' });
       await fill(page, { '회차마다 여는 시간': 1, '회차당 수량': 5000 });
       await field(page, '1인 한도 기간').selectOption({ label: '기간 전체' });
       await pick(page, '직접 입력');

@@ -40,6 +40,7 @@ export function equal(found, expected, what = '') {
 
 // A server with a temporary data directory. `api` calls it with the admin key, if it has one.
 // Most tests with rounds do not care how the stock is spread over them, so it accepts that hazard.
+// With a login, `api` opens a new campaign to customers, unless its definition says otherwise.
 export async function serve(args = [], key, accept = ['stock_in_first_round']) {
   const folder = mkdtempSync(join(tmpdir(), 'dibs-console-'));
   const listen = args.includes('--listen') ? [] : ['--listen', '127.0.0.1:0'];
@@ -52,12 +53,14 @@ export async function serve(args = [], key, accept = ['stock_in_first_round']) {
   const url = await nextAddress();
   const kafka = args.includes('--kafka-listen') ? new URL(await nextAddress()).host : undefined;
   const headers = key ? { authorization: `Bearer ${key}` } : {};
+  const hasLogin = args.some((arg) => /^--(user-header|jwt-)/.test(arg));
   return {
     url,
     kafka,
     folder,
     pid: process.pid,
     async api(path, body, method = body === undefined ? 'GET' : 'POST') {
+      if (hasLogin && path === 'campaigns' && body) body = { customers_claim: true, ...body };
       const response = await fetch(`${url}/v1/${path}`, {
         method,
         headers: /\/(restock|reduce)$/.test(path) ? { ...headers, 'idempotency-key': crypto.randomUUID() } : headers,
