@@ -7,7 +7,7 @@ use dibs_model::{
 
 use crate::{
     Context, Definition, Invalid, Stored, calendar, checks,
-    defaults::{first_listed_round, new_spec},
+    defaults::{first_listed_round, new_spec, remind_days},
     definition_of, past,
     values::AT_ONCE,
     written,
@@ -133,6 +133,12 @@ fn revise(definition: &Definition, stored: &Stored, context: Context<'_>) -> Res
                 None => values.remove(&setting),
             };
         }
+    }
+
+    // A written reminder rests while coupons do not expire.
+    if definition.has(Setting::RemindDays) && !is_edited(Setting::RemindDays) {
+        let days = if remind_days(&new_campaign) == 0 { 0 } else { new_campaign.validity.remind_days };
+        values.insert(Setting::RemindDays, Value::Number(days.into()));
     }
 
     past::keep_zone(&mut values, stored);

@@ -5,7 +5,14 @@ use dibs_model::Setting;
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
 
-use crate::{Definition, Invalid, Stored, definition::parse_setting, definition_of, values::as_written};
+use crate::{
+    Definition, Invalid, Stored,
+    defaults::first_listed_round,
+    definition::parse_setting,
+    definition_of,
+    merge::kind_of_rounds,
+    values::{AT_ONCE, as_written},
+};
 
 /// New values for some settings of a definition.
 #[derive(Debug, Default)]
@@ -68,6 +75,19 @@ impl Edit {
                 definition.set(setting, Some(json.clone()));
             }
         }
+
+        if self.drops_opening(stored, &definition) {
+            definition.set(Setting::OpensAt, Some(as_written(Setting::OpensAt, &current[&Setting::OpensAt])));
+        }
         definition
+    }
+
+    /// Whether it replaces the listed rounds that have given a scheduled campaign its opening, and says nothing
+    /// about that. The campaign would open at once, which nobody has asked for.
+    fn drops_opening(&self, stored: &Stored, after: &Definition) -> bool {
+        let is_listed = |rounds: &Json| matches!(kind_of_rounds(rounds), Some("daily" | "at"));
+        let has_opening = after.has(Setting::OpensAt) || after.get(Setting::Rounds).is_some_and(is_listed);
+        let had_listed_rounds = first_listed_round(&stored.spec) != AT_ONCE;
+        had_listed_rounds && !has_opening && !self.unset.contains(&Setting::OpensAt)
     }
 }

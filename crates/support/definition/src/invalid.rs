@@ -15,11 +15,19 @@ pub struct Invalid {
     pub obstacle: Option<ChangeObstacle>,
     /// The setting that keeps a change from having its effect.
     pub blocked_by: Option<Setting>,
+    /// Whether the definition is valid, but only for a campaign with another id.
+    pub is_conflict: bool,
 }
 
 impl Invalid {
     pub(crate) fn new(field: &str, detail: impl ToString) -> Invalid {
-        Invalid { field: field.into(), detail: detail.to_string(), obstacle: None, blocked_by: None }
+        Invalid {
+            field: field.into(),
+            detail: detail.to_string(),
+            obstacle: None,
+            blocked_by: None,
+            is_conflict: false,
+        }
     }
 
     /// Begins the message with the name of the setting.

@@ -72,7 +72,7 @@ impl Stored {
     pub fn change_to(&self, spec: &CampaignSpec, named: &[Setting]) -> Result<SpecChange, Invalid> {
         if self.spec.intake.is_some() && spec.intake.is_none() {
             let detail = "intake_topic cannot be removed. Keep it, or choose another id";
-            return Err(Invalid::new(Setting::IntakeTopic.name(), detail));
+            return Err(Invalid { is_conflict: true, ..Invalid::new(Setting::IntakeTopic.name(), detail) });
         }
 
         let old = self.spec.values();

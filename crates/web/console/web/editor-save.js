@@ -140,7 +140,9 @@ export class Work {
     // The form has no question for an opening beside a list of rounds, so one from a file must not stay.
     const isListed = ['daily', 'listed'].includes(this.answers.repeat);
     const hasOwnOpening = this.campaign?.definition?.opens_at && this.canChange.opens_at === 'freely';
-    if (isListed && hasOwnOpening && 'rounds' in changes) unset.push('opens_at');
+    // Without its list of rounds, an event keeps its opening unless the change names it.
+    const opensAtOnce = this.answers.repeat === 'once' && this.answers.atOnce;
+    if (((isListed && hasOwnOpening) || opensAtOnce) && 'rounds' in changes) unset.push('opens_at');
     return unset.length ? { ...changes, unset: [...new Set(unset)] } : changes;
   }
 

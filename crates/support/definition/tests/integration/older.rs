@@ -123,7 +123,7 @@ fn the_first_apply_neither_undoes_a_change_of_staff_nor_skips_an_edit() {
         event
             .apply(&with(&file(), &json!({"rounds": daily(11, 3), "limits": limits(8, 5), "note": "new"})))
             .unwrap();
-        let edits = json!({"title": "c", "rounds": daily(11, 3), "limits": limits(8, 2), "note": "new", "valid_days": 9,
+        let edits = json!({"rounds": daily(11, 3), "limits": limits(8, 2), "note": "new", "valid_days": 9,
             "closes_at": "2030-05-02T20:00:00.000Z"});
         assert_eq!(event.definition(), with(&file(), &edits));
     }

@@ -255,7 +255,9 @@ impl Display for Problem {
 
 impl From<Invalid> for Problem {
     fn from(invalid: Invalid) -> Problem {
-        Problem::invalid(invalid.detail).field(&invalid.field).with(|members| {
+        let kind =
+            if invalid.is_conflict { ProblemType::CampaignConflict } else { ProblemType::InvalidRequest };
+        Problem::new(kind).detail(invalid.detail).field(&invalid.field).with(|members| {
             members.obstacle = invalid.obstacle;
             members.blocked_by = invalid.blocked_by.map(|setting| setting.name().into());
         })
