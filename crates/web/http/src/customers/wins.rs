@@ -157,7 +157,7 @@ pub async fn confirm(
 }
 
 /// Rejects a payment that the shop must neither deliver nor refund: it is refunded already, or it has paid
-/// for a coupon that staff have replaced.
+/// for a coupon that staff are recalling or have replaced.
 fn check_order_is_open(
     app: &App,
     caller: &Caller,
@@ -168,13 +168,17 @@ fn check_order_is_open(
     let has_paid = {
         let state = app.flow.partition(id).state();
         let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
-        if campaign.win_by_rank(rank).is_none_or(|win| win.user != user) {
-            return Ok(());
-        }
+        let Some(win) = campaign.win_by_rank(rank).filter(|win| win.user == user) else { return Ok(()) };
         if campaign.is_refunded(rank, order) {
             return Err(Problem::new(ProblemType::Refunded));
         }
-        campaign.confirming_order(rank) == Some(order)
+
+        let has_paid = campaign.confirming_order(rank) == Some(order);
+        // The recall has yet to reach the coupon. Its event `cancelled` will ask for the refund.
+        if has_paid && campaign.is_recalled(&win) {
+            return Err(Problem::new(ProblemType::CancellationPending));
+        }
+        has_paid
     };
     if has_paid { check_not_replaced(app, caller, id, rank) } else { Ok(()) }
 }
