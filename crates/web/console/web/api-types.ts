@@ -4,20 +4,7 @@ import type { components, paths } from 'dibs-openapi';
 export type Schemas = components['schemas'];
 export type Campaign = Schemas['Campaign'];
 export type Method = 'GET' | 'POST' | 'PUT' | 'DELETE';
-
-/** The document leaves the setting `rounds` open. docs/limits.md explains it. */
-export interface Rounds {
-  every_seconds?: number;
-  count?: number;
-  at?: string[];
-  daily?: string[];
-  zone?: string;
-  from?: string;
-  days?: number;
-  weekdays?: string[];
-  open_seconds?: number;
-  midnight_zone?: string;
-}
+export type Rounds = NonNullable<Campaign['rounds']>;
 
 type Json<Response> = Response extends { content: { 'application/json': infer Body } } ? Body : never;
 type Success<Operation> = Operation extends { responses: infer All } ? Json<All[keyof All & (200 | 201 | 202)]> : never;

@@ -69,7 +69,8 @@ const ko = {
   onlyBackend: '고객은 쇼핑몰의 앱이나 사이트에서 신청합니다. 그 화면의 주소를 공유해 주세요.',
   openToCustomers: '이벤트 페이지 열기',
   askOpenToCustomers: '고객이 이벤트 페이지에서 직접 신청하게 하시겠습니까?',
-  openingEffect: '로그인한 고객은 누구나 쇼핑몰 서버의 확인을 거치지 않고 신청할 수 있습니다. 이벤트의 참여 조건과 한도는 그대로 적용됩니다.',
+  openingEffect:
+    '로그인한 고객은 누구나 쇼핑몰 서버의 확인을 거치지 않고 신청할 수 있습니다. 이벤트의 참여 조건과 한도는 그대로 적용됩니다.',
   alsoLinks: '개인 링크 관리',
   twoUsers: '한 사람이 링크로 한 번, 로그인해서 또 한 번 받을 수 있습니다',
   twoUsersWhy:
@@ -224,7 +225,8 @@ const en = {
   onlyBackend: 'Customers claim in your shop’s own app or site. Share the address of that page.',
   openToCustomers: 'Open the event page',
   askOpenToCustomers: 'Let customers claim on the event page?',
-  openingEffect: 'Every signed-in customer can then claim, without the checks of your shop’s backend. The event’s conditions and limits still apply.',
+  openingEffect:
+    'Every signed-in customer can then claim, without the checks of your shop’s backend. The event’s conditions and limits still apply.',
   alsoLinks: 'Manage personal links',
   twoUsers: 'One person could win twice: with the link, and after signing in',
   twoUsersWhy:

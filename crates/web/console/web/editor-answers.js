@@ -18,15 +18,7 @@ import {
 import { splitByRound } from './editor-round-quantities.js';
 import { listText } from './editor-table.js';
 import { hasKeys, ownerOf } from './rules-limits.js';
-import {
-  addDays,
-  daysBetween,
-  localDate,
-  localTime,
-  moveByDays,
-  opensAtOnce,
-  periodOfDays,
-} from './rules-rounds.js';
+import { addDays, daysBetween, localDate, localTime, moveByDays, opensAtOnce, periodOfDays } from './rules-rounds.js';
 import { textOf } from './campaign-texts.js';
 import { descriptionOrigin, isSame, keyName, unitOf } from './rules.js';
 import { me } from './ui.js';
@@ -50,7 +42,10 @@ export const newChoice = (name = '') => ({ id: randomKey(), name, values: [newVa
 export const newLimit = () => ({ keys: [], facts: '', max: '1', own: '', countsWins: false });
 export const newCondition = () => ({ fact: '', test: 'oneOf', values: '', min: '', max: '', callingCode: '82' });
 
-// What the definition says about zones and midnight, beyond the answers that the form shows.
+/**
+ * What the definition says about zones and midnight, beyond the answers that the form shows.
+ * @param {{ zone?: string, valid_zone?: string, rounds?: import('./api-types.js').Rounds }} definition
+ */
 function storedCalendar({ zone, valid_zone: validZone, rounds = {} }, { rounds: inEffect }) {
   const shownZone = rounds.zone ?? (zone || validZone || browserZone());
   const isMidnightImplied = rounds.daily && !rounds.open_seconds && rounds.midnight_zone === shownZone;
@@ -241,7 +236,11 @@ export function answersOf(campaign, page, keepsKeys = false) {
   const lang = page.language ?? document.documentElement.lang;
   const nameOf = (key) => textOf(page.names?.[key], lang);
   // A written `{}` means no rounds.
-  const written = { ...definition, rounds: campaign.rounds && definition.rounds, per_user_limit: campaign.per_user_limit };
+  const written = {
+    ...definition,
+    rounds: campaign.rounds && definition.rounds,
+    per_user_limit: campaign.per_user_limit,
+  };
   const { rest, ...stock } = stockAnswers(written, nameOf, keepsKeys);
   const frame = { ...scheduleAnswers(definition, campaign), ...stock };
   return {
@@ -293,7 +292,14 @@ export function newAnswers(kind, latest, storeName) {
   };
   const defaults = { stock: 100, per_user_limit: 1, service_confirms: true, service_cancels: true };
   const plain = answersOf({ id: '', title: '', ...defaults }, shop);
-  const fresh = { kind, suffix: suffix(), urlPrefix: urlPrefixOf(latest), atOnce: false, validity: '30', wholeDays: true };
+  const fresh = {
+    kind,
+    suffix: suffix(),
+    urlPrefix: urlPrefixOf(latest),
+    atOnce: false,
+    validity: '30',
+    wholeDays: true,
+  };
   return { ...plain, ...fresh, ...ofKind[kind] };
 }
 

@@ -86,7 +86,10 @@ function roundEndOf(answers) {
   return untilNext ? {} : { midnight_zone: repeat === 'daily' ? zone : stored.midnightZone };
 }
 
-// A list of rounds opens with its first one, so it needs no `opens_at`.
+/**
+ * A list of rounds opens with its first one, so it needs no `opens_at`.
+ * @returns {{ zone?: string, opens_at?: string, closes_at?: string, rounds: import('./api-types.js').Rounds }}
+ */
 export function scheduleOf(answers) {
   const { repeat, start, times } = answers;
   const end = roundEndOf(answers);

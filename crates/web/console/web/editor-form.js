@@ -36,7 +36,17 @@ import {
   shownScheduleOf,
 } from './editor-definition.js';
 import { changesAhead, isCommitted, isFixed } from './editor-locks.js';
-import { Choices, ChoiceTimes, Conditions, Holidays, Limits, personPeriods, roundWord, Times, Weekdays } from './editor-rows.js';
+import {
+  Choices,
+  ChoiceTimes,
+  Conditions,
+  Holidays,
+  Limits,
+  personPeriods,
+  roundWord,
+  Times,
+  Weekdays,
+} from './editor-rows.js';
 import { count, html, Icon } from './html.js';
 import { endsAtMidnight, spanWords } from './rules.js';
 import { me } from './ui.js';
@@ -134,8 +144,7 @@ function Opening(form) {
     every: () => [First(), Pair(Span(form, 'every'), Amount(form, 'count', t.units.rounds))],
     listed: () => [Times(form, 'listed', 'datetime-local')],
   };
-  const asksForEnd =
-    hasRounds(answers) && !Number(answers.openFor.amount) && canLastUntilNext(answers);
+  const asksForEnd = hasRounds(answers) && !Number(answers.openFor.amount) && canLastUntilNext(answers);
   // One element, so that the fields below keep their place and their caret when the checkbox disappears.
   return html`<div class="fields">${parts[answers.repeat]()}${asksForEnd && Check(form, 'untilNext')}</div>`;
 }
@@ -169,6 +178,7 @@ const ZONES = Intl.supportedValuesOf('timeZone');
 function Zone(form) {
   const { repeat, wholeDays, zone, stored } = form.answers;
   const names = new Set([zone, stored.shownZone, 'UTC', ...ZONES]);
+  /** @type {[string, string][]} */
   const options = [...names].sort().map((name) => [name, name]);
   return (repeat === 'daily' || wholeDays) && Menu(form, 'zone', options);
 }

@@ -12,7 +12,8 @@ const PLANNED = [
 ];
 
 /** @param {Record<string, any>} settings */
-const plannedPart = (settings) => Object.fromEntries(Object.entries(settings).filter(([name]) => PLANNED.includes(name)));
+const plannedPart = (settings) =>
+  Object.fromEntries(Object.entries(settings).filter(([name]) => PLANNED.includes(name)));
 
 /** What the server would make of a new draft with these settings. Without `data`, it does not read the shop's table. */
 export const planDraft = (settings = {}) =>

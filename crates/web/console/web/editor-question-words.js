@@ -87,7 +87,10 @@ const ko = {
     'limits.max': '최대 수량',
     'limits.own': ['값마다 다른 수량', '한 줄에 하나씩. 예: seoul, 300'],
     'limits.countsWins': '수량 대신 받은 횟수로 세기',
-    claimant: ['신청을 받는 곳', '이벤트 페이지를 고르면 로그인한 고객이 쇼핑몰의 확인 없이 직접 신청합니다. 개인 링크는 어느 쪽이든 쓸 수 있습니다.'],
+    claimant: [
+      '신청을 받는 곳',
+      '이벤트 페이지를 고르면 로그인한 고객이 쇼핑몰의 확인 없이 직접 신청합니다. 개인 링크는 어느 쪽이든 쓸 수 있습니다.',
+    ],
     audience: '받을 수 있는 고객',
     grade: ['등급 이름', '쇼핑몰에서 쓰는 등급 이름과 같아야 합니다. 여러 개는 쉼표로 구분합니다.'],
     require: ['그 밖의 조건', '모든 조건에 맞는 고객만 받습니다. 항목 이름은 개발팀에 확인해 주세요.'],
@@ -294,7 +297,10 @@ const en = {
     'limits.max': 'At most',
     'limits.own': ['Own quantities', 'One on each line, such as: seoul, 300'],
     'limits.countsWins': 'Count wins instead of coupons',
-    claimant: ['Where customers claim', 'On the event page, signed-in customers claim without your shop’s own checks. Personal links work either way.'],
+    claimant: [
+      'Where customers claim',
+      'On the event page, signed-in customers claim without your shop’s own checks. Personal links work either way.',
+    ],
     audience: 'Who can take part',
     grade: ['Grades', 'As your shop names them. Separate several with commas.'],
     require: ['Further conditions', 'A customer must meet all of them. Your developers know the names of the facts.'],

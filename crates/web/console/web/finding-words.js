@@ -189,7 +189,10 @@ const ko = {
     ({ count: n }) => `종료 시각 뒤의 회차 ${count(n)}개는 열리지 않습니다.`,
     '열어야 한다면 종료 시각을 지우거나 늦춰 주세요.',
   ],
-  except_outside: [({ dates }) => `쉬는 날 ${dates?.join(', ')}이 이벤트 기간 밖에 있습니다.`, '연도와 월을 확인해 주세요.'],
+  except_outside: [
+    ({ dates }) => `쉬는 날 ${dates?.join(', ')}이 이벤트 기간 밖에 있습니다.`,
+    '연도와 월을 확인해 주세요.',
+  ],
   open_on_days_off: ['쉬는 요일에도 계속 열려 있습니다.', '‘자정이 지나도 다음 회차까지 열기’를 꺼 주세요.'],
   stock_unreachable: [
     ({ units, stock }) => `한도 때문에 ${count(stock)}장 중 ${count(units)}장만 나갈 수 있습니다.`,

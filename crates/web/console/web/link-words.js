@@ -68,8 +68,7 @@ const ko = {
     link_users:
       '이 고객에게 만든 링크가 없어 아무것도 폐기하지 않았습니다. 이벤트와 고객을 확인해 주세요. 백업에서 복원한 뒤라면 명단을 다시 올린 다음 폐기해 주세요.',
     state: '종료된 이벤트라서 기한이 남은 쿠폰을 가진 고객에게만 링크를 만들 수 있습니다.',
-    backend_only:
-      '이 서버는 쇼핑몰 서버를 거친 신청만 받습니다. 개발팀에 --links-only나 로그인 설정을 요청해 주세요.',
+    backend_only: '이 서버는 쇼핑몰 서버를 거친 신청만 받습니다. 개발팀에 --links-only나 로그인 설정을 요청해 주세요.',
   },
   withdrawOne: '한 사람 링크 폐기',
   withdrawAll: '모든 링크 폐기',
@@ -148,7 +147,8 @@ const en = {
     link_users:
       'This customer has no link, so nothing was withdrawn. Check the event and the customer. After a restore, upload the list again first.',
     state: 'The event has ended, so only customers whose coupons have not expired can get links.',
-    backend_only: 'This server takes claims only from your shop’s backend. Ask your developers for --links-only, or a login.',
+    backend_only:
+      'This server takes claims only from your shop’s backend. Ask your developers for --links-only, or a login.',
   },
   withdrawOne: 'Withdraw one link',
   withdrawAll: 'Withdraw all links',

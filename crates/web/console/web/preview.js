@@ -66,7 +66,8 @@ function viewOf({ id, campaign, offer, win, state }) {
   const language = offer.language ?? document.documentElement.lang;
   const opensAt = Date.parse(win?.claimed_at) || serverNow();
   const wonAt = Date.parse(win?.won_at) || opensAt;
-  const now = { scheduled: Math.min(serverNow(), opensAt - 3_600_000), open: opensAt, entered: opensAt }[state] ?? wonAt;
+  const now =
+    { scheduled: Math.min(serverNow(), opensAt - 3_600_000), open: opensAt, entered: opensAt }[state] ?? wonAt;
   const options = optionsOf(campaign);
   const choice = win?.choice ?? {};
   const drawEnd = win?.draw_until;

@@ -19,7 +19,8 @@ export const daysBetween = (first, last) => Math.round((Date.parse(last) - Date.
 const DAILY_TIMES = 4;
 
 /** @param {string} date @param {Rounds} rounds */
-const isOnWeekday = (date, { weekdays = WEEKDAYS }) => weekdays.includes(WEEKDAYS[(new Date(date).getUTCDay() + 6) % 7]);
+const isOnWeekday = (date, { weekdays = WEEKDAYS }) =>
+  weekdays.includes(WEEKDAYS[(new Date(date).getUTCDay() + 6) % 7]);
 /** @param {string} date @param {Rounds} rounds */
 const hasRoundsOn = (date, rounds) => isOnWeekday(date, rounds) && !rounds.except?.includes(date);
 

@@ -120,7 +120,9 @@ function supplyClauses(campaign, page, t) {
   const total = shares.length ? t.total(stock) : t.limit(rounds && t.wholeEvent, '', all);
   return [
     ...shares.map(clause('share')),
-    ...(stock === undefined || shares.some((limit) => addsUp(limit, campaign)) ? [] : [[{ text: total, field: 'stock' }]]),
+    ...(stock === undefined || shares.some((limit) => addsUp(limit, campaign))
+      ? []
+      : [[{ text: total, field: 'stock' }]]),
     ...limits.filter(({ per }) => !isShare(per, campaign) && !per.includes('user')).map(clause('limits')),
   ];
 }
@@ -244,7 +246,13 @@ export function termsOf(campaign, page) {
   const isInTable = ({ per }) => per.every((key) => key === 'round' || Object.hasOwn(rules.choices ?? {}, key));
   const others = limitsAfter(rules).filter((limit) => !isInTable(limit) && !limit.per.includes('user'));
   return {
-    schedule: [opening, holidayWords(reader(), { rounds: { except: holidaysOf(rules.rounds ?? {}) } }), seconds && sentenceWords().entries(spanWords(seconds))].filter(Boolean).join(' · '),
+    schedule: [
+      opening,
+      holidayWords(reader(), { rounds: { except: holidaysOf(rules.rounds ?? {}) } }),
+      seconds && sentenceWords().entries(spanWords(seconds)),
+    ]
+      .filter(Boolean)
+      .join(' · '),
     limits: [
       personClauses(rules, page, t).map(plain).join(', '),
       ...others.map((limit) => limitWords(limit, rules, page, t)),
@@ -290,7 +298,9 @@ export function details(campaign, page) {
     rounds?.midnight_zone && t.untilMidnight,
     pattern && extensionWords(campaign, pattern, t),
     ...Object.entries(choices).map(([key, values]) => t.choice(key, keyName(key, page), values.length)),
-    campaign.stock !== undefined && !sentenceParts(campaign, page).some(({ field }) => field === 'stock') && t.total(campaign.stock),
+    campaign.stock !== undefined &&
+      !sentenceParts(campaign, page).some(({ field }) => field === 'stock') &&
+      t.total(campaign.stock),
     campaign.max_quantity > 1 && t.atOneTime(campaign.max_quantity),
     campaign.pace_per_minute !== undefined && `${paceWords().title}: ${paceText(campaign.pace_per_minute)}`,
     campaign.waitlist && t.waitlist(campaign.waitlist, campaign.offer_seconds && spanWords(campaign.offer_seconds)),

@@ -23,7 +23,7 @@ pub struct Coupon {
     /// When it was claimed, in ms, as a coupon event says it. It is JSON, because another input can have a
     /// field of this name.
     #[serde(default)]
-    pub claimed_at: serde_json::Value,
+    pub claimed_at: Value,
 }
 
 /// Reads a string or a whole number, as a claim does.
