@@ -51,7 +51,7 @@ fn at_most_200_campaigns_have_series_and_running_ones_come_first() {
 fn every_entry_of_a_claim_checks_origin_and_user_and_is_timed() {
     let server = Server::start(&["--admin-key", ADMIN_KEY, "--user-header", "x-user"]);
     let api = Api::new(&server.address);
-    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+    api.post("/v1/campaigns", &json!({"id": "c", "customers_claim": true, "stock": 9})).expect_status(201);
     // A request of this size is too large for the short path.
     let padded = format!("{{{}}}", " ".repeat(9_000));
     let entries = [

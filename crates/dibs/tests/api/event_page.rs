@@ -51,7 +51,7 @@ fn press(server: &Server, path: &str, headers: &[(&str, &str)]) -> Response {
 fn a_press_without_scripts_gets_its_answer_as_a_page() {
     let server = Server::start(&["--admin-key", ADMIN_KEY, "--user-header", "x-user"]);
     let api = Api::new(&server.address);
-    api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
+    api.post("/v1/campaigns", &json!({"id": "c", "customers_claim": true, "stock": 1})).expect_status(201);
     let won = press(&server, "/e/c?lang=en", &[("x-user", "ann")]);
     assert!(won.text().contains("You got a coupon"), "{}", won.text());
     assert_eq!(won.header("cache-control"), Some("private, no-store"));
@@ -63,8 +63,11 @@ fn a_press_without_scripts_gets_its_answer_as_a_page() {
     assert!(press(&server, "/e/c", &[("x-user", "bob")]).text().contains("쿠폰이 모두 나갔어요"));
     assert!(press(&server, "/e/c", &[]).text().contains("로그인이 필요해요"));
     assert_eq!(press(&server, "/e/none", &[("x-user", "ann")]).status, 404);
-    api.post("/v1/campaigns", &json!({"id": "later", "stock": 1, "opens_at": "2099-01-01T00:00:00Z"}))
-        .expect_status(201);
+    api.post(
+        "/v1/campaigns",
+        &json!({"id": "later", "customers_claim": true, "stock": 1, "opens_at": "2099-01-01T00:00:00Z"}),
+    )
+    .expect_status(201);
     assert!(press(&server, "/e/later", &[("x-user", "ann")]).text().contains("아직 열리지 않았어요"));
 }
 
@@ -74,10 +77,16 @@ fn a_page_without_scripts_tells_why_a_limit_or_condition_refuses() {
     let api = Api::new(&server.address);
     let rounds = json!({"every_seconds": 86_400, "count": 2});
     for (definition, words) in [
-        (json!({"id": "a", "stock": 9, "choices": {"store": ["x"]}}), "Please choose first"),
-        (json!({"id": "b", "stock": 9, "require": {"grade": ["gold"]}}), "not eligible"),
         (
-            json!({"id": "c", "stock": 9, "rounds": rounds, "limits": [{"per": ["round"], "max": 1}]}),
+            json!({"id": "a", "customers_claim": true, "stock": 9, "choices": {"store": ["x"]}}),
+            "Please choose first",
+        ),
+        (
+            json!({"id": "b", "customers_claim": true, "stock": 9, "require": {"grade": ["gold"]}}),
+            "not eligible",
+        ),
+        (
+            json!({"id": "c", "customers_claim": true, "stock": 9, "rounds": rounds, "limits": [{"per": ["round"], "max": 1}]}),
             "This round is sold out",
         ),
     ] {
@@ -143,7 +152,7 @@ fn in_a_demo_each_browser_is_a_user_of_its_own() {
 fn who_came_too_late_learns_only_the_own_number() {
     let server = Server::start(&["--admin-key", ADMIN_KEY, "--user-header", "x-user"]);
     let api = Api::new(&server.address);
-    api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
+    api.post("/v1/campaigns", &json!({"id": "c", "customers_claim": true, "stock": 1})).expect_status(201);
     let as_user = |user: &str, method: &str, path: &str| api.call(method, path, &[("x-user", user)], b"");
     let won = as_user("ann", "POST", "/v1/campaigns/c/claims").expect_status(201);
     for user in ["bob", "cho"] {

@@ -48,7 +48,7 @@ fn the_public_port_has_only_the_routes_of_customers() {
 #[test]
 fn the_public_port_ignores_api_keys() {
     let args = ["--user-header", "x-user", "--admin-key", ADMIN_KEY];
-    let (server, public) = start(&args, &json!({"id": "c", "stock": 5}));
+    let (server, public) = start(&args, &json!({"id": "c", "customers_claim": true, "stock": 5}));
     Api::new(&server.address).claim("c", "lee").expect_status(201);
     let api = Api::new(&public);
     // The short path, the router, and hyper without the router.
@@ -63,7 +63,7 @@ fn the_public_port_ignores_api_keys() {
 
 #[test]
 fn customers_are_no_admins_on_the_public_port_of_a_server_without_keys() {
-    let campaign = json!({"id": "c", "stock": 5, "hold_seconds": 600, "service_confirms": true});
+    let campaign = json!({"id": "c", "customers_claim": true, "stock": 5, "hold_seconds": 600, "service_confirms": true});
     let (_server, public) = start(&["--user-header", "x-user"], &campaign);
     let api = Api::new(&public);
     api.call("POST", "/v1/campaigns/c/claims", &[KIM], b"").expect_status(201);

@@ -120,7 +120,8 @@ fn the_checks_warn_of_a_link_whose_certificate_has_another_name_or_authority() {
         let mut server = Server::start_with_env(folder.path(), &flags, &[("SSL_CERT_FILE", &authority)]);
         let url = format!("https://{}/e/summer", server.public_address().replace("127.0.0.1", host));
         let api = Api::new(&server.address);
-        api.post("/v1/campaigns", &json!({"id": "summer", "stock": 1})).expect_status(201);
+        api.post("/v1/campaigns", &json!({"id": "summer", "customers_claim": true, "stock": 1}))
+            .expect_status(201);
         put_page(&api, "summer", &json!({ "url": url })).expect_status(200);
         let link = check(&server, "summer", Kind::Link);
         assert_eq!(link.is_object(), warns, "{link}");

@@ -130,7 +130,7 @@ fn unused_coupons_return_with_the_next_round_and_each_round_has_its_events() {
 fn facts_come_from_the_token_and_never_from_the_customer() {
     let server = start_with_args(&["--jwt-hmac-secret-file", &fixture("hs256.txt")]);
     let api = Api::new(&server.address);
-    let campaign = json!({"id": "vip", "stock": 9, "require": {"shop.grade": "gold"}, "limits": [{"per": ["device"], "max": 1}]});
+    let campaign = json!({"id": "vip", "customers_claim": true, "stock": 9, "require": {"shop.grade": "gold"}, "limits": [{"per": ["device"], "max": 1}]});
     api.post("/v1/campaigns", &campaign).expect_status(201);
     let press = |user: &str, grade: &str, body: &str| {
         let mut claims = valid_claims(user);
@@ -154,8 +154,11 @@ fn facts_come_from_the_token_and_never_from_the_customer() {
 fn no_other_claim_of_a_token_hides_a_forbidden_fact() {
     let server = start_with_args(&["--jwt-hmac-secret-file", &fixture("hs256.txt")]);
     let api = Api::new(&server.address);
-    api.post("/v1/campaigns", &json!({"id": "m", "stock": 9, "require": {"guest": {"not": true}}}))
-        .expect_status(201);
+    api.post(
+        "/v1/campaigns",
+        &json!({"id": "m", "customers_claim": true, "stock": 9, "require": {"guest": {"not": true}}}),
+    )
+    .expect_status(201);
     let press = |members: &str| {
         let claims = format!("{{{members},{}", &valid_claims("kim").to_string()[1..]);
         let bearer = format!("Bearer {}", signed(&json!({"alg": "HS256"}), &claims, &hs256()));
@@ -371,12 +374,12 @@ fn daily_rounds_keep_their_local_time_when_the_clocks_change() {
 }
 
 #[test]
-fn the_last_daily_round_ends_when_another_would_begin() {
+fn the_last_daily_round_ends_at_midnight() {
     let server = Server::start(&[ACCEPT_SHARED_STOCK]);
     let rounds = json!({"daily": ["10:00", "19:00"], "zone": "Asia/Seoul", "from": "2031-05-01", "days": 2});
     let created =
         Api::new(&server.address).post("/v1/campaigns", &json!({"id": "c", "stock": 5, "rounds": rounds}));
-    assert_eq!(created.expect_status(201)["closes_at"], "2031-05-03T01:00:00.000Z");
+    assert_eq!(created.expect_status(201)["ends_at"], "2031-05-02T15:00:00.000Z");
 }
 
 #[test]

@@ -68,7 +68,8 @@ fn on_every_route_a_link_opens_only_the_coupons_of_its_person_in_its_event() {
         let server = start(login);
         let api = Api::new(&server.address);
         for id in ["c", "d"] {
-            api.post("/v1/campaigns", &json!({"id": id, "stock": 9})).expect_status(201);
+            api.post("/v1/campaigns", &json!({"id": id, "stock": 9, "service_cancels": false}))
+                .expect_status(201);
         }
         let code = |id: &str, user: &str| {
             let won = api.post(&format!("/v1/campaigns/{id}/claims"), &json!({"user": user}));

@@ -91,5 +91,9 @@ fn the_oldest_installations_have_the_same_defaults_and_declare_the_users_of_seve
         )
     };
     claim(json!({"iss": "shop", "aud": "mail"})).expect_problem(401, "user_unknown");
+    // The first start of this release had no login, so the stored campaign stays closed to customers.
+    claim(json!({"iss": "partner"})).expect_problem(403, "backend_only");
+    let opening = json!({"customers_claim": true});
+    Api::new(&server.address).post("/v1/campaigns/open/change", &opening).expect_status(200);
     assert_eq!(claim(json!({"iss": "partner"})).expect_status(201)["user"], "lee");
 }

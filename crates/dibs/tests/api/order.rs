@@ -135,7 +135,10 @@ fn prepare<S: Read + Write>(open: impl Fn() -> Connection<S>) -> Vec<Press<S>> {
 fn expect_order<S: Read + Write>(server: &Server, open: impl Fn() -> Connection<S>) {
     allow_all_files();
     let mut staff = open();
-    for body in [r#"{"id":"c","stock":1000}"#, r#"{"id":"other","stock":1}"#] {
+    for body in [
+        r#"{"id":"c","customers_claim":true,"stock":1000}"#,
+        r#"{"id":"other","customers_claim":true,"stock":1}"#,
+    ] {
         staff.request("POST", "/v1/campaigns", &[], body.as_bytes()).expect_status(201);
     }
     staff.request("POST", "/v1/campaigns/other/claims", &[("x-user", "early")], b"").expect_status(201);
@@ -193,7 +196,9 @@ fn no_press_is_passed_over_https() {
 fn a_request_that_waits_holds_up_nobody() {
     let server = Server::start(&ARGS);
     let open = || Connection::open(&server.address);
-    open().request("POST", "/v1/campaigns", &[], br#"{"id":"c","stock":1000}"#).expect_status(201);
+    open()
+        .request("POST", "/v1/campaigns", &[], br#"{"id":"c","customers_claim":true,"stock":1000}"#)
+        .expect_status(201);
     let halves = kinds("slow").into_iter().map(|kind| {
         let request = kind.early + &kind.writes.concat();
         request[..request.len() - 1].to_owned()

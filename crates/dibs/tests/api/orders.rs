@@ -15,8 +15,7 @@ const WIN: &str = "/v1/campaigns/seat/claims/kim";
 /// Lets the order `PAY-77` confirm a reservation, and returns the path of its coupon.
 fn pay_for_seat(api: &Api<'_>) -> String {
     api.post("/v1/campaigns", &json!({"id": "seat", "stock": 2, "hold_seconds": 600})).expect_status(201);
-    api.call("POST", "/v1/campaigns/seat/claims", &[("x-user", "kim")], br#"{"user":"kim"}"#)
-        .expect_status(201);
+    api.claim("seat", "kim").expect_status(201);
     let win = api.post(&format!("{WIN}/confirm"), &json!({"order": "PAY-77"})).expect_status(200);
     assert_eq!(win["confirming_order"], "PAY-77");
     format!("/v1/coupons/{}", win["code"].as_str().unwrap())

@@ -44,7 +44,7 @@ fn an_allowed_page_can_claim() {
         "http://localhost:3000,https://Shop.example.com/",
     ]);
     let api = Api::new(&server.address);
-    api.post("/v1/campaigns", &json!({"id": "c", "stock": 5})).expect_status(201);
+    api.post("/v1/campaigns", &json!({"id": "c", "customers_claim": true, "stock": 5})).expect_status(201);
     let claims = "/v1/campaigns/c/claims";
     let ask = |origin: &str| {
         let mut connection = Connection::open(&server.address);

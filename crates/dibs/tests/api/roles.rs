@@ -97,7 +97,7 @@ fn support_helps_one_customer_and_cannot_change_an_event() {
 fn staff_who_are_customers_too_get_the_coupons_of_the_user_that_they_name() {
     let server = Server::start(&["--admin-key", ADMIN_KEY, "--user-header", "X-User"]);
     let api = Api::new(&server.address);
-    api.post("/v1/campaigns", &json!({"id": "c", "stock": 2})).expect_status(201);
+    api.post("/v1/campaigns", &json!({"id": "c", "customers_claim": true, "stock": 2})).expect_status(201);
     for user in ["kim", "minji"] {
         api.call("POST", "/v1/campaigns/c/claims", &[("x-user", user)], b"").expect_status(201);
     }

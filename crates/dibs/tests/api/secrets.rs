@@ -206,7 +206,12 @@ fn a_secret_comes_from_its_variable_or_from_a_file() {
     let server = Server::start_with_env(&folder.path().join("data"), &[], &env);
     let create = |flags: &[&str]| {
         let mut command = dibs_command(&["campaign", "--url", &server.url()]);
-        command.args(flags).args(["create", "c", "--stock", "2"]).envs(env).output().unwrap()
+        command
+            .args(flags)
+            .args(["create", "c", "--stock", "2", "--customers-claim"])
+            .envs(env)
+            .output()
+            .unwrap()
     };
     expect_exit(&create(&["--admin-key", MARKER]), 1);
     expect_exit(&create(&[]), 0);

@@ -134,6 +134,7 @@ fn a_reminder_comes_with_the_first_end_of_coupons_and_goes_with_the_last() {
         ("--valid-days 0", Value::Null),
         ("--valid-until 2091-01-01T00:00:00Z --remind-days 5", json!(5)),
         ("--valid-until never", Value::Null),
+        ("--valid-days 9", json!(5)),
     ] {
         let shown = type_command(&server, &format!("change c --json {change}"), 0);
         assert_eq!(serde_json::from_str::<Value>(&shown).unwrap()["remind_days"], days, "{change}");
@@ -157,7 +158,7 @@ fn mistakes_in_a_plan_get_a_warning_or_a_refusal_with_the_next_step() {
         (
             "change c --waitlist 9",
             1,
-            "Only these can still change: title, choice_times, pace_per_minute, service_confirms, service_cancels",
+            "Only these can still change: title, zone, choice_times, store_choice, pace_per_minute, customers_claim",
         ),
         ("create i --stock 1 --opens-at 2090-01-01T00:00:00Z --intake-topic users", 0, "scheduled"),
         ("change i --opens-at now", 0, " open\n"),

@@ -139,8 +139,7 @@ impl Shop {
 
     /// Returns the code, once the table has the coupon.
     fn win(&self, sale: &str, user: &str) -> String {
-        let code =
-            as_customer(&self.api(), user, &format!("{sale}/claims")).expect_status(201)["code"].take();
+        let code = self.api().claim(sale, user).expect_status(201)["code"].take();
         self.api().advance(0);
         code.as_str().unwrap().to_owned()
     }
@@ -277,14 +276,17 @@ fn write_mapping(folder: &TempDir, mapping: &str) {
     fs::write(folder.path().join("table.toml"), format!("{declaration}\n{mapping}")).unwrap();
 }
 
-fn as_customer(api: &Api<'_>, user: &str, path: &str) -> Response {
-    api.call("POST", &format!("/v1/campaigns/{path}"), &[("x-user", user)], b"")
+/// Lets the customers of a campaign cancel, and cancels as one of them.
+fn cancel_as_customer(api: &Api<'_>, sale: &str, user: &str) -> Response {
+    let campaign = format!("/v1/campaigns/{sale}");
+    api.post(&format!("{campaign}/change"), &json!({"service_cancels": false})).expect_status(200);
+    api.call("POST", &format!("{campaign}/claims/me/cancel"), &[("x-user", user)], b"")
 }
 
 /// Returns the status of the answer, if there is one.
 fn give_back(api: &Api<'_>, way: &str, user: &str, code: &str) -> Option<u16> {
     Some(match way {
-        "customer" => as_customer(api, user, "customer/claims/me/cancel").status,
+        "customer" => cancel_as_customer(api, "customer", user).status,
         "backend" => api.post(&format!("/v1/campaigns/backend/claims/{user}/cancel"), &Value::Null).status,
         "staff" => {
             let [trial, real] = ["?dry_run=true", ""]
@@ -316,8 +318,7 @@ fn only_an_unused_coupon_gives_its_unit_back_in_every_table_and_in_every_way() {
             assert!(give_back(&api, way, "buyer", &used).is_none_or(|status| status == 409), "{what}");
             assert!(give_back(&api, way, "idle", &unused).is_none_or(|status| status == 200), "{what}");
             assert!(!shop.check_out(shape, way, "idle"), "{what}");
-            let claims =
-                ["next", "late"].map(|user| as_customer(&api, user, &format!("{way}/claims")).status);
+            let claims = ["next", "late"].map(|user| api.claim(way, user).status);
             assert_eq!(claims, [201, 409], "{what}");
             let cancelled = Vec::from_iter(
                 shop.events("cancelled", way)
@@ -409,14 +410,14 @@ fn a_coupon_that_only_the_shop_knows_as_used_stays_used_through_every_upheaval()
             shop.win("c", "kim");
             assert!(shop.check_out(shape, "c", "kim"));
             upheaval(&mut shop, shape);
-            let status = as_customer(&shop.api(), "kim", "c/claims/me/cancel").status;
+            let status = cancel_as_customer(&shop.api(), "c", "kim").status;
             assert_eq!(
                 (status, shop.check_out(shape, "c", "kim")),
                 (409, false),
                 "{number} with {}",
                 shape.settings
             );
-            as_customer(&shop.api(), "lee", "c/claims").expect_problem(409, "sold_out");
+            shop.api().claim("c", "lee").expect_problem(409, "sold_out");
         }
     };
     std::thread::scope(|scope| {
@@ -441,7 +442,7 @@ fn a_coupon_whose_row_has_left_does_not_cancel_the_next_row_with_its_key() {
                 "INSERT INTO wallet (member, sale, state, {column}) VALUES ('kim', 'c', 'ISSUED', {value})"
             );
             shop.db().execute_batch(&format!("DELETE FROM wallet; {next}")).unwrap();
-            assert_eq!(as_customer(&shop.api(), "kim", "c/claims/me/cancel").status, 409, "{source} {value}");
+            assert_eq!(cancel_as_customer(&shop.api(), "c", "kim").status, 409, "{source} {value}");
             assert!(shop.check_out(&SHAPES[0], "c", "kim"));
         }
     }
@@ -453,7 +454,7 @@ fn a_table_that_is_given_up_is_not_asked_and_a_new_one_gets_the_earlier_coupons(
     shop.give_table_up();
     shop.api().post("/v1/campaigns", &json!({ "id": "c", "stock": 2 })).expect_status(201);
     let _codes = ["kim", "lee"].map(|user| shop.win("c", user));
-    as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_status(200);
+    cancel_as_customer(&shop.api(), "c", "kim").expect_status(200);
     shop.restart_with(&format!("{HEAD}{}", SHAPES[0].settings));
     wait_until("the table has the coupon", || shop.check_out(&SHAPES[0], "c", "lee").then_some(()));
     assert!(!shop.check_out(&SHAPES[0], "c", "kim"));
@@ -470,7 +471,7 @@ fn a_table_that_cannot_show_a_cancellation_keeps_its_coupons() {
         shop.server.wait_for_log("no coupon can be cancelled");
         shop.api().post("/v1/campaigns", &json!({ "id": "c", "stock": 1 })).expect_status(201);
         shop.win("c", "kim");
-        as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_problem(409, "in_use");
+        cancel_as_customer(&shop.api(), "c", "kim").expect_problem(409, "in_use");
     }
 }
 
@@ -487,7 +488,7 @@ fn an_undo_leaves_the_use_that_the_shop_has_recorded() {
                 .expect_status(200);
             shop.api().advance(0);
         }
-        as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_problem(409, "in_use");
+        cancel_as_customer(&shop.api(), "c", "kim").expect_problem(409, "in_use");
     }
 }
 
@@ -535,13 +536,13 @@ fn a_row_that_was_there_before_the_win_is_no_coupon() {
             }
         };
         restart_if(&mut shop, "before");
-        let code = as_customer(&shop.api(), "kim", "c/claims").expect_status(201)["code"].take();
+        let code = shop.api().claim("c", "kim").expect_status(201)["code"].take();
         restart_if(&mut shop, "after");
         shop.connection.execute_batch("COMMIT").unwrap();
         shop.api().advance(0);
         let coupon = shop.api().get_as_admin(&format!("/v1/coupons/{}", code.as_str().unwrap())).json();
         assert_eq!(coupon["issuance"]["refused"], true, "{}, restart: {restart}", shape.settings);
-        as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_status(200);
+        cancel_as_customer(&shop.api(), "c", "kim").expect_status(200);
         assert!(shop.check_out(shape, "c", "kim"), "the other coupon stays valid");
     }
 }
@@ -598,7 +599,8 @@ pub(crate) fn check_answers(coverage: &Coverage) {
         json!({ "service_cancels": false, "cancel_until": api.time_in(-1) }),
     ] {
         api.post("/v1/campaigns/c/change", &limit).expect_status(200);
-        as_customer(&api, "kim", "c/claims/me/cancel").expect_problem(409, "not_cancellable");
+        api.call("POST", "/v1/campaigns/c/claims/me/cancel", &[("x-user", "kim")], b"")
+            .expect_problem(409, "not_cancellable");
     }
     api.post("/v1/campaigns/c/redemptions/stop", &Value::Null).expect_problem(409, "no_effect");
     api.post(&format!("{kim}/redeem"), &json!({ "by": "web" })).expect_problem(409, "checkout_in_shop");
@@ -621,8 +623,8 @@ pub(crate) fn check_answers(coverage: &Coverage) {
     shop.server.stop();
     shop.server = Shop::start(&shop.folder);
     let api = shop.api();
-    as_customer(&api, "park", "c/claims").expect_status(201);
-    as_customer(&api, "choi", "c/claims").expect_problem(409, "sold_out");
+    api.claim("c", "park").expect_status(201);
+    api.claim("c", "choi").expect_problem(409, "sold_out");
     shop.connection
         .execute_batch(
             "UPDATE wallet SET spent = 1 WHERE member = 'lee'; ALTER TABLE wallet RENAME spent TO used",

@@ -25,7 +25,8 @@ fn run_on_terminal(server: &Server, args: &str, answer: &str) -> (bool, String) 
     script.env("DIBS_URL", server.url()).env("TZ", "UTC").current_dir(server.folder());
     let mut child = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("script is installed");
     let mut keyboard = child.stdin.take().unwrap();
-    writeln!(keyboard, "{answer}").unwrap();
+    // This fails if the command has ended without a question.
+    let _ = writeln!(keyboard, "{answer}");
     let output = child.wait_with_output().unwrap();
     (output.status.success(), String::from_utf8(output.stdout).unwrap())
 }

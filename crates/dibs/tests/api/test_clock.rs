@@ -195,7 +195,7 @@ fn tokens_of_users_keep_the_real_time_and_commands_follow_the_clock() {
         Server::start(&["--test-clock", "--admin-key", ADMIN_KEY, "--jwt-hmac-secret-file", &secret]);
     let (url, api) = (server.url(), Api::new(&server.address));
     api.advance(400 * DAY);
-    api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
+    api.post("/v1/campaigns", &json!({"id": "c", "customers_claim": true, "stock": 1})).expect_status(201);
     claim(&api, &token("HS256", &valid_claims("kim"), &hs256())).expect_status(201);
 
     let dibs =

@@ -218,6 +218,8 @@ fn jwks_keys_for_other_uses_are_ignored() {
 fn a_jwt_overrides_the_user_in_body_path_and_header() {
     let server = start_with_key_file("hs256.txt");
     let api = Api::new(&server.address);
+    let flags = json!({"hold_seconds": 600, "service_confirms": false, "service_cancels": false});
+    api.post("/v1/campaigns/c/change", &flags).expect_status(200);
     let as_u = format!("Bearer {}", token("HS256", &valid_claims("u"), &hs256()));
     let as_u = [("authorization", &*as_u), ("x-user-id", "v")];
     let win = api.call("POST", "/v1/campaigns/c/claims", &as_u, br#"{"user":"v"}"#).expect_status(201);
@@ -260,7 +262,7 @@ fn by_default_the_body_identifies_the_user() {
 fn the_configured_header_identifies_the_user() {
     let server = Server::start(&["--user-header", "X-User-Id"]);
     let api = Api::new(&server.address);
-    api.post("/v1/campaigns", &json!({"id": "c", "stock": 10})).expect_status(201);
+    api.post("/v1/campaigns", &json!({"id": "c", "customers_claim": true, "stock": 10})).expect_status(201);
     let claim = |headers: &[(&str, &str)]| api.call("POST", "/v1/campaigns/c/claims", headers, b"");
     assert_eq!(claim(&[("x-user-id", "u")]).expect_status(201)["user"], "u");
     assert_eq!(claim(&[("X-USER-ID", "김철수")]).expect_status(201)["user"], "김철수");

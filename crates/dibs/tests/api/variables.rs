@@ -27,7 +27,7 @@ fn every_empty_variable_counts_as_not_set() {
     let names = documented_variables(&["server", "campaigns", "operations", "kafka"]);
     let names = Vec::from_iter(names.iter().map(String::as_str));
     assert!(names.contains(&"DIBS_LEDGER"));
-    let line = format!("serve --print-config --data d --admin-key {ADMIN_KEY}");
+    let line = format!("serve --print-config --data d --admin-key {ADMIN_KEY} --links-only");
     let output = run(&line, &names);
     expect_exit(&output, 0);
     assert_eq!(stdout(&output), stdout(&run(&line, &[])));

@@ -79,14 +79,16 @@ fn steps_in_any_order_give_the_schedule_of_a_new_campaign() {
 }
 
 #[test]
-fn a_chosen_closing_time_must_be_stated_again() {
+fn a_written_closing_time_holds_until_it_is_unset() {
     let shop = Shop::start();
     let end = shop.time(2, 20);
     for (id, window) in [("whole-day", ""), ("one-hour", "--open-for 1h")] {
         shop.create(id, &format!("--daily 10:00 --days 3 --closes-at {end} {window}"));
-        shop.expect_rejection(&format!("change {id} --days 6"), "Add --closes-at");
-        assert_eq!(shop.run(&format!("change {id} --daily 11:00 --closes-at {end}"))["closes_at"], end);
-        assert_eq!(shop.run(&format!("change {id} --days 6 --closes-at never"))["closes_at"], Value::Null);
+        for change in ["--days 6", "--daily 11:00"] {
+            assert_eq!(shop.run(&format!("change {id} {change}"))["ends_at"], end);
+        }
+        let last_end = shop.time(5, if window.is_empty() { 24 } else { 12 });
+        assert_eq!(shop.run(&format!("change {id} --unset closes_at"))["ends_at"], last_end);
     }
 }
 
@@ -99,7 +101,7 @@ fn moved_rounds_keep_their_schedule() {
     let starts = [shop.time(0, 10), shop.time(1, 11), shop.time(2, 11)];
     for (id, rounds, end) in [
         ("window", json!({"at": starts, "open_seconds": 8 * 3600}), shop.time(2, 19)),
-        ("whole-day", json!({"at": starts}), shop.time(3, 11)),
+        ("whole-day", json!({"at": starts, "midnight_zone": "Asia/Seoul"}), shop.time(2, 24)),
     ] {
         shop.run(&format!("change {id} --daily 11:00"));
         let extended = shop.run(&format!("change {id} --days 3"));

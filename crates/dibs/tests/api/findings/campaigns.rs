@@ -225,7 +225,7 @@ fn the_checks_name_a_bounded_number_of_changed_quantities() {
 fn a_page_needs_an_address_a_login_and_a_way_to_pay() {
     let server = Server::start(&["--admin-key", ADMIN_KEY, "--jwt-hmac-secret-file", &fixture("hs256.txt")]);
     let api = Api::new(&server.address);
-    schedule(&server, "c", &json!({"hold_seconds": 60}));
+    schedule(&server, "c", &json!({"hold_seconds": 60, "customers_claim": true}));
     schedule(&server, "other", &json!({}));
     put_page(&api, "c", &json!({"benefit": "10% off"})).expect_status(200);
     let missing =

@@ -155,9 +155,7 @@ fn a_quantity_belongs_to_its_date_and_to_its_time_if_the_day_has_several() {
     for wrong in ["2060-03-16", "2060-03-15T12:00", "2060-03-15T21:00:00Z", "15.3.2060"] {
         event.set_date(wrong, 1).expect_status(422);
     }
-    event
-        .post("change", &json!({"rounds": {"every_seconds": 86_400, "count": 3}, "closes_at": null}))
-        .expect_status(200);
+    event.post("change", &json!({"rounds": {"every_seconds": 86_400, "count": 3}})).expect_status(200);
     assert_eq!(event.set_date("2060-03-14", 1).expect_status(422)["field"], "date");
     assert_eq!(event.column("", "quantity"), json!([10, 0, 10, 20]));
 }
@@ -200,7 +198,8 @@ fn a_holiday_of_all_stores_holds_for_a_new_one() {
 
 #[test]
 fn a_weekday_can_be_taken_out_of_rounds_that_have_lasted_overnight() {
-    let mut rounds = json!({"daily": ["11:00"], "zone": "UTC", "from": "2060-03-01", "days": 8});
+    let mut rounds =
+        json!({"daily": ["11:00"], "zone": "UTC", "from": "2060-03-01", "days": 8, "open_seconds": 86_400});
     let event = Event::create(json!({"rounds": rounds, "limits": [{"per": ["round"], "max": 1}]}));
     event.advance_to(2, 10);
     event.post("claims", &json!({"user": "kim"})).expect_status(201);
@@ -210,6 +209,7 @@ fn a_weekday_can_be_taken_out_of_rounds_that_have_lasted_overnight() {
         json!(["open_overnight"])
     );
 
+    rounds.as_object_mut().unwrap().remove("open_seconds");
     rounds["weekdays"] = json!(["mon", "tue", "wed", "thu", "fri", "sat"]);
     event.post("change", &json!({"rounds": rounds, "closes_at": null})).expect_status(200);
     event.advance_to(7, 10);

@@ -23,14 +23,14 @@ fn apply(api: &Api<'_>, settings: &Value) -> Value {
 }
 
 #[test]
-fn the_flags_of_a_payment_come_and_go_with_their_cause() {
+fn only_the_backend_confirms_and_cancels_unless_the_definition_says_otherwise() {
     let steps = [
         (json!({"hold_seconds": 600}), [true, true]),
         (json!({"hold_seconds": 600, "cancel_until": LATER}), [true, false]),
         (json!({"hold_seconds": 900, "cancel_until": null}), [true, true]),
-        (json!({"hold_seconds": 0}), [false, false]),
+        (json!({"hold_seconds": 0}), [true, true]),
         (json!({"hold_seconds": 60, "service_confirms": false}), [false, true]),
-        (json!({"hold_seconds": 90}), [false, true]),
+        (json!({"hold_seconds": 90, "service_confirms": false}), [false, true]),
     ];
     // A server without a login may get one later.
     for route in ["change", "apply"] {
@@ -48,7 +48,6 @@ fn the_flags_of_a_payment_come_and_go_with_their_cause() {
     }
 }
 
-/// The log omits a flag that is off. So these campaigns are stored exactly as those of earlier releases.
 #[test]
 fn a_campaign_whose_customers_confirm_keeps_that_and_has_a_finding() {
     let server = Server::start(&WITH_LOGIN);
@@ -57,12 +56,11 @@ fn a_campaign_whose_customers_confirm_keeps_that_and_has_a_finding() {
         let line = format!("{line} --url {} --admin-key {ADMIN_KEY}", server.url());
         run_dibs(&Vec::from_iter(line.split(' ')))
     };
-    let create =
-        "campaign create c --stock=10 --hold-seconds=60 --service-confirms=false --service-cancels=false";
+    let create = "campaign create c --stock=10 --hold-seconds=60 --customers-claim --service-confirms=false --service-cancels=false";
     assert!(expect_exit(&dibs(create), 0).contains("without paying"));
 
-    assert_eq!(apply(&api, &json!({"hold_seconds": 60})), "unchanged");
-    api.post("/v1/campaigns", &json!({"id": "c", "stock": 10, "hold_seconds": 60})).expect_status(200);
+    let file = json!({"hold_seconds": 60, "customers_claim": true, "service_confirms": false, "service_cancels": false});
+    assert_eq!(apply(&api, &file), "unchanged");
     api.call("POST", "/v1/campaigns/c/claims", &[("x-user", "kim")], b"").expect_status(201);
     api.call("POST", "/v1/campaigns/c/claims/me/confirm", &[("x-user", "kim")], b"").expect_status(200);
 

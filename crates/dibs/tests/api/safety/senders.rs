@@ -52,7 +52,8 @@ fn the_first_key_closes_claims_to_callers_without_one() {
 fn a_customer_is_no_admin_on_a_server_without_a_key() {
     let server = Server::start(&["--user-header=x-user"]);
     let api = Api::new(&server.address);
-    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9, "hold_seconds": 600})).expect_status(201);
+    api.post("/v1/campaigns", &json!({"id": "c", "customers_claim": true, "stock": 9, "hold_seconds": 600}))
+        .expect_status(201);
     api.call("POST", CLAIMS, &[("x-user", "kim")], b"").expect_status(201);
     api.call("POST", &format!("{CLAIMS}/me/confirm"), &[("x-user", "kim")], b"").expect_status(401);
 }

@@ -177,6 +177,7 @@ fn no_paid_recipe_gives_a_customer_a_coupon_without_the_shop() {
             recipe.as_object_mut().unwrap().remove(setting);
         }
         recipe["id"] = "c".into();
+        recipe["customers_claim"] = true.into();
         api.post("/v1/campaigns", &recipe).expect_status(201);
         api.post("/v1/clock/advance", &json!({"to": recipe["opens_at"]})).expect_status(200);
 

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::{HEAD, Shop, as_customer};
+use super::{HEAD, Shop};
 
 const STATUSES: [&str; 2] = [
     "state = { issued = 'ISSUED', used = 'USED', expired = 'EXPIRED', cancelled = 'GONE' }",
@@ -26,7 +26,7 @@ fn a_cancelled_coupon_is_granted_again_from_another_campaign() {
 
     shop.create(&json!({"id": "support", "stock": 1}));
     shop.api().post("/v1/campaigns/support/grants", &grant).expect_status(200);
-    as_customer(&shop.api(), "lee", "c/claims").expect_status(201);
+    shop.api().claim("c", "lee").expect_status(201);
     assert_eq!(shop.number("SELECT count(*) FROM wallet WHERE state = 'ISSUED' AND sale = 'c'"), 1);
     assert_eq!(shop.audit()["named"], json!([]));
 }

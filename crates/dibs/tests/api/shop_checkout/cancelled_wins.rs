@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{HEAD, Shop, as_customer};
+use super::{HEAD, Shop};
 
 /// Mappings without and with a value for cancelled coupons, and one without any state.
 const TABLES: [&str; 3] =
@@ -76,7 +76,7 @@ fn following_the_advice_for_a_taken_key_leaves_the_other_row_as_it_is() {
         shop.api().post("/v1/campaigns/c/change", &json!({"valid_days": 2})).expect_status(200);
         assert_eq!(shop.number(&format!("SELECT count(*) = sum(state = '{state}') FROM wallet")), 1);
         assert_eq!(shop.audit()["named"], json!([]));
-        as_customer(&shop.api(), "lee", "c/claims").expect_status(201);
+        shop.api().claim("c", "lee").expect_status(201);
         assert_eq!(members(&shop), "kim lee");
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{HEAD, ID, SHAPES, Shop, as_customer};
+use super::{HEAD, ID, SHAPES, Shop, cancel_as_customer};
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -53,7 +53,7 @@ fn a_row_with_its_id_can_be_cancelled_whatever_else_the_shop_has_changed() {
     let shop = with_two_coupons(0, "keep");
     extend_kim(&shop);
     shop.run("UPDATE wallet SET won_at = 5");
-    as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_status(200);
+    cancel_as_customer(&shop.api(), "c", "kim").expect_status(200);
     assert_eq!(shop.audit()["named"], json!([]));
     assert!(!shop.check_out(&SHAPES[0], "c", "kim"));
 }

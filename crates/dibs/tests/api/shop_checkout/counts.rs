@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{HEAD, ID, Shop, as_customer};
+use super::{HEAD, ID, Shop};
 use crate::support::{
     checks::{Kind, see},
     commands::{stderr, stdout},
@@ -136,7 +136,7 @@ fn no_count_begins_during_a_rush() {
     shop.win("c", "kim");
     let rows = std::iter::repeat_with(|| {
         for _ in 0..300 {
-            as_customer(&shop.api(), "lee", "c/claims");
+            shop.api().claim("c", "lee");
         }
         shop.get("campaigns/c/results")["table_rows"].take()
     });
@@ -213,7 +213,7 @@ fn the_audit_is_exact_beside_what_is_left_out_on_purpose_and_fails_while_it_is_i
     shop.expect_output("audit", 0, &format!("or their winner was erased\n{EXACT}\n"));
 
     shop.connection.execute_batch("BEGIN IMMEDIATE").unwrap();
-    as_customer(&shop.api(), "lee", "tea/claims").expect_status(201);
+    shop.api().claim("tea", "lee").expect_status(201);
     let behind = run_dibs(&["audit", "--url", &shop.server.url(), "--admin-key", super::ADMIN_KEY]);
     assert!(
         behind.status.code() == Some(1) && stdout(&behind).contains("not in the ledger yet"),
@@ -228,7 +228,7 @@ fn the_check_passes_only_while_every_winner_has_a_row() {
     let shop = Shop::open(STATUS);
     let check = "campaign missing-rows c --check";
     shop.create(&json!({"id": "c", "stock": 3, "hold_seconds": 600}));
-    as_customer(&shop.api(), "kim", "c/claims").expect_status(201);
+    shop.api().claim("c", "kim").expect_status(201);
     shop.expect_output(check, 1, "such as reservations: 1. Rows that are missing: 0");
 
     shop.reject_rows();

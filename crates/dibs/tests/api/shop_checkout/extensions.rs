@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Shop, as_customer};
+use super::Shop;
 use crate::support::checks::{Kind, see_in};
 
 const DAY: i64 = 86_400;
@@ -54,7 +54,7 @@ fn a_marked_row_stays_expired_in_every_view_after_extensions_and_a_restart() {
         shop.server.stop();
         shop.server = Shop::start(&shop.folder);
         for view in [
-            as_customer(&shop.api(), "kim", "c/claims").expect_status(200),
+            shop.api().claim("c", "kim").expect_status(200),
             shop.get("campaigns/c/claims/kim"),
             shop.get("users/kim/coupons")["coupons"][0].take(),
             shop.get(&format!("coupons/{}", coupon["code"].as_str().unwrap())),

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{SHAPES, Shop, as_customer};
+use super::{SHAPES, Shop, cancel_as_customer};
 use crate::support::{
     contract::{Api, Coverage},
     server::{ADMIN_KEY, run_dibs, wait_until},
@@ -69,7 +69,7 @@ fn a_refused_coupon_fails_the_audit_only_until_it_is_cancelled() {
     shop.reject_rows();
     shop.win("c", "7");
     assert_eq!(shop.audit()["exact"], false);
-    as_customer(&shop.api(), "7", "c/claims/me/cancel").expect_status(200);
+    cancel_as_customer(&shop.api(), "c", "7").expect_status(200);
     let audit = shop.audit();
     assert_eq!(
         json!([audit["exact"], audit["rows"], audit["not_compared"]]),

@@ -195,7 +195,7 @@ impl History {
 
     fn claim(&mut self, _: &str) {
         let user = format!("user{}", self.story.len());
-        let response = super::as_customer(&self.shop.api(), &user, "c/claims");
+        let response = self.shop.api().claim("c", &user);
         self.codes.extend(response.json()["code"].as_str().map(|code| (user, code.to_owned())));
     }
 

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{HEAD, Shop, as_customer};
+use super::{HEAD, Shop, cancel_as_customer};
 use crate::support::checks::{Kind, check};
 
 const DECLARATION: &str = "checkout_updates_conditionally = true";
@@ -32,7 +32,7 @@ fn no_unit_comes_back_until_the_mapping_has_the_lines_that_the_rejections_name()
             assert!(problem["detail"].as_str().unwrap().contains(missing), "{path}: {problem}");
         }
         shop.api().advance(86_401);
-        as_customer(&shop.api(), "lee", "c/claims").expect_status(409);
+        shop.api().claim("c", "lee").expect_status(409);
 
         shop.restart_with(&format!("{DECLARATION}\n{HEAD}{USE}\n{CANCELLATION}"));
         shop.api().post(&cancel, &json!({})).expect_status(200);
@@ -66,6 +66,6 @@ fn a_table_whose_checkout_calls_dibs_needs_no_column_to_cancel() {
         let shop = Shop::open_declaring("", declarations, "");
         shop.create(&json!({"id": "c", "stock": 1}));
         shop.win("c", "kim");
-        as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_status(200);
+        cancel_as_customer(&shop.api(), "c", "kim").expect_status(200);
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{SHAPES, Shop, as_customer};
+use super::{SHAPES, Shop, cancel_as_customer};
 
 #[test]
 fn a_checkout_that_has_loaded_a_row_cannot_save_it_after_a_cancellation() {
@@ -12,7 +12,7 @@ fn a_checkout_that_has_loaded_a_row_cannot_save_it_after_a_cancellation() {
     shop.win("c", "kim");
     let version = || shop.db().query_row("SELECT turn FROM wallet", [], |row| row.get::<_, i64>(0)).unwrap();
     assert_eq!(version(), 0);
-    as_customer(&shop.api(), "kim", "c/claims/me/cancel").expect_status(200);
+    cancel_as_customer(&shop.api(), "c", "kim").expect_status(200);
     shop.api().advance(0);
     assert_eq!(shop.db().execute("UPDATE wallet SET state = 'USED', turn = 1 WHERE turn = 0", []), Ok(0));
     assert_eq!(version(), 1);
