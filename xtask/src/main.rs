@@ -90,6 +90,8 @@ enum Bench {
     Pace(bench::pace::Args),
     /// Compare one Spring controller on Dibs and on Redis with Kafka: speed, and coupons after kill -9
     Spring(bench::spring::Args),
+    /// Time each part of a win with the log in MySQL and PostgreSQL, next to a plain writer
+    Round(bench::round::Args),
     /// Measure what traces, backups and hyper cost, next to a server without them
     Extras(bench::extras::Args),
     /// Measure publishing an outbox in PostgreSQL, next to a plain read and delete
@@ -152,6 +154,7 @@ fn main() -> anyhow::Result<()> {
         Command::Bench(Bench::LoadBalancer(args)) => bench::load_balancer::run(&args),
         Command::Bench(Bench::Pace(args)) => bench::pace::run(&args),
         Command::Bench(Bench::Spring(args)) => bench::spring::run(&args),
+        Command::Bench(Bench::Round(args)) => bench::round::run(&args),
         Command::Bench(Bench::Extras(args)) => bench::extras::run(&args),
         Command::Bench(Bench::Relay(args)) => bench::relay::run(&args),
         Command::Bench(Bench::Broker(args)) => bench::broker::run(&args),

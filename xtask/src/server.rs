@@ -42,6 +42,14 @@ pub(crate) fn binary(given: Option<&Path>) -> anyhow::Result<PathBuf> {
     }
 }
 
+/// Returns the binary to measure. Builds it in the release profile if `given` is `None`.
+pub(crate) fn release_binary(given: Option<&Path>) -> anyhow::Result<PathBuf> {
+    match given {
+        None => build("dibs", "dibs", &["--release", "--bin", "dibs"]),
+        given => binary(given),
+    }
+}
+
 /// Builds one executable of a package, and returns its path.
 pub(crate) fn build(package: &str, name: &str, flags: &[&str]) -> anyhow::Result<PathBuf> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());

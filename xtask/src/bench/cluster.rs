@@ -41,10 +41,7 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     wrk::ensure_installed()?;
-    let binary = match &args.binary {
-        Some(path) => server::binary(Some(path))?,
-        None => server::build("dibs", "dibs", &["--release", "--bin", "dibs"])?,
-    };
+    let binary = server::release_binary(args.binary.as_deref())?;
     let folder = tempfile::tempdir()?;
     let mut bench = Bench { args, folder: folder.path(), runs: 0 };
     println!("{}", process::machine());

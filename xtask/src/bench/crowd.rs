@@ -127,10 +127,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         files.maximum.is_none_or(|most| most >= 20_000),
         "each process needs 20,000 files: raise `ulimit -Hn`"
     );
-    let dibs = match &args.binary {
-        Some(path) => server::binary(Some(path))?,
-        None => server::build("dibs", "dibs", &["--release", "--bin", "dibs"])?,
-    };
+    let dibs = server::release_binary(args.binary.as_deref())?;
     if args.cluster {
         return crowd_cluster::run(dibs, args.rounds, args.people);
     }

@@ -52,10 +52,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     // PostgreSQL runs as another user.
     fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755))?;
-    let binary = match &args.binary {
-        Some(given) => server::binary(Some(given))?,
-        None => server::build("dibs", "dibs", &["--release", "--bin", "dibs"])?,
-    };
+    let binary = server::release_binary(args.binary.as_deref())?;
     let postgres = Service::postgres(folder.path().join("postgres"))?;
     let start = |schema: &str, number: u8, more: &[&str]| {
         let log = format!("--log={}?schema={schema}", postgres.url);

@@ -1,6 +1,11 @@
 //! CPU time and memory of a process, from `/proc`.
 
-use std::{collections::HashMap, ffi::OsString, fs, time::Duration};
+use std::{
+    collections::HashMap,
+    ffi::OsString,
+    fs,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context, ensure};
 
@@ -45,6 +50,33 @@ impl CpuReading {
         let before = |thread| earlier.threads.get(thread).copied().unwrap_or(0);
         let living = self.threads.iter().map(|(thread, now)| now.saturating_sub(before(thread))).sum();
         Duration::from_nanos(living).max(self.total.saturating_sub(earlier.total + ROUNDING))
+    }
+}
+
+/// A reading of how long the machine's processors have been idle.
+pub(super) struct IdleTime {
+    at: Instant,
+    /// The mean of all processors.
+    idle: Duration,
+}
+
+impl IdleTime {
+    pub(super) fn read() -> anyhow::Result<IdleTime> {
+        let stat = fs::read_to_string("/proc/stat")?;
+        let processors = stat.lines().filter(|line| line.starts_with("cpu")).count() as u32 - 1;
+        // The fields `idle` and `iowait` of the first line, in steps of 10 ms.
+        let ticks = stat.split_whitespace().skip(4).take(2).map(str::parse::<u64>).sum::<Result<u64, _>>()?;
+        Ok(IdleTime { at: Instant::now(), idle: Duration::from_millis(10 * ticks) / processors })
+    }
+
+    pub(super) fn age(&self) -> Duration {
+        self.at.elapsed()
+    }
+
+    /// Returns the share of the time since this reading in which the processors were busy, and reads again.
+    pub(super) fn take_load(&mut self) -> anyhow::Result<f64> {
+        let earlier = std::mem::replace(self, IdleTime::read()?);
+        Ok(1.0 - self.idle.saturating_sub(earlier.idle).div_duration_f64(self.at - earlier.at))
     }
 }
 

@@ -80,10 +80,7 @@ struct Results {
 }
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
-    let binary = match &args.binary {
-        Some(path) => server::binary(Some(path))?,
-        None => server::build("dibs", "dibs", &["--release", "--bin", "dibs"])?,
-    };
+    let binary = server::release_binary(args.binary.as_deref())?;
     let table = Table::read(&World::empty(&binary)?.call("GET", "/v1/openapi.json", None)?)?;
     let mut results = Results::default();
     for dimension in Dimension::ALL {

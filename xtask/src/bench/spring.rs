@@ -2,7 +2,7 @@
 //! It is in `clients/java/bench`.
 
 mod chart;
-mod crowd;
+pub(super) mod crowd;
 mod faults;
 mod stack;
 
@@ -15,6 +15,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use self::stack::{Backend, Shop, Stack};
 use super::{
     process,
+    spread::Spread,
     wrk::{self, Wrk},
 };
 use crate::server;
@@ -24,6 +25,8 @@ const STOCK: usize = 1_000;
 /// The usual crowd, and a small one in which everybody wins.
 const PEOPLE: usize = 8_000;
 const FEW_PEOPLE: usize = 1_000;
+/// A crowd saturates the machine if its processors are this busy. The p99 then measures a backlog.
+const SATURATED: f64 = 0.95;
 const CONNECTIONS: u32 = 256;
 /// Connections and seconds of one measurement.
 const FULL_LOAD: (u32, u32) = (CONNECTIONS, 4);
@@ -39,10 +42,10 @@ const MAX_WARM_UPS: usize = 30;
 /// `cargo xtask bench spring`
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Number of alternating runs
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
+    /// Number of rounds. Each runs all backends, in a random order
+    #[arg(long, default_value_t = 11, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
-    /// Measure only the speed, and only of these backends. The ratios refer to the first one
+    /// Measure only the speed, and only of these backends. The ratios refer to redis-script, or else to the first one
     #[arg(long, value_delimiter = ',', value_name = "BACKEND")]
     only: Vec<Backend>,
     /// Path of the dibs binary [default: built now, in the release profile]
@@ -57,11 +60,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     wrk::ensure_installed()?;
     let files = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files })?;
-    let binary = match &args.binary {
-        Some(given) => server::binary(Some(given))?,
-        None => server::build("dibs", "dibs", &["--release", "--bin", "dibs"])?,
-    };
-    let stack = Stack::start(binary)?;
+    let stack = Stack::start(server::release_binary(args.binary.as_deref())?)?;
     let mut shops = Vec::new();
     let backends = if args.only.is_empty() { Backend::value_variants() } else { &args.only };
     for &backend in backends {
@@ -133,43 +132,79 @@ fn measure_rate(
     Ok(measured.rate)
 }
 
+/// The figures of one backend in one round.
+struct Run {
+    rate: f64,
+    p99: f64,
+    p99_of_few: f64,
+    is_saturated: bool,
+}
+
+/// Measures the backends in a new random order in each round, so that none always follows the same one.
 fn compare_speed(stack: &Stack, shops: &[Shop], rounds: u32) -> anyhow::Result<Vec<chart::Bars>> {
-    let mut runs = vec![Vec::new(); shops.len()];
+    let mut runs = Vec::from_iter(shops.iter().map(|_| Vec::new()));
+    let mut order = Vec::from_iter(0..shops.len());
     for _ in 0..rounds {
-        for (shop, runs) in shops.iter().zip(&mut runs) {
-            let few = send_crowd(shop, &stack.open_event(shop)?, FEW_PEOPLE)?;
-            let campaign = stack.open_event(shop)?;
-            let crowd = send_crowd(shop, &campaign, PEOPLE)?;
-            runs.push([
-                measure_rate(stack, shop, &campaign, FULL_LOAD)?,
-                crowd.percentile_ms(50),
-                crowd.percentile_ms(99),
-                few.percentile_ms(99),
-            ]);
-            wait_for_compiler(shop)?;
+        fastrand::shuffle(&mut order);
+        for &index in &order {
+            runs[index].push(measure_shop(stack, &shops[index])?);
         }
     }
+    print_speed(shops, &runs);
+
+    let mut bars = Vec::new();
+    for (shop, runs) in shops.iter().zip(&runs).filter(|(shop, _)| !shop.backend.is_baseline()) {
+        let rate = Spread::of(runs.iter().map(|run| run.rate));
+        let p99 = Spread::of(runs.iter().map(|run| run.p99));
+        bars.push((shop.backend, [rate.median, p99.median]));
+    }
+    Ok(bars)
+}
+
+fn measure_shop(stack: &Stack, shop: &Shop) -> anyhow::Result<Run> {
+    let few = send_crowd(shop, &stack.open_event(shop)?, FEW_PEOPLE)?;
+    let campaign = stack.open_event(shop)?;
+    let crowd = send_crowd(shop, &campaign, PEOPLE)?;
+    let rate = measure_rate(stack, shop, &campaign, FULL_LOAD)?;
+    wait_for_compiler(shop)?;
+
+    Ok(Run {
+        rate,
+        p99: crowd::percentile_ms(&crowd.times, 99),
+        p99_of_few: crowd::percentile_ms(&few.times, 99),
+        is_saturated: crowd.peak_load >= SATURATED,
+    })
+}
+
+/// The machine drifts between rounds, so each ratio compares two runs of the same round.
+fn print_speed(shops: &[Shop], runs: &[Vec<Run>]) {
+    let rival = shops.iter().position(|shop| shop.backend == Backend::RedisScript).unwrap_or(0);
+    let rounds = runs[rival].len();
     println!(
-        "Medians and ranges of {rounds} runs. The crowd has {PEOPLE} people in 1 s. {}.\n",
+        "Medians and ranges of {rounds} rounds. A ratio is the median of the rounds' ratios to \"{}\". {}.\n",
+        shops[rival].backend.name(),
         process::machine()
     );
     println!(
-        "| customers call | requests/s, sold out | ratio | crowd p50, ms | crowd p99, ms | p99 of {FEW_PEOPLE} people, ms |"
+        "| customers call | requests/s when sold out | ratio | p99 of {PEOPLE} people, ms | ratio | saturated \
+         | p99 of {FEW_PEOPLE} people, ms | ratio |"
     );
-    println!("| --- |{}", " ---: |".repeat(5));
-    let [_, rival, _] = summarise(&runs[0], 0);
-    for (shop, runs) in shops.iter().zip(&runs) {
-        let [rate, p50, p99, p99_of_few] = [0, 1, 2, 3]
-            .map(|column| summarise(runs, column))
-            .map(|[low, median, high]| format!("{median:.0} ({low:.0}–{high:.0})"));
+    println!("| --- |{}", " ---: |".repeat(7));
+
+    for (shop, own) in shops.iter().zip(runs) {
+        let compare = |figure: fn(&Run) -> f64, digits: usize| {
+            let ratios = own.iter().zip(&runs[rival]).map(|(own, rival)| figure(own) / figure(rival));
+            format!("{:.digits$} | {:.2}", Spread::of(own.iter().map(figure)), Spread::of(ratios))
+        };
         println!(
-            "| {} | {rate} | {:.2} | {p50} | {p99} | {p99_of_few} |",
+            "| {} | {} | {} | {} of {rounds} | {} |",
             shop.backend.name(),
-            summarise(runs, 0)[1] / rival
+            compare(|run| run.rate, 0),
+            compare(|run| run.p99, 0),
+            own.iter().filter(|run| run.is_saturated).count(),
+            compare(|run| run.p99_of_few, 1),
         );
     }
-    let drawn = shops.iter().zip(&runs).filter(|(shop, _)| !shop.backend.is_baseline());
-    Ok(drawn.map(|(shop, runs)| (shop.backend, [0, 2].map(|column| summarise(runs, column)[1]))).collect())
 }
 
 fn send_crowd(shop: &Shop, campaign: &str, size: usize) -> anyhow::Result<crowd::Crowd> {
@@ -177,11 +212,4 @@ fn send_crowd(shop: &Shop, campaign: &str, size: usize) -> anyhow::Result<crowd:
     ensure!(crowd.wins == STOCK || shop.backend.is_baseline(), "{} people have won", crowd.wins);
     wait_for_compiler(shop)?;
     Ok(crowd)
-}
-
-/// Minimum, median and maximum.
-fn summarise(runs: &[[f64; 4]], column: usize) -> [f64; 3] {
-    let mut values = Vec::from_iter(runs.iter().map(|run| run[column]));
-    values.sort_by(f64::total_cmp);
-    [0, values.len() / 2, values.len() - 1].map(|index| values[index])
 }

@@ -137,6 +137,7 @@ impl Decider {
     pub fn step(&mut self) -> Result<Option<Committed>, StepError> {
         self.partition.task.begin();
 
+        let began = Instant::now();
         let commit = match self.partition.log.commit(self.partition.clock.now().0) {
             Ok(commit) => commit,
             Err(error) => {
@@ -145,6 +146,11 @@ impl Decider {
                 return Err(error.into());
             }
         };
+        if commit.is_some() {
+            // `cargo xtask bench round` reads this line.
+            tracing::trace!(commit_us = began.elapsed().as_micros());
+        }
+
         self.catch_up()?;
         self.record_uptime();
 

@@ -9,23 +9,30 @@ use std::{
 use anyhow::{bail, ensure};
 use mio::{Events, Interest, Poll, Token};
 
-use crate::http::{self, Connection};
+use crate::{
+    bench::process::IdleTime,
+    http::{self, Connection},
+};
 
 const PATIENCE: Duration = Duration::from_secs(120);
+/// The kernel counts idle time in steps of 10 ms, so a shorter period would be too coarse.
+const LOAD_PERIOD: Duration = Duration::from_millis(250);
 
-pub(super) struct Crowd {
-    pub(super) wins: usize,
-    /// Sorted. Each counts from the time at which its claim was due, so a slow sender hides no delay.
-    times: Vec<Duration>,
+pub(crate) struct Crowd {
+    pub(crate) wins: usize,
+    /// Each counts from the time at which its claim was due, so a slow sender hides no delay.
+    pub(crate) times: Vec<Duration>,
+    /// The share of the time in which the machine's processors were busy, in its busiest quarter of a second.
+    pub(crate) peak_load: f64,
 }
 
-impl Crowd {
-    pub(super) fn percentile_ms(&self, percent: usize) -> f64 {
-        self.times[self.times.len() * percent / 100].as_secs_f64() * 1e3
-    }
+pub(crate) fn percentile_ms(times: &[Duration], percent: usize) -> f64 {
+    let mut times = times.to_vec();
+    times.sort();
+    times[(times.len() * percent / 100).min(times.len() - 1)].as_secs_f64() * 1e3
 }
 
-pub(super) fn send(shop: SocketAddr, campaign: &str, size: usize) -> anyhow::Result<Crowd> {
+pub(crate) fn send(shop: SocketAddr, campaign: &str, size: usize) -> anyhow::Result<Crowd> {
     let (mut poll, mut events, mut people) = (Poll::new()?, Events::with_capacity(1_024), Vec::new());
     for person in 0..size {
         let stream = TcpStream::connect(shop)?;
@@ -38,9 +45,13 @@ pub(super) fn send(shop: SocketAddr, campaign: &str, size: usize) -> anyhow::Res
     Connection::open(shop)?.call("POST", &format!("/v1/campaigns/{campaign}"), "", None)?;
     let (path, start) = (format!("/v1/campaigns/{campaign}/claims"), Instant::now());
     let due = |person: usize| start + Duration::from_secs_f64(person as f64 / size as f64);
-    let (mut crowd, mut sent) = (Crowd { wins: 0, times: Vec::new() }, 0);
+    let (mut crowd, mut sent) = (Crowd { wins: 0, times: Vec::new(), peak_load: 0.0 }, 0);
+    let mut idle = IdleTime::read()?;
     while crowd.times.len() < size {
         ensure!(start.elapsed() < PATIENCE, "only {} people have a response", crowd.times.len());
+        if idle.age() >= LOAD_PERIOD {
+            crowd.peak_load = crowd.peak_load.max(idle.take_load()?);
+        }
         while sent < size && due(sent) <= Instant::now() {
             let request =
                 http::request("POST", &path, "application/json", &format!(r#"{{"user":"p{sent}"}}"#));
@@ -61,6 +72,5 @@ pub(super) fn send(shop: SocketAddr, campaign: &str, size: usize) -> anyhow::Res
             crowd.times.push(due(person).elapsed());
         }
     }
-    crowd.times.sort();
     Ok(crowd)
 }

@@ -22,6 +22,7 @@ pub(super) enum Backend {
     Sql,
     Dibs,
     DibsOnMysql,
+    DibsOnPostgres,
     /// No shop is in between.
     Direct,
     Waiting,
@@ -41,6 +42,7 @@ impl Backend {
             Backend::Sql => "Spring and one SQL transaction",
             Backend::Dibs => "Spring and Dibs",
             Backend::DibsOnMysql => "Spring and Dibs, log in MySQL",
+            Backend::DibsOnPostgres => "Spring and Dibs, log in PostgreSQL",
             Backend::Direct => "Dibs directly",
             Backend::Waiting => "Spring, sleeping for 1 ms",
             Backend::Nothing => "Spring, doing nothing",
@@ -148,6 +150,7 @@ impl Stack {
             Backend::Dibs => ["--ledger".to_owned(), format!("{}?schema=ledger", self.postgres.url)],
             Backend::Direct => ["--ledger".to_owned(), format!("{}?schema=direct", self.postgres.url)],
             Backend::DibsOnMysql => ["--log".to_owned(), self.mysql.url.clone()],
+            Backend::DibsOnPostgres => ["--log".to_owned(), format!("{}?schema=log", self.postgres.url)],
             _ => return Ok(None),
         };
         let data = self.folder.path().join(format!("{backend:?}"));
@@ -167,7 +170,7 @@ impl Stack {
     fn start_jvm(&self, backend: Backend, dibs: Option<&Server>, port: u16) -> anyhow::Result<Server> {
         let profile = match backend {
             Backend::Redis | Backend::RedisScript => "redis",
-            Backend::Dibs | Backend::DibsOnMysql | Backend::Direct => "dibs",
+            Backend::Dibs | Backend::DibsOnMysql | Backend::DibsOnPostgres | Backend::Direct => "dibs",
             Backend::Sql => "sql",
             Backend::Waiting => "waiting",
             Backend::Nothing => "nothing",
