@@ -47,16 +47,13 @@ struct Status {
 }
 
 pub(crate) fn run(api: &ApiClient) -> anyhow::Result<Outcome> {
-    let mut status = fetch(api)?;
-    if !api.json {
-        status.campaigns.iter_mut().flatten().for_each(|campaign| add_uses(api, campaign));
-    }
+    let status = fetch(api)?;
     print_body(api, &json!(status), |_| format_status(&status))?;
     Ok(if status.ok { Outcome::Success } else { Outcome::Failure })
 }
 
 fn fetch(api: &ApiClient) -> anyhow::Result<Status> {
-    let NodeHealth { not_ready, nodes, findings, saga_queues, .. } = fetch_health(api)?;
+    let NodeHealth { not_ready, nodes, findings, saga_queues, used_in_table, .. } = fetch_health(api)?;
     let ready = not_ready.is_none();
     let (attention, warnings) = findings.into_iter().partition(Finding::needs_attention);
     let mut status =
@@ -69,21 +66,18 @@ fn fetch(api: &ApiClient) -> anyhow::Result<Status> {
         Ok((ledger, campaigns)) => {
             status.ok = status.attention.is_empty();
             status.backlog = ledger["records_behind"].as_u64();
-            status.campaigns = Some(campaigns.into_iter().filter(is_current).collect());
+            let mut current = Vec::from_iter(campaigns.into_iter().filter(is_current));
+            for campaign in &mut current {
+                if let Some(counts) = &mut campaign.counts {
+                    counts.used = counts.used.or(used_in_table.get(campaign.id.as_str()).copied());
+                }
+            }
+            status.campaigns = Some(current);
         }
         Err(error) if error.is::<Refused>() => status.attention.push(FindingKind::NotReady.with(error)),
         Err(error) => return Err(error),
     }
     Ok(status)
-}
-
-/// Only the results read the uses from the shop's table. If they fail, the uses stay unknown.
-fn add_uses(api: &ApiClient, campaign: &mut Campaign) {
-    let Some(counts) = campaign.counts.as_mut().filter(|counts| counts.used.is_none()) else { return };
-    let path = format!("/v1/campaigns/{}/results?lean=true", campaign.id);
-    let results = api.get(&path).and_then(|response| response.into_body());
-    let Ok(results) = results else { return };
-    counts.used = results["quantities"]["total"]["used"].as_u64();
 }
 
 fn fetch_health(api: &ApiClient) -> anyhow::Result<NodeHealth> {

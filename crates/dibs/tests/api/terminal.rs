@@ -53,6 +53,10 @@ fn the_status_shows_the_uses_that_only_the_shops_table_has() {
     let shows = |args, row: &str| words_on_terminal(&server, args).contains(row);
     wait_until("the status shows the use", || shows("status | cat", "c open 9 1 1 8").then_some(()));
     assert!(shows("campaign list", "c open 9 1 - 8"));
+
+    // The command takes it from the count of its findings, and reads no results.
+    let health = api.get("/v1/health?findings=true").expect_status(200);
+    assert_eq!(health["used_in_table"], json!({"c": 1}));
 }
 
 #[test]

@@ -113,6 +113,12 @@ fn a_search_that_times_out_pauses_until_the_table_has_the_index_that_it_names() 
     let sequence = format!("{table}_searches");
     shop.database.sql(&format!("INSERT INTO {table} VALUES ('kim', 7, 'NEW')"));
     shop.database.sql(&format!("CREATE SEQUENCE {sequence}"));
+    // Neither a partial index helps, nor the invalid one that a failed creation leaves.
+    shop.database.sql(&format!("CREATE INDEX ON {table} (policy) WHERE status = 'USED'"));
+    let (mut session, runtime) = hold(&shop.database, &[]);
+    let failing = format!("CREATE INDEX CONCURRENTLY ON {table} (policy, (1 / (policy - 7)))");
+    runtime.block_on(session.run(&failing)).unwrap_err();
+
     let slow = format!("nextval('{sequence}') > 0 AND pg_sleep(3600) IS NOT NULL");
     shop.database.sql(&format!("CREATE POLICY slow ON {table} USING ({slow})"));
     shop.database.sql(&format!("ALTER TABLE {table} ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY"));

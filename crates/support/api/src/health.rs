@@ -1,5 +1,7 @@
 //! The health of one node.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
@@ -21,6 +23,10 @@ pub struct NodeHealth {
     /// With `findings=true`: the topics in which commands of sagas wait for their replies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub saga_queues: Vec<SagaQueue>,
+    /// With `findings=true`: the used units of each current campaign whose uses are in your coupon table, as
+    /// of the latest count of its rows.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub used_in_table: BTreeMap<String, u64>,
 }
 
 /// The commands to one topic that wait for their replies.

@@ -54,4 +54,18 @@ impl RouteState {
             ..row::offered(&campaign.forecast(now), Part::default())
         }
     }
+
+    /// The used units of a campaign whose uses are in the shop's table, by the latest scan of its rows.
+    pub(crate) fn latest_used_units(&self, campaign: &Campaign) -> Option<u64> {
+        let are_in_table = matches!(self.uses_in_log(campaign.spec()), Uses::Unknown);
+        if !are_in_table || !self.host.reads_rows_of(campaign.spec()) {
+            return None;
+        }
+
+        let in_table = self.latest_uses(campaign.id().as_str())?;
+        let used = campaign.redeemed() + in_table.units;
+        // Beside unknown uses, "0 used" would look like a fact.
+        let may_be_more = in_table.has_unknown || row::is_used_at_partner(campaign);
+        (used > 0 || !may_be_more).then_some(used)
+    }
 }

@@ -48,6 +48,7 @@ struct CatalogColumn {
     kind: String,
     is_nullable: bool,
     has_default: bool,
+    /// Whether it is the first column of an index that any query can use. A partial or invalid one is none.
     starts_index: bool,
     /// Why Dibs cannot write the table.
     problem: Option<String>,
@@ -67,7 +68,7 @@ pub(crate) fn catalog_query(settings: &CouponTable, dialect: Dialect) -> String 
         Dialect::Postgres => format!(
             "SELECT attname::text, CASE typtype WHEN 'e' THEN 'enum' ELSE format_type(atttypid, atttypmod) END, \
              NOT attnotnull, atthasdef OR attidentity <> '', \
-             EXISTS (SELECT 1 FROM pg_index WHERE indrelid = attrelid AND indkey[0] = attnum), \
+             EXISTS (SELECT 1 FROM pg_index WHERE indrelid = attrelid AND indkey[0] = attnum AND indisvalid AND indpred IS NULL), \
              (SELECT format('a privilege is missing. A database administrator can run: GRANT USAGE ON SEQUENCE %s TO %I;', \
              serial, current_user) FROM pg_get_serial_sequence(attrelid::regclass::text, attname) AS serial \
              WHERE attidentity = '' AND NOT has_sequence_privilege(serial, 'USAGE, UPDATE')), attgenerated <> '' OR attidentity = 'a', \
@@ -82,7 +83,8 @@ pub(crate) fn catalog_query(settings: &CouponTable, dialect: Dialect) -> String 
             let of_table = format!("table_schema = {schema} AND table_name = {name}");
             format!(
                 "SELECT column_name, column_type, is_nullable = 'YES', column_default IS NOT NULL OR extra <> '', \
-                 column_name IN (SELECT column_name FROM information_schema.statistics WHERE {of_table} AND seq_in_index = 1), \
+                 column_name IN (SELECT column_name FROM information_schema.statistics WHERE {of_table} AND seq_in_index = 1 \
+                 /*!80000 AND is_visible = 'YES' */ /*M!100600 AND ignored = 'NO' */), \
                  (SELECT CONCAT('its engine ', engine, ' has no transactions') FROM information_schema.tables \
                  JOIN information_schema.engines USING (engine) WHERE {of_table} AND transactions = 'NO'), \
                  coalesce(generation_expression, '') <> '', \
@@ -93,7 +95,7 @@ pub(crate) fn catalog_query(settings: &CouponTable, dialect: Dialect) -> String 
         }
         Dialect::Sqlite => format!(
             "SELECT name, lower(type), NOT `notnull`, dflt_value IS NOT NULL OR pk > 0, pk = 1 OR name IN \
-             (SELECT i.name FROM pragma_index_list({name}) AS l, pragma_index_info(l.name) AS i WHERE i.seqno = 0), NULL, 0, \
+             (SELECT i.name FROM pragma_index_list({name}) AS l, pragma_index_info(l.name) AS i WHERE i.seqno = 0 AND NOT l.partial), NULL, 0, \
              pk = 1 AND (SELECT max(pk) FROM pragma_table_info({name})) = 1 AND (lower(type) <> 'integer' OR \
              (SELECT sql FROM sqlite_schema WHERE name = {name} COLLATE NOCASE) LIKE '%autoincrement%'), 0 \
              FROM pragma_table_info({name})"
@@ -320,10 +322,13 @@ impl TableLayout {
         }
 
         let column = self.campaign_columns().next()?;
-        let name = self.dialect().quote(&format!("{}_by_{}", self.name, column.name));
-        // PostgreSQL would block the shop's writes otherwise.
-        let how = if self.dialect() == Dialect::Postgres { "INDEX CONCURRENTLY" } else { "INDEX" };
-        Some(format!("CREATE {how} {name} ON {} ({})", self.quoted, column.quoted()))
+        let index = match self.dialect() {
+            // It would block the shop's writes otherwise. It chooses a free name, because an interrupted
+            // creation leaves an invalid index behind.
+            Dialect::Postgres => "CONCURRENTLY".to_owned(),
+            dialect => dialect.quote(&format!("{}_by_{}", self.name, column.name)),
+        };
+        Some(format!("CREATE INDEX {index} ON {} ({})", self.quoted, column.quoted()))
     }
 
     /// A query that only waits for the table's lock, which the transaction then keeps.

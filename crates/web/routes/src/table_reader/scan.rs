@@ -9,7 +9,7 @@ use dibs_api::Time;
 use dibs_decide::Status;
 use dibs_flow::{
     now,
-    rows::{CampaignKeys, Coupon, OwnRows, Reading, TableComparison, row_with_details},
+    rows::{CampaignKeys, Coupon, OwnRows, Reading, TableComparison, Usage, row_with_details},
 };
 use dibs_model::{Offset, Rank, Timestamp};
 use tokio::time::{Instant, timeout};
@@ -41,6 +41,15 @@ pub(super) struct Scan {
     pub(super) rows: OwnRows,
     /// Whether a recall had cancelled all the rows that it could.
     pub(super) is_after_recall: bool,
+    pub(super) uses: UseCount,
+}
+
+/// The uses that only the shop's table knows.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct UseCount {
+    pub(crate) units: u64,
+    /// Whether a row did not tell.
+    pub(crate) has_unknown: bool,
 }
 
 /// What the row of each coupon says.
@@ -111,8 +120,15 @@ impl Scans {
     }
 }
 
-/// Some coupons, each with the index of its reading. Only one that the log knows as unused has an index.
-type Batch = Vec<(Coupon, Option<usize>)>;
+type Batch = Vec<(Coupon, Option<Unused>)>;
+
+/// A coupon that the log knows as unused.
+#[derive(Clone, Copy)]
+struct Unused {
+    /// The place of its reading.
+    index: usize,
+    units: u32,
+}
 
 /// The coupons of the next wins.
 struct Step {
@@ -155,6 +171,7 @@ impl RouteState {
         let mut rows = OwnRows::default();
         rows.add_campaign(id, self.keys_of(id));
         let mut by_win = Vec::new();
+        let mut uses = UseCount::default();
         let mut after = 0;
         while after < last_rank {
             let is_wanted_in_rush = demand == Demand::Now || demand == Demand::Report && wants_readings;
@@ -165,6 +182,7 @@ impl RouteState {
             let step = self.next_step(id, &mut after, last_rank, ledger_end);
             let found = self.compare_written(id, &step, ledger_end, demand).await?;
             rows.merge(found.own_rows);
+            self.count_uses(&mut uses, &step.written, &found.readings);
             if wants_readings {
                 self.add_readings(&mut by_win, &step.written, found.readings);
                 // A rebuilt ledger has yet to reach rows that are in use.
@@ -174,7 +192,7 @@ impl RouteState {
             tokio::task::yield_now().await;
         }
 
-        scans.store(id, Scan { start, rows, is_after_recall }, wants_readings.then_some(by_win));
+        scans.store(id, Scan { start, rows, is_after_recall, uses }, wants_readings.then_some(by_win));
         Ok(())
     }
 
@@ -193,20 +211,21 @@ impl RouteState {
             if let Some(campaign) = state.campaign(id) {
                 for win in campaign.wins_after(first).take_while(|win| win.rank <= last_rank).take(BATCH) {
                     *after = win.rank;
-                    let index = (win.status == Status::Won).then(|| win.ordinal as usize - 1);
+                    let unused = (win.status == Status::Won)
+                        .then(|| Unused { index: win.ordinal as usize - 1, units: campaign.quantity(&win) });
                     let coupon = row_with_details(campaign, win.rank, partition.number, self.flow.codes());
-                    coupons.extend(coupon.map(|coupon| (coupon, index, win.decided)));
+                    coupons.extend(coupon.map(|coupon| (coupon, unused, win.decided)));
                 }
             }
             state.next_offset()
         };
 
         let mut step = Step { written: Vec::new(), others: Vec::new(), log_end };
-        for (coupon, index, decided) in coupons {
+        for (coupon, unused, decided) in coupons {
             if decided < ledger_end && !partition.issuance.is_refused(id, coupon.rank) {
-                step.written.push((coupon, index));
-            } else if index.is_some() {
-                step.others.push((coupon, index));
+                step.written.push((coupon, unused));
+            } else if unused.is_some() {
+                step.others.push((coupon, unused));
             }
         }
         step
@@ -231,9 +250,20 @@ impl RouteState {
         self.compare_batch(coupons_of(&step.written), demand).await
     }
 
+    fn count_uses(&self, uses: &mut UseCount, batch: &Batch, readings: &[Reading]) {
+        for ((_, unused), reading) in batch.iter().zip(readings) {
+            let Some(unused) = unused else { continue };
+            match self.beside_log(*reading).usage {
+                Usage::Used => uses.units += u64::from(unused.units),
+                Usage::Unknown => uses.has_unknown = true,
+                _ => {}
+            }
+        }
+    }
+
     fn add_readings(&self, by_win: &mut Vec<Reading>, batch: &Batch, readings: Vec<Reading>) {
-        for ((_, index), reading) in batch.iter().zip(readings) {
-            if let Some(index) = *index {
+        for ((_, unused), reading) in batch.iter().zip(readings) {
+            if let Some(Unused { index, .. }) = *unused {
                 by_win.resize(by_win.len().max(index + 1), Reading::default());
                 by_win[index] = self.beside_log(reading);
             }

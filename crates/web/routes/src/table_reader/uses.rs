@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{
     Demand, WAIT,
-    scan::{KeptReadings, Readings},
+    scan::{KeptReadings, Readings, UseCount},
 };
 use crate::RouteState;
 
@@ -96,6 +96,11 @@ impl RouteState {
             Ok(Ok(())) => Uses::latest(&kept, asked),
             _ => Uses::Unknown,
         }
+    }
+
+    /// The uses that the latest scan of a campaign has found.
+    pub(crate) fn latest_uses(&self, id: &str) -> Option<UseCount> {
+        Some(self.table_reader.scans.latest(id)?.uses)
     }
 
     /// The uses as far as they are known without reading the shop's table.

@@ -1,19 +1,22 @@
 //! The health of this node: its readiness, its background tasks, and its findings.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{Extension, Json, extract::State};
 use dibs_api::{
     Time,
     health::{HealthQuery, NodeHealth, SagaQueue},
 };
+use dibs_flow::now;
 use dibs_saga::CommandQueue;
 
 use super::{
     findings::{self, node},
     readiness::why_not_ready,
 };
-use crate::{RouteState, caller::access::Caller, wire::extract::Query};
+use crate::{
+    RouteState, caller::access::Caller, staff::reports::overview::read_current, wire::extract::Query,
+};
 
 /// `GET /v1/health`
 pub(crate) async fn show(
@@ -22,15 +25,34 @@ pub(crate) async fn show(
     Query(query): Query<HealthQuery>,
 ) -> Json<NodeHealth> {
     let not_ready = why_not_ready(&app);
-    let (findings, saga_queues) = if query.findings == Some(true) {
-        let queues = if not_ready.is_none() { list_queues(&app).await } else { Vec::new() };
-        (findings::find_all(&app, findings::may_see_causes(&caller)).await, queues)
+    let mut health = NodeHealth { not_ready, ..NodeHealth::default() };
+    if query.findings == Some(true) {
+        if health.not_ready.is_none() {
+            health.saga_queues = list_queues(&app).await;
+        }
+        health.findings = findings::find_all(&app, findings::may_see_causes(&caller)).await;
+        health.used_in_table = app.scan(list_uses).await;
     } else {
-        (findings::find_now(&app).await, Vec::new())
-    };
+        health.findings = findings::find_now(&app).await;
+    }
 
-    let nodes = app.host.machine.running_nodes();
-    Json(NodeHealth { not_ready, nodes, tasks: node::describe_tasks(&app), findings, saga_queues })
+    health.nodes = app.host.machine.running_nodes();
+    health.tasks = node::describe_tasks(&app);
+    Json(health)
+}
+
+/// The uses that the survey has found while it counted the rows. It reads no table.
+fn list_uses(app: &RouteState) -> BTreeMap<String, u64> {
+    let mut ids = Vec::new();
+    for partition in app.flow.partitions() {
+        read_current(partition, now(), |campaign, _| ids.push(campaign.id().to_string()));
+    }
+
+    let with_uses = |id: String| {
+        let used = app.read_campaign(&id, |campaign, _| app.latest_used_units(campaign)).ok()??;
+        Some((id, used))
+    };
+    ids.into_iter().filter_map(with_uses).collect()
 }
 
 /// The topics in which commands wait. None if the sagas cannot be read, which a finding reports.
