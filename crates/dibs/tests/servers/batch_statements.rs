@@ -1,4 +1,4 @@
-//! The claims of a batch share their statements, whatever their result is.
+//! The claims of a batch share their statements, whatever their result is. The losers of a lone node need none.
 
 use std::{
     io::{self, Read, Write},
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use crate::{
     database_log::{Installation, create},
     nodes::{claim, ready},
-    support::contract::Api,
+    support::{contract::Api, server::wait_until},
 };
 
 /// Starts a proxy that counts the statements on the log. Returns the URL with its address.
@@ -123,6 +123,34 @@ fn no_result_needs_a_statement_for_each_claim() {
         }
     }
     assert_eq!(failures, [""; 0]);
+}
+
+#[test]
+fn a_lone_node_refuses_and_reads_without_statements_and_knows_the_wins_of_a_node_that_joins() {
+    const REQUESTS: usize = 100;
+    let count = Arc::new(AtomicUsize::new(0));
+    let url = std::env::var("DIBS_TEST_POSTGRES").expect("interop/ledger sets it");
+    let mut cluster = Installation::at(&count_statements(&url, count.clone()));
+    cluster.log += "&sslmode=disable";
+    let first = cluster.start("first", &[]);
+    create(&first, &json!({"id": "gone", "stock": 1}));
+    create(&first, &json!({"id": "last", "stock": 1}));
+    claim(&first, "gone", "kim");
+
+    let api = ready(&first);
+    wait_until("the node answers from memory", || {
+        count.store(0, Ordering::Relaxed);
+        for user in 0..REQUESTS {
+            api.claim("gone", &user.to_string()).expect_status(409);
+            api.get("/v1/campaigns/gone/status").expect_status(200);
+        }
+        // The count includes the node's polling.
+        (count.load(Ordering::Relaxed) < REQUESTS / 4).then_some(())
+    });
+
+    let second = cluster.start("second", &[]);
+    claim(&second, "last", "lee");
+    api.get("/v1/campaigns/last/claims/lee").expect_status(200);
 }
 
 #[test]

@@ -13,7 +13,8 @@
 //! `admission`, `follower`, `member`, `repair` and `restore` know only the interface in `storage`, so the
 //! simulator runs them too. `tables` implements it in SQL. `block` is the format, and `reader` gives batches
 //! their offsets. `rewriter` replaces the log after an erasure, and `migrate` moves it from or to a data
-//! directory. After a restore, `admission` lets the log wait, and `restore` opens it.
+//! directory. After a restore, `admission` lets the log wait, and `restore` opens it. `tenure` says when a
+//! node may append, and when it runs alone.
 
 mod admission;
 mod block;
@@ -35,6 +36,7 @@ mod schema;
 mod session;
 pub mod storage;
 mod tables;
+mod tenure;
 mod vitals;
 mod witness;
 mod writer;

@@ -1,11 +1,12 @@
 //! Nodes whose log is in a database. They run the real follower, lease and repair, on a `fake` of the SQL.
 //!
 //! `fleet` runs the nodes. This file has the random schedule, and `incidents` has one story for each promise
-//! of this mode. `restore` has the longest.
+//! of this mode. `restore` has the longest. `lone_node` is a world of its own.
 
 mod fake;
 mod fleet;
 mod incidents;
+mod lone_node;
 mod restore;
 
 use std::sync::Arc;
@@ -15,6 +16,18 @@ use self::{fake::Condition, fleet::Fleet};
 use crate::{Mutation, Summary, Violation, clients::Clients};
 
 pub(crate) fn run(seed: u64, mutation: Mutation) -> Result<Summary, Violation> {
+    run_story(seed, mutation, run_schedule)
+}
+
+pub(crate) fn run_lone_node(seed: u64, mutation: Mutation) -> Result<Summary, Violation> {
+    run_story(seed, mutation, lone_node::come_and_go)
+}
+
+fn run_story(
+    seed: u64,
+    mutation: Mutation,
+    story: fn(&mut Fleet) -> Result<(), String>,
+) -> Result<Summary, Violation> {
     // By default, the order of tasks depends on how often the runtime has been idle, and so on the speed of
     // its blocking threads.
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -25,7 +38,7 @@ pub(crate) fn run(seed: u64, mutation: Mutation) -> Result<Summary, Violation> {
     let runtime = Arc::new(runtime.expect("a runtime starts"));
     let _entered = runtime.enter();
     let mut fleet = Fleet::new(runtime.clone(), seed, mutation);
-    match run_schedule(&mut fleet) {
+    match story(&mut fleet) {
         Ok(()) => Ok(fleet.clients.totals()),
         Err(what) => Err(Violation { seed, what, transcript: fleet.clients.transcript }),
     }

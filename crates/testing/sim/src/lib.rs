@@ -52,6 +52,12 @@ pub fn run_on_database(seed: u64, mutation: Mutation) -> Result<Summary, Violati
     database::run(seed, mutation)
 }
 
+/// Like [`run_on_database`], for a node that runs alone while others join, pause and renew slowly.
+pub fn run_lone_node(seed: u64, mutation: Mutation) -> Result<Summary, Violation> {
+    let _named = NameOnPanic(seed);
+    database::run_lone_node(seed, mutation)
+}
+
 /// Prints the seed if the simulated code panics.
 struct NameOnPanic(u64);
 

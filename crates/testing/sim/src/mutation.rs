@@ -30,4 +30,8 @@ pub enum Mutation {
     ProgressUnshared,
     /// A restored log is in the same place as before.
     PlaceIgnored,
+    /// A new node finds no other leases, so it does not wait for a node that runs alone.
+    JoinUnannounced,
+    /// Others see a lease as expired while its node still trusts it.
+    LeaseExpiresEarly,
 }

@@ -7,7 +7,7 @@ use std::{
     thread,
 };
 
-use dibs_sim::{Mutation, Summary, Violation, run, run_cluster, run_on_database};
+use dibs_sim::{Mutation, Summary, Violation, run, run_cluster, run_lone_node, run_on_database};
 
 /// The server's allocator. The system's would take a tenth of the time.
 #[global_allocator]
@@ -36,6 +36,9 @@ const CLUSTER: World =
 
 /// Several servers with the log in a database.
 const DATABASE: World = World { run: run_on_database, full_count: 500 };
+
+/// One of them runs alone, while others come and go.
+const LONE_NODE: World = World { run: run_lone_node, full_count: 400 };
 
 fn block_on<T>(world: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
@@ -121,6 +124,22 @@ fn each_broken_promise_of_nodes_on_a_database_is_found_out() {
         (Mutation::PlaceIgnored, "has two owners"),
     ] {
         find_violation(DATABASE, mutation, |what| what.contains(violation));
+    }
+}
+
+#[test]
+fn a_lone_node_asks_nobody_and_misses_no_acknowledged_win() {
+    worlds(LONE_NODE, dibs_cases::seeds(LONE_NODE.full_count), Mutation::None, |result| {
+        let summary = result.unwrap_or_else(|violation| panic!("\n{violation}"));
+        assert!(summary.wins > 0, "{summary:?}");
+        true
+    });
+}
+
+#[test]
+fn a_node_that_only_believes_to_be_alone_is_found_out() {
+    for mutation in [Mutation::JoinUnannounced, Mutation::LeaseExpiresEarly] {
+        find_violation(LONE_NODE, mutation, |what| what.contains("is not found"));
     }
 }
 

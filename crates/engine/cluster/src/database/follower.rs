@@ -6,6 +6,8 @@
 //!
 //! No command lands between an outage and its `outage` record. A block has a deadline, and after that it
 //! begins with this record.
+//!
+//! A block is appended and acknowledged only while the node's [`Tenure`](super::tenure::Tenure) allows it.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -154,9 +156,9 @@ impl Follower {
             task.rest(self.wait_for_work()).await;
             let began = Instant::now();
             self.collect();
-            let will_append = self.is_at_end && self.in_flight.is_some();
+            let will_append = self.is_at_end && self.in_flight.is_some() && self.may_append();
 
-            match self.round(began).await {
+            match self.round(began, will_append).await {
                 // The database is back, perhaps after a failover. Wait, and read again before the next
                 // append.
                 Ok(()) if has_database_failed => {
@@ -208,21 +210,26 @@ impl Follower {
     async fn wait_for_work(&mut self) {
         // Callers give up while the database is down.
         self.questions.retain(|(_, reply)| !reply.is_closed());
-        if !self.is_at_end
-            || self.in_flight.is_some()
-            || !self.writes.is_empty()
-            || !self.questions.is_empty()
-        {
+        let waits_for_lease = self.in_flight.is_some() && !self.may_append();
+        let has_block = self.in_flight.is_some() || !self.writes.is_empty();
+        if !self.is_at_end || !self.questions.is_empty() || has_block && !waits_for_lease {
             return;
         }
 
-        let poll = if self.changed_at.elapsed() < BUSY_TIME { BUSY_POLL } else { IDLE_POLL };
+        let is_busy = waits_for_lease || self.changed_at.elapsed() < BUSY_TIME;
+        let poll = if is_busy { BUSY_POLL } else { IDLE_POLL };
         tokio::select! {
             biased;
-            Some(command) = self.inputs.commands.records.recv() => self.first_command = Some(command),
+            Some(command) = self.inputs.commands.records.recv(), if !waits_for_lease => {
+                self.first_command = Some(command);
+            }
             Some(request) = self.inputs.requests.recv() => self.queue_request(request),
             () = sleep(poll) => {}
         }
+    }
+
+    fn may_append(&self) -> bool {
+        self.vitals.lock().tenure.may_append()
     }
 
     fn queue_request(&mut self, request: Request) {
@@ -241,7 +248,12 @@ impl Follower {
         while let Ok(request) = self.inputs.requests.try_recv() {
             self.queue_request(request);
         }
-        if self.in_flight.is_some() {
+        if let Some(in_flight) = &mut self.in_flight {
+            // Other nodes serve while a new one waits for them, and that time is no outage.
+            let vitals = self.vitals.lock();
+            if vitals.renewed_at.is_none() {
+                in_flight.worked_ms = vitals.worked_ms;
+            }
             return;
         }
 
@@ -327,12 +339,13 @@ impl Follower {
         batches
     }
 
-    /// Appends the block in flight, then reads the next blocks of all nodes into the replica.
-    async fn round(&mut self, began: Instant) -> Result<(), ClusterError> {
+    /// Appends the block in flight if it `will_append`. Then reads the next blocks of all nodes into the
+    /// replica.
+    async fn round(&mut self, began: Instant, will_append: bool) -> Result<(), ClusterError> {
         // Append only after a read has reached the end of the log. Until then, an earlier attempt to append
         // this block may still turn up. `reach_end` sets the flag again.
-        let was_at_end = std::mem::take(&mut self.is_at_end);
-        if was_at_end
+        self.is_at_end = false;
+        if will_append
             && let Some(in_flight) = &self.in_flight
             && let Some(last) = self.copy.position.last()
         {
@@ -345,10 +358,25 @@ impl Follower {
             }
         }
 
+        let appended = Instant::now();
         let page = self.fetch_unless_sealed().await?;
+        if will_append {
+            // `cargo xtask bench round` reads this line.
+            tracing::trace!(
+                append_us = (appended - began).as_micros(),
+                read_us = appended.elapsed().as_micros()
+            );
+        }
         self.now_ms = page.now_ms;
         if !self.copy.has_all_before(&self.copy.position) {
             return Err(ClusterError::copy("the data directory has not taken some records. Check its disk"));
+        }
+
+        // The block may have committed after the lease had expired, unseen by a node that answers alone.
+        let is_own = |block: &Block| self.in_flight.as_ref().is_some_and(|own| own.tag == block.id.tag);
+        if page.blocks.iter().any(is_own) && !self.may_append() {
+            sleep(RETRY).await;
+            return Ok(());
         }
 
         let has_changed = !page.blocks.is_empty();
@@ -425,7 +453,11 @@ impl Follower {
 
     /// Stops answering until the log is open again.
     fn halt(&mut self) {
-        self.vitals.lock().is_sealed = true;
+        {
+            let mut vitals = self.vitals.lock();
+            vitals.is_sealed = true;
+            vitals.tenure.forget_end();
+        }
         self.give_up("the log is sealed");
     }
 
@@ -436,6 +468,7 @@ impl Follower {
             let mut vitals = self.vitals.lock();
             vitals.is_sealed = false;
             vitals.read_at = Some(began);
+            vitals.tenure.record_end(began, &self.copy.position.ends);
         }
         for (index, reply) in self.questions.drain(..) {
             let _ = reply.send(self.copy.position.ends[index]);

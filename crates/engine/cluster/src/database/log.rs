@@ -251,8 +251,14 @@ impl RemoteLog for DatabaseLog {
 
     fn end_offset<'a>(&'a self, topic: &'static str, partition: u32) -> BoxFuture<'a, Option<Offset>> {
         Box::pin(async move {
+            let index = self.layout.index_of(topic, partition)?;
+            let known_end = self.vitals.lock().tenure.end_if_alone(index);
+            if known_end.is_some() && !self.requests.is_closed() {
+                return known_end;
+            }
+
             let (reply, end) = oneshot::channel();
-            self.requests.send(Request::End(self.layout.index_of(topic, partition)?, reply)).ok()?;
+            self.requests.send(Request::End(index, reply)).ok()?;
             end.await.ok()
         })
     }
@@ -265,6 +271,9 @@ impl RemoteLog for DatabaseLog {
         let vitals = self.vitals.lock();
         if vitals.is_sealed {
             return Some("the shared log is sealed");
+        }
+        if vitals.tenure.is_waiting() {
+            return Some("this node has just joined the others: ask another node");
         }
         (vitals.is_current() && !vitals.can_write())
             .then_some("the database of the shared log commits no writes")

@@ -4,17 +4,18 @@
 //! Two nodes can briefly disagree. The ledger does not depend on the leases: its epoch keeps a replaced node
 //! from writing.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
 
 use dibs_flow::Flow;
 use dibs_health::TaskKind;
 use dibs_log::{Store, folder::OTHER_NODES_FILE};
 use dibs_presses::{SharedPresses, gap_batch, now_us};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::{
     storage::{LEASE_MS, Lease, LogStorage},
-    vitals::{SharedVitals, WORKED, last_worked_ms},
+    tenure::{Renewal, Tenure},
+    vitals::{SharedVitals, WORKED},
     witness::{Witness, nodes_seen},
 };
 use crate::ClusterError;
@@ -29,10 +30,16 @@ const PLACE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long before and after its last renewal a dead node may have lost attempts, in ms.
 const UNRECORDED_MS: i64 = 2_000;
 
+/// Whether the node of a lease has yet to replay the log. Until then, it reports that it has never worked.
+fn is_starting(lease: &Lease) -> bool {
+    lease.reported(WORKED) == Some(0)
+}
+
 /// The leases that get partitions, in turn. The oldest is first, so a new node does not move the only
 /// partition.
 fn owners(leases: &[Lease]) -> Vec<&Lease> {
-    let counts = |lease: &&Lease| !lease.has_expired() && lease.now_ms - lease.joined_ms >= WARM_UP_MS;
+    let is_warm = |lease: &Lease| lease.now_ms - lease.joined_ms >= WARM_UP_MS;
+    let counts = |lease: &&Lease| !lease.has_expired() && is_warm(lease) && !is_starting(lease);
     let mut owners = Vec::from_iter(leases.iter().filter(counts));
     owners.sort_by_key(|lease| (lease.joined_ms, lease.node));
     owners
@@ -41,7 +48,8 @@ fn owners(leases: &[Lease]) -> Vec<&Lease> {
 /// Counts the nodes that have renewed their leases since this one joined. The lease that a crash of this
 /// node has left is not among them.
 fn count_running(leases: &[Lease], own: &Lease) -> u64 {
-    leases.iter().filter(|lease| !lease.has_expired() && lease.seen_ms >= own.joined_ms).count() as u64
+    let runs = |lease: &&Lease| !lease.has_expired() && lease.seen_ms >= own.joined_ms && !is_starting(lease);
+    leases.iter().filter(runs).count() as u64
 }
 
 /// This node among the others.
@@ -79,15 +87,43 @@ impl Member {
 
     /// Learns until when the other nodes have worked. Returns false if there have been none.
     pub(super) async fn inherit_uptime(&mut self) -> Result<bool, ClusterError> {
-        let inherited = last_worked_ms(&self.storage.members().await?);
-        let mut vitals = self.vitals.lock();
-        vitals.worked_ms = vitals.worked_ms.max(inherited.unwrap_or(0));
-        Ok(inherited.is_some())
+        let leases = self.storage.members().await?;
+        Ok(self.vitals.lock().inherit_uptime(&leases))
     }
 
-    /// Renews the lease, and assigns partitions to the pipeline. Starts when that has replayed the log.
+    /// Renews the lease during a step of the start, so that the node may append. It gets no partition yet.
+    pub(super) async fn keep_lease_during<T>(&mut self, step: impl Future<Output = T>) -> T {
+        let mut step = pin!(step);
+        loop {
+            let began = Instant::now();
+            let is_sealed = self.vitals.lock().is_sealed;
+            let renewal = async {
+                if is_sealed {
+                    return;
+                }
+                match self.renew_lease(&format!("{WORKED}:0")).await {
+                    Ok(leases) => _ = self.vitals.lock().inherit_uptime(&leases),
+                    Err(error) => tracing::debug!(%error, "the lease was not renewed"),
+                }
+            };
+
+            // The renewal is never cancelled, because it could then commit after a later one.
+            if let ((), Ok(result)) = tokio::join!(renewal, timeout_at(began + INTERVAL, &mut step)) {
+                return result;
+            }
+        }
+    }
+
+    /// Waits until the other nodes know this one, if there are any.
+    pub(super) async fn wait_for_others(&mut self) {
+        let wait = self.vitals.lock().tenure.remaining_wait();
+        if !wait.is_zero() {
+            self.keep_lease_during(sleep(wait)).await;
+        }
+    }
+
+    /// Renews the lease, and assigns partitions to the pipeline, which must have replayed the log.
     pub(super) async fn take_part(&mut self, flow: &Flow) -> ! {
-        flow.replayed().await;
         let task = flow.health().register(TaskKind::Lease, "");
         let _running = task.running();
         let mut renewed_at = Instant::now();
@@ -156,8 +192,21 @@ impl Member {
 
     /// Gives up the lease, so that other nodes take over at once.
     pub(super) async fn leave(&mut self, flow: &Flow) -> Result<(), ClusterError> {
+        // Nobody waits for a node that has left.
+        self.vitals.lock().tenure = Tenure::default();
         let report = self.report(flow);
         self.storage.leave(self.node, &report).await
+    }
+
+    /// Renews the lease, and returns all leases.
+    async fn renew_lease(&mut self, report: &str) -> Result<Vec<Lease>, ClusterError> {
+        let began = Instant::now();
+        self.storage.renew(self.node, report).await?;
+        let leases = self.storage.members().await?;
+
+        let has_others = leases.iter().any(|lease| lease.node != self.node && !lease.has_expired());
+        self.vitals.lock().tenure.record_renewal(Renewal { began, ended: Instant::now(), has_others });
+        Ok(leases)
     }
 
     /// Renews the lease, and derives this node's partitions from all leases.
@@ -168,9 +217,7 @@ impl Member {
             self.inherit_uptime().await?;
         }
 
-        let report = self.report(flow);
-        self.storage.renew(self.node, &report).await?;
-        let leases = self.storage.members().await?;
+        let leases = self.renew_lease(&self.report(flow)).await?;
         if let Some(own_lease) = leases.iter().find(|lease| lease.node == self.node) {
             self.vitals.lock().record_renewal(began, own_lease.seen_ms);
             let nodes = count_running(&leases, own_lease);
@@ -231,6 +278,7 @@ impl Member {
     async fn remove(&mut self, dead: &Lease) -> Result<(), ClusterError> {
         if self.storage.remove(dead).await?
             && dead.seen_ms > 0
+            && !is_starting(dead)
             && let Some(presses) = &self.presses
         {
             presses.push(gap_batch(dead.seen_ms - UNRECORDED_MS, dead.seen_ms + UNRECORDED_MS));

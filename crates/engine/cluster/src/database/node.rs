@@ -35,10 +35,10 @@ impl Node {
     async fn serve(self) {
         let Node { follower, mut member, mut attached, flow, mut stop, is_outdated, follower_task } = self;
 
-        // The follower starts first, because the pipeline (`Flow`) writes its settings while it starts. The
-        // started pipeline then arrives through `attached`.
+        // The follower and the lease come first, because the pipeline (`Flow`) writes its settings while it
+        // starts. The started pipeline then arrives through `attached`.
         let mut following = JoinSet::from_iter([follower.run(follower_task)]);
-        let Some(attached) = attached.recv().await else { return };
+        let Some(attached) = member.keep_lease_during(attached.recv()).await else { return };
         let flow = flow.get_or_init(|| attached);
         if let Err(error) = flow.catch_up_settings() {
             return flow.fail(error.to_string());
@@ -54,9 +54,14 @@ impl Node {
             queue::keep_abandoning(flow).await
         };
         let taking_part = async {
-            for partition in flow.partitions() {
-                partition.become_ready().await;
-            }
+            let replay = async {
+                for partition in flow.partitions() {
+                    partition.become_ready().await;
+                }
+                flow.replayed().await;
+            };
+            member.keep_lease_during(replay).await;
+            member.wait_for_others().await;
             member.take_part(flow).await
         };
 

@@ -10,7 +10,7 @@ use dibs_log::batch::BatchBuilder;
 use dibs_model::{Command, Timestamp, limits::MIN_OUTAGE_MS};
 use tokio::time::Instant;
 
-use super::storage::Lease;
+use super::{storage::Lease, tenure::Tenure};
 
 /// How long reads or writes may fail before the node is not ready.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -37,13 +37,14 @@ pub(super) struct Vitals {
     pub(super) read_at: Option<Instant>,
     /// The last such read after which no block was in flight.
     pub(super) drained_at: Option<Instant>,
-    /// The last renewal of the lease, which proves that the database commits.
+    /// The last renewal of the lease since the replay of the log. It proves that the database commits.
     pub(super) renewed_at: Option<Instant>,
     pub(super) is_sealed: bool,
     /// Up to this time of the database, the log has taken commands, or has a record of the outage.
     pub(super) worked_ms: i64,
     /// Number of nodes that renew their leases.
     pub(super) running_nodes: u64,
+    pub(super) tenure: Tenure,
 }
 
 impl Vitals {
@@ -55,11 +56,18 @@ impl Vitals {
         is_within(self.renewed_at, PATIENCE)
     }
 
+    /// Learns until when the nodes of these leases have worked. Returns false if none has.
+    pub(super) fn inherit_uptime(&mut self, leases: &[Lease]) -> bool {
+        let inherited = last_worked_ms(leases);
+        self.worked_ms = self.worked_ms.max(inherited.unwrap_or(0));
+        inherited.is_some()
+    }
+
     /// Records a renewal that the database has dated `seen_ms`. After a longer gap, only an `outage` record
     /// moves `worked_ms`.
     pub(super) fn record_renewal(&mut self, began: Instant, seen_ms: i64) {
         self.renewed_at = Some(began);
-        if is_within(self.drained_at, WORKING_TIME) {
+        if is_within(self.drained_at, WORKING_TIME) && !self.tenure.is_waiting() {
             self.worked_ms = extend(self.worked_ms, seen_ms);
         }
     }

@@ -30,7 +30,8 @@ pub trait RemoteLog: Send + Sync {
     /// topics, the replica too. Blocks. After an error the batch may be written or not.
     fn write(&self, topic: &str, partition: u32, batch: Vec<u8>) -> Result<(), RemoteWriteError>;
 
-    /// The offset after the last record that the cluster has now. `None` if it does not respond.
+    /// The offset after the last record that the cluster has now. A node that runs alone gives the end of its
+    /// last read, which has all that others have acknowledged. `None` if the cluster does not respond.
     fn end_offset<'a>(&'a self, topic: &'static str, partition: u32) -> BoxFuture<'a, Option<Offset>>;
 
     /// Whether the cluster has answered recently and the replica is nearly up to date.

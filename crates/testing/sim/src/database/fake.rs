@@ -47,6 +47,10 @@ pub(super) struct Server {
     pub(super) condition: Condition,
     /// The nodes that cannot reach it.
     pub(super) cut: BTreeSet<usize>,
+    /// The nodes whose processes are suspended. They send nothing, and read no reply.
+    pub(super) paused: BTreeSet<usize>,
+    /// The nodes whose writes are dated at once, and commit up to this many ms later.
+    pub(super) slow: BTreeMap<usize, u64>,
     /// Each one ends all connections.
     failovers: u32,
     partitions: u32,
@@ -76,6 +80,8 @@ impl FakeDatabase {
             started: Instant::now(),
             condition: Condition::Healthy,
             cut: BTreeSet::new(),
+            paused: BTreeSet::new(),
+            slow: BTreeMap::new(),
             failovers: 0,
             partitions,
             stream: 1,
@@ -89,7 +95,7 @@ impl FakeDatabase {
 
     /// Opens a connection from a node.
     pub fn connect(&self, node: usize) -> Box<dyn LogStorage> {
-        Box::new(Connection { database: self.clone(), node, failovers: self.server().failovers })
+        Box::new(Connection { database: self.clone(), node, failovers: self.server().failovers, lease: None })
     }
 
     pub(super) fn server(&self) -> MutexGuard<'_, Server> {
@@ -102,14 +108,23 @@ impl FakeDatabase {
         }
     }
 
+    async fn wait_while_paused(&self, node: usize) {
+        while self.server().paused.contains(&node) {
+            sleep(POLL).await;
+        }
+    }
+
     /// Waits until a statement can take effect, and runs it with its date.
     async fn execute<T>(
         self,
         kind: Kind,
+        node: usize,
         delay: Duration,
         statement: impl FnOnce(&mut Server, i64) -> T,
     ) -> T {
         sleep(delay).await;
+        // The process was suspended between its decision and this statement.
+        self.wait_while_paused(node).await;
         let turn = self.server().turn.clone();
         let _turn = if kind == Kind::Append { Some(turn.lock_owned().await) } else { None };
         if kind != Kind::Read {
@@ -118,6 +133,10 @@ impl FakeDatabase {
         let now_ms = self.server().now_ms();
         if kind != Kind::Read {
             self.wait_while(Condition::Unreplicated).await;
+            let commit_time = self.server().commit_time_of(node);
+            if let Some(time) = commit_time {
+                sleep(time).await;
+            }
         }
         statement(&mut self.server(), now_ms)
     }
@@ -126,6 +145,11 @@ impl FakeDatabase {
 impl Server {
     pub(super) fn now_ms(&self) -> i64 {
         BEGIN + self.started.elapsed().as_millis() as i64
+    }
+
+    fn commit_time_of(&mut self, node: usize) -> Option<Duration> {
+        let most_ms = *self.slow.get(&node)?;
+        Some(Duration::from_millis(self.random.u64(..most_ms)))
     }
 
     /// Goes back to a snapshot that has only the first blocks, in the same place.
@@ -185,6 +209,8 @@ struct Connection {
     database: FakeDatabase,
     node: usize,
     failovers: u32,
+    /// The lease that it renews.
+    lease: Option<i64>,
 }
 
 impl Connection {
@@ -202,13 +228,16 @@ impl Connection {
         let loses_reply = server.condition == Condition::Flaky && server.random.u32(..8) == 0;
         let most_ms = if loses_reply && server.random.bool() { 3_000 } else { 4 };
         let delay = Duration::from_millis(server.random.u64(1..most_ms));
-        let running = tokio::spawn(self.database.clone().execute(kind, delay, statement));
+        drop(server);
+
+        let running = tokio::spawn(self.database.clone().execute(kind, self.node, delay, statement));
         Box::pin(async move {
             if loses_reply {
                 return Err(failure("the connection was reset"));
             }
-            let finished = timeout(STATEMENT_LIMIT, running).await.map_err(|_| failure("no response"))?;
-            Ok(finished.expect("a statement does not panic"))
+            let finished = timeout(STATEMENT_LIMIT, running).await;
+            self.database.wait_while_paused(self.node).await;
+            Ok(finished.map_err(|_| failure("no response"))?.expect("a statement does not panic"))
         })
     }
 }
@@ -275,15 +304,23 @@ impl LogStorage for Connection {
     }
 
     fn members(&mut self) -> StorageFuture<'_, Vec<Lease>> {
-        self.send(Kind::Read, |server, now_ms| {
-            let is_kept = |lease: &&Lease| {
-                server.mutation != Mutation::DeadNodesForgotten || now_ms - lease.seen_ms < LEASE_MS
+        let own = self.lease;
+        self.send(Kind::Read, move |server, now_ms| {
+            let own_lease = own.and_then(|node| server.leases.get(&node));
+            let is_new = own_lease.is_some_and(|lease| lease.joined_ms == lease.seen_ms);
+            let is_kept = |lease: &&Lease| match server.mutation {
+                Mutation::DeadNodesForgotten => now_ms - lease.seen_ms < LEASE_MS,
+                _ if Some(lease.node) == own => true,
+                Mutation::JoinUnannounced => !is_new,
+                Mutation::LeaseExpiresEarly => now_ms - lease.seen_ms < LEASE_MS / 4,
+                _ => true,
             };
             server.leases.values().filter(is_kept).map(|lease| Lease { now_ms, ..lease.clone() }).collect()
         })
     }
 
     fn renew<'a>(&'a mut self, node: i64, report: &'a str) -> StorageFuture<'a, ()> {
+        self.lease = Some(node);
         let mutation = self.database.server().mutation;
         let kind = if mutation == Mutation::WritesUnchecked { Kind::Read } else { Kind::OtherWrite };
         let report = match report.rsplit_once(' ') {
@@ -293,7 +330,9 @@ impl LogStorage for Connection {
         self.send(kind, move |server, now_ms| {
             let running = server.leases.get(&node).filter(|lease| now_ms - lease.seen_ms < LEASE_MS);
             let joined_ms = running.map_or(now_ms, |lease| lease.joined_ms);
-            server.leases.insert(node, Lease { node, joined_ms, seen_ms: now_ms, now_ms, report });
+            // The lock of the row would have kept two renewals in the order of their dates.
+            let seen_ms = running.map_or(now_ms, |lease| lease.seen_ms.max(now_ms));
+            server.leases.insert(node, Lease { node, joined_ms, seen_ms, now_ms, report });
         })
     }
 

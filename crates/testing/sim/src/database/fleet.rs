@@ -105,6 +105,9 @@ impl Fleet {
     /// Like the HTTP API, a node takes a request only while it is current.
     pub(super) fn send_to(&mut self, node: usize, request: Request) {
         self.log_step(&format!("to node {node}"));
+        if self.is_paused(node) {
+            return;
+        }
         if let Some(server) = self.servers[node].as_mut().filter(|server| server.process.flow.is_replayed()) {
             server.process.send(&mut self.clients, request, "");
         }
@@ -136,6 +139,17 @@ impl Fleet {
     pub(super) fn cut(&mut self, node: usize) {
         self.log_step(&format!("node {node} cannot reach the database"));
         self.database.server().cut.insert(node);
+    }
+
+    /// Suspends the process of a node, or lets it continue.
+    pub(super) fn set_paused(&mut self, node: usize, is_paused: bool) {
+        self.log_step(&format!("node {node} {}", if is_paused { "is suspended" } else { "continues" }));
+        let paused = &mut self.database.server().paused;
+        _ = if is_paused { paused.insert(node) } else { paused.remove(&node) };
+    }
+
+    fn is_paused(&self, node: usize) -> bool {
+        self.database.server().paused.contains(&node)
     }
 
     /// Kills a node. It keeps its disk, loses its power, or is replaced.
@@ -203,6 +217,9 @@ impl Fleet {
     }
 
     fn run_pipeline(&mut self, node: usize) -> Result<(), String> {
+        if self.is_paused(node) {
+            return Ok(());
+        }
         let Some(Server { process, issuers, .. }) = &mut self.servers[node] else { return Ok(()) };
         self.clock.set(Timestamp(self.database.server().now_ms()));
         for partition in 0..self.partitions as usize {
@@ -235,6 +252,8 @@ impl Fleet {
     pub(super) fn heal(&mut self) -> Result<(), String> {
         self.set_condition(Condition::Healthy);
         self.database.server().cut.clear();
+        self.database.server().paused.clear();
+        self.database.server().slow.clear();
         // Late statements arrive.
         self.pass_time(3_000)?;
         self.nodes().try_for_each(|node| self.start(node))?;

@@ -12,7 +12,7 @@ use super::{
 use crate::{clients::Request, ledger::Fault};
 
 /// A campaign whose wins are coupons at once.
-const SALE: &str = "sale";
+pub(super) const SALE: &str = "sale";
 /// A campaign with reservations of [`HOLD_MS`].
 const SEATS: &str = "seats";
 const HOLD_MS: u64 = 8_000;
@@ -144,7 +144,7 @@ pub(super) fn diverge(fleet: &mut Fleet) -> Result<(), String> {
     fleet.database.server().roll_back(kept);
     fleet.ledger.fail_over(usize::MAX);
     fleet.start(0)?;
-    fleet.pass_time(3 * TICK_MS)?;
+    fleet.run_until("an empty node does not start", |fleet| fleet.flow_of(0).is_some_and(Flow::is_ready))?;
     claim(fleet, 0, SALE);
     let unnoticed_ms = fleet.random.u64(500..8_000);
     fleet.pass_time(unnoticed_ms)?;

@@ -141,7 +141,9 @@ fn start_all(fleet: &mut Fleet) -> Result<(), String> {
 
 /// Claims more than the stock, and compares the codes that clients have ever been told.
 fn sell_out(fleet: &mut Fleet) -> Result<(), String> {
-    fleet.pass_time(TICK_MS)?;
+    fleet.run_until("a node that has started does not become ready", |fleet| {
+        fleet.flows().all(Flow::is_ready)
+    })?;
     for _ in 0..2 * STOCK {
         sell_once(fleet)?;
     }
