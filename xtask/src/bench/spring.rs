@@ -45,7 +45,8 @@ pub(crate) struct Args {
     /// Number of rounds. Each runs all backends, in a random order
     #[arg(long, default_value_t = 11, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
-    /// Measure only the speed, and only of these backends. The ratios refer to redis-script, or else to the first one
+    /// Measure only the speed, and only of these backends. The ratios refer to redis-script, or else to the
+    /// first one
     #[arg(long, value_delimiter = ',', value_name = "BACKEND")]
     only: Vec<Backend>,
     /// Path of the dibs binary [default: built now, in the release profile]

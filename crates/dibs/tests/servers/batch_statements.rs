@@ -1,4 +1,5 @@
-//! The claims of a batch share their statements, whatever their result is. The losers of a lone node need none.
+//! The claims of a batch share their statements, whatever their result is. The losers of a lone node need
+//! none.
 
 use std::{
     io::{self, Read, Write},

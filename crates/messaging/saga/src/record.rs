@@ -3,8 +3,7 @@
 use dibs_client::batch::{Header, Record};
 
 use crate::{
-    Command, Definition, MAX_INPUT, SagaState, TextPlace, queues::FirstReply, reply::RulesVersion,
-    stored::Direction,
+    Definition, MAX_INPUT, SagaState, TextPlace, queues::FirstReply, reply::RulesVersion, stored::Direction,
 };
 
 /// Names the kind of a record that Dibs writes.
@@ -140,10 +139,11 @@ impl LogRecord {
         LogRecord::new(action.name(), id, Vec::new()).with(OPERATOR_HEADER, operator)
     }
 
-    /// Says that a command is not sent, because the win of its saga was cancelled.
-    pub fn win_cancelled(command: &Command) -> LogRecord {
-        let value = if command.may_have_left { Vec::new() } else { UNSENT.to_vec() };
-        LogRecord::new(WIN_CANCELLED, &command.saga, value).with(CORRELATION_HEADER, &command.correlation)
+    /// Says that a command is not sent, because the win of its saga was cancelled. `may_have_left` says
+    /// whether its service may have it already.
+    pub fn win_cancelled(id: &str, correlation: &str, may_have_left: bool) -> LogRecord {
+        let value = if may_have_left { Vec::new() } else { UNSENT.to_vec() };
+        LogRecord::new(WIN_CANCELLED, id, value).with(CORRELATION_HEADER, correlation)
     }
 
     /// Holds all commands to a topic.

@@ -1,51 +1,10 @@
-//! Rounds as people write them. The log has a list of instants, and zones with their offsets, because
-//! `decide` has no database of zones.
+//! Rounds as people write them. The log has a list of instants.
 
-use dibs_api::{
-    Time,
-    daily::DailySchedule,
-    rounds::{RoundsSetting, daily_schedule},
-};
-use dibs_model::{CampaignSpec, Setting, Timestamp, Zone, campaign::Value};
+use dibs_api::{daily::DailySchedule, rounds::RoundsSetting};
+use dibs_model::{CampaignSpec, Setting, campaign::Value};
 use serde_json::{Value as Json, json};
 
-use crate::{Definition, Invalid};
-
-/// A zone as the log has it, with its offsets from 2020 to 2070. The last one holds for ever.
-pub fn zone_for_log(name: &str) -> Result<String, String> {
-    const YEARS: [jiff::Timestamp; 2] =
-        [jiff::Timestamp::constant(1_577_836_800, 0), jiff::Timestamp::constant(3_155_760_000, 0)];
-    let zone = dibs_api::zone(name)?;
-    let changes = zone.following(YEARS[0]).take_while(|change| change.timestamp() < YEARS[1]);
-    let changes =
-        changes.map(|change| (Timestamp(change.timestamp().as_millisecond()), change.offset().seconds()));
-    let offsets = [(Timestamp(0), zone.to_offset(YEARS[0]).seconds())].into_iter().chain(changes);
-    Ok(Zone::text_of(zone.iana_name().unwrap_or(name), offsets))
-}
-
-/// The zone in which the rounds have their dates. `None` unless they are daily.
-pub fn zone_of_rounds(spec: &CampaignSpec) -> Option<Zone> {
-    Zone::parse(&zone_for_log(&daily_schedule(spec)?.zone).ok()?)
-}
-
-/// Gives listed times one spelling. A response has `at` beside `daily`, which a definition leaves out.
-pub(crate) fn canonical(rounds: Json) -> Result<Json, String> {
-    let Json::Object(mut fields) = rounds else { return Ok(rounds) };
-    if !fields.contains_key("at") {
-        return Ok(fields.into());
-    }
-    if fields.contains_key("daily") && !fields.contains_key("zone") {
-        return Err("set only one of daily and at".into());
-    }
-
-    let read = RoundsSetting::from_api(fields.clone())?;
-    if read.daily.is_some() {
-        fields.remove("at");
-    } else {
-        fields["at"] = read.starts.into_iter().flatten().map(|ms| json!(Time::from_ms(ms))).collect();
-    }
-    Ok(fields.into())
-}
+use crate::{Definition, Invalid, zones::zone_for_log};
 
 /// The written rounds. Daily ones get the campaign's zone, unless they have their own.
 pub(crate) fn with_zone(definition: &Definition) -> Json {

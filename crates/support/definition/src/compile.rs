@@ -147,8 +147,8 @@ fn revise(definition: &Definition, stored: &Stored, context: Context<'_>) -> Res
     Ok(CampaignSpec { salt: stored.spec.salt, ..spec })
 }
 
-/// Whether a derived value can take its `new` default. Otherwise the log would reject the change for a setting
-/// that nobody has named.
+/// Whether a derived value can take its `new` default. Otherwise the log would reject the change for a
+/// setting that nobody has named.
 fn can_follow_cause(setting: Setting, new: &SettingValues, stored: &Stored) -> bool {
     let spec = &stored.spec;
     let is_lower_than = |old| stored.committed_rounds.is_some() && setting.is_less(&new[&setting], &old);

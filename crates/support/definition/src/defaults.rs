@@ -9,8 +9,8 @@ use dibs_model::{
 
 use crate::{
     Definition, Invalid,
-    calendar::zone_for_log,
     values::{self, AT_ONCE},
+    zones::zone_for_log,
 };
 
 /// Days before the expiry of a coupon at which an event reminds of it.
@@ -27,8 +27,8 @@ pub struct Context<'a> {
     pub has_one_row_per_user: &'a dyn Fn(&str) -> bool,
 }
 
-/// The spec of a new campaign with this definition. `rounds` are those of the log. It is not checked, and does
-/// not depend on the time.
+/// The spec of a new campaign with this definition. `rounds` are those of the log. It is not checked, and
+/// does not depend on the time.
 pub(crate) fn new_spec(
     definition: &Definition,
     rounds: Value,

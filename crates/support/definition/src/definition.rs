@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use dibs_api::settings::WrittenSettings;
+use dibs_api::{Time, rounds::RoundsSetting, settings::WrittenSettings};
 use dibs_model::{CampaignId, Setting};
-use serde_json::{Map, Value as Json};
+use serde_json::{Map, Value as Json, json};
 
-use crate::{Invalid, calendar, values};
+use crate::{Invalid, values};
 
 /// The field with the hazards that a request accepts. It is no part of a definition.
 pub(crate) const ACCEPT: &str = "accept";
@@ -73,7 +73,26 @@ pub(crate) fn parse_setting(name: &str) -> Result<Setting, Invalid> {
 
 fn canonical(setting: Setting, json: Json) -> Result<Json, Invalid> {
     if setting == Setting::Rounds {
-        return calendar::canonical(json).map_err(|why| Invalid::within(setting, why));
+        return canonical_rounds(json).map_err(|why| Invalid::within(setting, why));
     }
     Ok(values::as_written(setting, &values::for_log(setting, &json)?))
+}
+
+/// Gives listed times one spelling. A response has `at` beside `daily`, which a definition leaves out.
+fn canonical_rounds(rounds: Json) -> Result<Json, String> {
+    let Json::Object(mut fields) = rounds else { return Ok(rounds) };
+    if !fields.contains_key("at") {
+        return Ok(fields.into());
+    }
+    if fields.contains_key("daily") && !fields.contains_key("zone") {
+        return Err("set only one of daily and at".into());
+    }
+
+    let read = RoundsSetting::from_api(fields.clone())?;
+    if read.daily.is_some() {
+        fields.remove("at");
+    } else {
+        fields["at"] = read.starts.into_iter().flatten().map(|ms| json!(Time::from_ms(ms))).collect();
+    }
+    Ok(fields.into())
 }

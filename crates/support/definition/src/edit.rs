@@ -82,8 +82,8 @@ impl Edit {
         definition
     }
 
-    /// Whether it replaces the listed rounds that have given a scheduled campaign its opening, and says nothing
-    /// about that. The campaign would open at once, which nobody has asked for.
+    /// Whether it replaces the listed rounds that have given a scheduled campaign its opening, and says
+    /// nothing about that. The campaign would open at once, which nobody has asked for.
     fn drops_opening(&self, stored: &Stored, after: &Definition) -> bool {
         let is_listed = |rounds: &Json| matches!(kind_of_rounds(rounds), Some("daily" | "at"));
         let has_opening = after.has(Setting::OpensAt) || after.get(Setting::Rounds).is_some_and(is_listed);

@@ -19,7 +19,8 @@ use crate::{
 /// edited one. This is a stored format.
 #[derive(Default, Serialize, Deserialize)]
 pub struct PreviousFile {
-    /// Offset of the campaign's `create`. An earlier release leaves its record behind when it deletes a draft.
+    /// Offset of the campaign's `create`. An earlier release leaves its record behind when it deletes a
+    /// draft.
     pub created: Offset,
     definition: Option<Map<String, Json>>,
     /// Up to 0.8.0, only digests were stored.

@@ -24,9 +24,9 @@ mod stored;
 mod toml_file;
 mod values;
 mod written;
+mod zones;
 
 pub use self::{
-    calendar::{zone_for_log, zone_of_rounds},
     compile::{compile, compile_creation},
     defaults::Context,
     definition::Definition,
@@ -36,4 +36,5 @@ pub use self::{
     stored::Stored,
     toml_file::toml_as_json,
     written::definition_of,
+    zones::{zone_for_log, zone_of_rounds},
 };

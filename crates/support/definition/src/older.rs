@@ -14,8 +14,8 @@ use serde_json::{Map, Value as Json};
 
 use crate::{Definition, Invalid, defaults, values, values::as_written};
 
-/// A stored value counts as written unless the defaults of 0.8.0 give it. `first` is the spec of the creation,
-/// and `begun` the number of rounds that must stay.
+/// A stored value counts as written unless the defaults of 0.8.0 give it. `first` is the spec of the
+/// creation, and `begun` the number of rounds that must stay.
 pub(crate) fn infer_definition(spec: &CampaignSpec, first: &CampaignSpec, begun: u32) -> Definition {
     let values = spec.values();
     let rounds = RoundsSetting::find(&values);

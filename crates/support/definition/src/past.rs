@@ -12,8 +12,8 @@ use serde_json::Value as Json;
 
 use crate::{Stored, merge::key_of_limit, values::as_written};
 
-/// A zone is stored with its offsets, which an update of the time zone database can alter. The same name keeps
-/// the stored offsets.
+/// A zone is stored with its offsets, which an update of the time zone database can alter. The same name
+/// keeps the stored offsets.
 pub(crate) fn keep_zone(values: &mut SettingValues, stored: &Stored) {
     if let Some(zone) = &stored.spec.valid_zone
         && text(&values[&Setting::ValidZone]).map(Zone::name_in) == Some(zone.name())

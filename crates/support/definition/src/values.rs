@@ -9,7 +9,7 @@ use dibs_model::{
 use serde::{Deserialize, de::DeserializeSeed};
 use serde_json::{Map, Value as Json, json};
 
-use crate::{Invalid, calendar::zone_for_log, choice_times};
+use crate::{Invalid, choice_times, zones::zone_for_log};
 
 /// The value as the log has it. `null` stands for no deadline, pace or stock.
 pub(crate) fn for_log(setting: Setting, json: &Json) -> Result<Value, Invalid> {

@@ -34,7 +34,11 @@ pub(super) async fn withhold<'c>(
     for (entry @ (partition, command), win) in commands.iter().zip(&wins) {
         let state = if win.is_some() { states.next() } else { None };
         match state {
-            Some(CouponState::Cancelled) => records.push((*partition, LogRecord::win_cancelled(command))),
+            Some(CouponState::Cancelled) => {
+                let record =
+                    LogRecord::win_cancelled(&command.saga, &command.correlation, command.may_have_left);
+                records.push((*partition, record));
+            }
             Some(CouponState::Lost) => records.push((*partition, LogRecord::win_lost(&command.saga))),
             _ => allowed.push(entry),
         }

@@ -31,8 +31,8 @@ impl App {
         is_customer(caller) && self.spec_has(id, |spec| self.keeps_customers_out(spec))
     }
 
-    /// Rejects a customer's confirmation or cancellation in an older campaign that only the backend could use.
-    /// Its flags are off, because nobody needed them.
+    /// Rejects a customer's confirmation or cancellation in an older campaign that only the backend could
+    /// use. Its flags are off, because nobody needed them.
     pub(crate) fn check_customer_may_act(&self, caller: &Caller, id: &str) -> Result<(), Problem> {
         let is_of_backend =
             |spec: &CampaignSpec| spec.customers_claim.is_none() && self.keeps_customers_out(spec);

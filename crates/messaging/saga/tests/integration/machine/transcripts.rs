@@ -5,9 +5,9 @@
 //! it.
 //!
 //! A line of a script is one of these, with a time in ms: `TIME start ID JSON`,
-//! `TIME reply CORRELATION JSON`, `TIME tick`, `TIME pause TOPIC`, `TIME resume TOPIC`, `TIME win-lost ID`, or
-//! `TIME retry|skip|done|compensate ID`. `snapshot` restores the machine from its snapshot. Lines that start
-//! with `#` are comments. Indented lines are the output.
+//! `TIME reply CORRELATION JSON`, `TIME tick`, `TIME pause TOPIC`, `TIME resume TOPIC`, `TIME win-lost ID`,
+//! or `TIME retry|skip|done|compensate ID`. `snapshot` restores the machine from its snapshot. Lines that
+//! start with `#` are comments. Indented lines are the output.
 //!
 //! A script begins with rules version 1, until `TIME upgrade` or `TIME upgrade V2`. An ID such as `order:a`
 //! names its saga, and the default is `fulfil`. `TIME nest-error CORRELATION TEXT` and

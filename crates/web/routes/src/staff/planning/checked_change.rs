@@ -50,8 +50,8 @@ pub(super) struct CheckedChange {
 }
 
 impl CheckedChange {
-    /// Checks a change of the `stored` campaign in the path, and prepares its command. `check_effect` gets the
-    /// spec after and before it.
+    /// Checks a change of the `stored` campaign in the path, and prepares its command. `check_effect` gets
+    /// the spec after and before it.
     pub(super) fn new(
         write: &Write,
         change: SpecChange,
