@@ -63,12 +63,6 @@ jobs:
   # This runner has no program dibs, so the test starter uses the image.
   sample:
     needs: build
-    strategy:
-      matrix:
-        include:
-          # The oldest application that the library supports, and the newest.
-          - { java: 17, boot: 3.3.13, flag: -Dtestcontainers.version=1.21.4 }
-          - { java: 25, boot: 4.2.1, flag: '' }
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     services:
@@ -89,17 +83,14 @@ jobs:
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: ${{ matrix.java }}
+          java-version: 25
+      - name: Install Maven
+        run: .ci/install-maven "$RUNNER_TEMP" >>"$GITHUB_PATH"
       - name: Test the Java sample against the image
-        env:
-          JAVA: ${{ matrix.java }}
-          BOOT: ${{ matrix.boot }}
-          FLAG: ${{ matrix.flag }}
         run: |
           docker load --input image.tar
           mvn --batch-mode --file clients/java install -Dmaven.test.skip -Ddibs.image=dibs:amd64
-          sed -i "/<parent>/s|<version>.*</version>|<version>$BOOT</version>|" clients/java/sample/pom.xml
-          mvn --batch-mode --file clients/java/sample test -Dtest=CouponTest,TableTest "-Djava.version=$JAVA" ${FLAG:+"$FLAG"} \
+          mvn --batch-mode --file clients/java/sample test -Dtest=CouponTest,TableTest \
             -Dspring.datasource.url=jdbc:postgresql://127.0.0.1:5432/dibs \
             -Dspring.datasource.username=dibs -Dspring.datasource.password=sample
 
@@ -139,6 +130,8 @@ jobs:
         with:
           distribution: temurin
           java-version: 25
+      - name: Install Maven
+        run: .ci/install-maven "$RUNNER_TEMP" >>"$GITHUB_PATH"
       - name: Name this repository in the POMs
         run: clients/java/set-publisher io.dibs "$GITHUB_REPOSITORY"
       - name: Publish the Java library
@@ -173,6 +166,8 @@ jobs:
           server-id: central
           server-username: MAVEN_CENTRAL_USERNAME
           server-password: MAVEN_CENTRAL_PASSWORD
+      - name: Install Maven
+        run: .ci/install-maven "$RUNNER_TEMP" >>"$GITHUB_PATH"
       - name: Publish the Java library, if the credentials are set
         env:
           MAVEN_GROUP: ${{ vars.MAVEN_GROUP }}

@@ -20,8 +20,7 @@
     <module>starter-test</module>
   </modules>
   <properties>
-    <!-- The jars run inside a shop's application. Spring Boot 3 starts at Java 17, and its early versions cannot read classes of Java 25. -->
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- The image of the test server. A release names the published one. -->
     <dibs.image>dibs:latest</dibs.image>
@@ -34,9 +33,8 @@
       <dependency><groupId>org.apache.httpcomponents.core5</groupId><artifactId>httpcore5</artifactId><version>${httpcore.version}</version></dependency>
       <dependency><groupId>org.apache.httpcomponents.core5</groupId><artifactId>httpcore5-h2</artifactId><version>${httpcore.version}</version></dependency>
       <dependency><groupId>com.google.code.gson</groupId><artifactId>gson</artifactId><version>2.15.0</version></dependency>
-      <!-- The older of the two supported lines. `check` runs a project on each. -->
       <dependency>
-        <groupId>org.springframework.boot</groupId><artifactId>spring-boot-dependencies</artifactId><version>3.5.16</version>
+        <groupId>org.springframework.boot</groupId><artifactId>spring-boot-dependencies</artifactId><version>4.2.1</version>
         <type>pom</type><scope>import</scope>
       </dependency>
     </dependencies>
@@ -48,6 +46,16 @@
   </dependencies>
   <build>
     <plugins>
+      <plugin>
+        <artifactId>maven-enforcer-plugin</artifactId><version>3.8.0</version>
+        <executions><execution><goals><goal>enforce</goal></goals></execution></executions>
+        <configuration>
+          <rules>
+            <requireMavenVersion><version>3.10</version></requireMavenVersion>
+            <requireJavaVersion><version>${maven.compiler.release}</version></requireJavaVersion>
+          </rules>
+        </configuration>
+      </plugin>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId><version>3.16.0</version>
         <configuration>
@@ -92,7 +100,7 @@
       </build>
     </profile>
     <profile>
-      <!-- `verify` adds Javadoc and signatures, and `deploy` publishes at Maven Central. That needs Maven 3.9.2. -->
+      <!-- `verify` adds Javadoc and signatures, and `deploy` publishes at Maven Central. -->
       <id>central</id>
       <build>
         <plugins>

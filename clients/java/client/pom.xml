@@ -7,7 +7,7 @@
   <dependencies>
     <!-- HTTP with a connection pool. -->
     <dependency><groupId>org.apache.httpcomponents.client5</groupId><artifactId>httpclient5</artifactId></dependency>
-    <!-- JSON. Spring Boot 3 and 4 have incompatible versions of Jackson. -->
+    <!-- JSON. It is small enough to shade, so the application's Jackson stays its own. -->
     <dependency><groupId>com.google.code.gson</groupId><artifactId>gson</artifactId></dependency>
     <!-- The reference implementation of webhook signatures. -->
     <dependency><groupId>com.standardwebhooks</groupId><artifactId>standardwebhooks</artifactId><version>1.3.0</version></dependency>

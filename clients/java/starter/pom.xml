@@ -3,7 +3,9 @@
   <parent><groupId>io.dibs</groupId><artifactId>dibs-parent</artifactId><version>0.8.0</version></parent>
   <artifactId>dibs-spring-boot-starter</artifactId>
   <name>Dibs Spring Boot starter</name>
-  <description>Configures the client of Dibs in Spring Boot 3 and 4.</description>
+  <description>Configures the client of Dibs in Spring Boot.</description>
+  <!-- javac runs the configuration processor only on request. -->
+  <properties><maven.compiler.proc>full</maven.compiler.proc></properties>
   <dependencies>
     <dependency><groupId>io.dibs</groupId><artifactId>dibs-client</artifactId><version>${project.version}</version></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-autoconfigure</artifactId><scope>provided</scope></dependency>

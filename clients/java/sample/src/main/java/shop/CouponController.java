@@ -21,14 +21,12 @@ class CouponController {
 
     @PostMapping("/coupons/welcome")
     String claim(@AuthenticationPrincipal LoginMember member) {
-        ClaimResult result = dibs.claim("welcome", member.id());
-        if (result instanceof ClaimResult.Rejected rejected) {
-            return rejected.reason().name();
-        }
-        if (result instanceof ClaimResult.AlreadyWon) {
-            return "ALREADY_WON";
-        }
-        return result instanceof ClaimResult.Won ? "WON" : "WAITING";
+        return switch (dibs.claim("welcome", member.id())) {
+            case ClaimResult.Won _ -> "WON";
+            case ClaimResult.AlreadyWon _ -> "ALREADY_WON";
+            case ClaimResult.Rejected rejected -> rejected.reason().name();
+            case ClaimResult.Reserved _, ClaimResult.Queued _, ClaimResult.Waitlisted _, ClaimResult.Unrecognized _ -> "WAITING";
+        };
     }
 
     @ExceptionHandler({OutcomeUnknownException.class, UnavailableException.class})

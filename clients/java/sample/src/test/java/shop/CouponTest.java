@@ -6,9 +6,9 @@ import io.dibs.Campaign;
 import io.dibs.Dibs;
 import io.dibs.test.AutoConfigureDibs;
 import io.dibs.test.DibsTestServer;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ExecutorService;
-import java.util.concurrent.Executors;
+import java.util.List;
+import java.util.Map;
+import java.util.stream.Gatherers;
 import java.util.stream.LongStream;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -32,11 +32,9 @@ class CouponTest {
     @Test
     void a_thousand_members_get_a_hundred_coupons() {
         dibs.apply(Campaign.of("welcome", 100).data("policy_id", 17));
-        ExecutorService threads = Executors.newFixedThreadPool(1_000);
-        var results = LongStream.range(0, 1_000)
-                .mapToObj(id -> CompletableFuture.supplyAsync(() -> controller.claim(new LoginMember(id)), threads)).toList();
-        var winners = LongStream.range(0, 1_000).filter(id -> results.get((int) id).join().equals("WON")).boxed().toList();
-        threads.shutdown();
+        List<Long> winners = LongStream.range(0, 1_000).boxed()
+                .gather(Gatherers.mapConcurrent(1_000, id -> Map.entry(id, controller.claim(new LoginMember(id)))))
+                .filter(result -> result.getValue().equals("WON")).map(Map.Entry::getKey).toList();
 
         server.settle();
         assertThat(coupons.findAll()).hasSize(100).map(coupon -> coupon.memberId).hasSameElementsAs(winners);

@@ -2,6 +2,7 @@ package shop;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.mockito.Mockito.mock;
 import static org.mockito.Mockito.when;
 
 import io.dibs.ClaimResult;
@@ -10,12 +11,9 @@ import io.dibs.UnavailableException;
 import io.dibs.Win;
 import java.io.IOException;
 import org.junit.jupiter.api.Test;
-import org.mockito.MockMakers;
-import org.mockito.Mockito;
 
 class MockTest {
-    /** This kind of mock is the default of Spring Boot 3.0. It needs a class that is not final. */
-    private final Dibs dibs = Mockito.mock(Dibs.class, Mockito.withSettings().mockMaker(MockMakers.SUBCLASS));
+    private final Dibs dibs = mock(Dibs.class);
 
     @Test
     void a_mock_returns_results_and_throws_failures() {

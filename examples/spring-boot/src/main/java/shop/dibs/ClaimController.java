@@ -26,10 +26,12 @@ class ClaimController {
 
     @PostMapping("/events/summer/claims")
     ResponseEntity<Object> claim(HttpServletRequest request) {
-        ClaimResult result = dibs.claim("summer", login.memberId(request));
-        if (result instanceof ClaimResult.Won won) return ResponseEntity.status(HttpStatus.CREATED).body(won.win());
-        if (result instanceof ClaimResult.AlreadyWon earlier) return ResponseEntity.ok(earlier.win());
-        return ResponseEntity.status(result instanceof ClaimResult.Rejected ? HttpStatus.CONFLICT : HttpStatus.ACCEPTED).body(result);
+        return switch (dibs.claim("summer", login.memberId(request))) {
+            case ClaimResult.Won(var win) -> ResponseEntity.status(HttpStatus.CREATED).body(win);
+            case ClaimResult.AlreadyWon(var win) -> ResponseEntity.ok(win);
+            case ClaimResult.Rejected rejected -> ResponseEntity.status(HttpStatus.CONFLICT).body(rejected);
+            case ClaimResult waiting -> ResponseEntity.accepted().body(waiting);
+        };
     }
 
     @ExceptionHandler({OutcomeUnknownException.class, UnavailableException.class})

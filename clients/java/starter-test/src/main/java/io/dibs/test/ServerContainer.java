@@ -30,8 +30,7 @@ final class ServerContainer implements RunningServer {
                 throw new IllegalStateException("Dibs does not start in the image " + image + ":\n" + log, failure);
             }
             throw new IllegalStateException("There is no program dibs on the PATH or in the variable DIBS, and the image " + image
-                    + " does not start. Install Dibs, or start Docker. DIBS_IMAGE selects another image. With Docker 29 or later "
-                    + "on Spring Boot 3, set the property testcontainers.version of your build to 1.21.4", failure);
+                    + " does not start. Install Dibs, or start Docker. DIBS_IMAGE selects another image", failure);
         }
     }
 
