@@ -3,8 +3,10 @@ package io.dibs;
 import com.google.gson.JsonNull;
 import java.time.Duration;
 import java.time.Instant;
+import java.time.ZoneId;
 import java.util.List;
 import java.util.Map;
+import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /** The definition of a campaign, for {@link Dibs#apply}. Each method returns a new definition. */
@@ -38,6 +40,30 @@ public final class Campaign {
     /** {@code null} means no deadline. */
     public Campaign closesAt(@Nullable Instant time) {
         return set("closes_at", time == null ? JsonNull.INSTANCE : time);
+    }
+
+    /** Sets the calendar of daily rounds and of {@link #validDays}. */
+    public Campaign zone(ZoneId zone) {
+        return set("zone", zone);
+    }
+
+    public Campaign rounds(Rounds rounds) {
+        return set("rounds", rounds.fields());
+    }
+
+    /** Sets all limits. A claim wins only if each of them has room. */
+    public Campaign limits(Limit... limits) {
+        return set("limits", Stream.of(limits).map(Limit::fields).toList());
+    }
+
+    /** Lets signed-in customers claim at Dibs itself, past the checks of your controller. */
+    public Campaign customersClaim(boolean isAllowed) {
+        return set("customers_claim", isAllowed);
+    }
+
+    /** Names the choice whose value is the only store that can redeem a coupon. */
+    public Campaign storeChoice(String choice) {
+        return set("store_choice", choice);
     }
 
     public Campaign validDays(int days) {

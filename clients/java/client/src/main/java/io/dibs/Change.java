@@ -2,8 +2,10 @@ package io.dibs;
 
 import com.google.gson.JsonNull;
 import java.time.Instant;
+import java.time.ZoneId;
 import java.util.List;
 import java.util.Map;
+import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /** Some new settings of a campaign, for {@link Dibs#change}. Each method returns a new change. */
@@ -36,6 +38,30 @@ public final class Change {
     /** {@code null} removes the deadline. */
     public Change closesAt(@Nullable Instant time) {
         return time == null ? remove("closes_at") : set("closes_at", time);
+    }
+
+    /** Sets the calendar of daily rounds and of {@link #validDays}. */
+    public Change zone(ZoneId zone) {
+        return set("zone", zone);
+    }
+
+    public Change rounds(Rounds rounds) {
+        return set("rounds", rounds.fields());
+    }
+
+    /** Sets all limits. A claim wins only if each of them has room. */
+    public Change limits(Limit... limits) {
+        return set("limits", Stream.of(limits).map(Limit::fields).toList());
+    }
+
+    /** Lets signed-in customers claim at Dibs itself, past the checks of your controller. */
+    public Change customersClaim(boolean isAllowed) {
+        return set("customers_claim", isAllowed);
+    }
+
+    /** Names the choice whose value is the only store that can redeem a coupon. */
+    public Change storeChoice(String choice) {
+        return set("store_choice", choice);
     }
 
     public Change validDays(int days) {
@@ -72,6 +98,11 @@ public final class Change {
     /** Removes a deadline, such as {@code closes_at}, or the {@code stock}. */
     public Change remove(String field) {
         return set(field, JsonNull.INSTANCE);
+    }
+
+    /** Takes settings out of the definition, so that they follow their defaults again. */
+    public Change unset(String... fields) {
+        return new Change(campaign, Maps.withAppended(settings, "unset", List.of(fields)));
     }
 
     /** Allows hazards that you intend, such as {@code stock_in_first_round}. */

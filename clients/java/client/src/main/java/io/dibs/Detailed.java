@@ -11,6 +11,6 @@ import java.util.Map;
 public record Detailed<T>(T result, List<Map<String, Object>> responses) {
     /** Returns the fields of the last response. */
     public Map<String, Object> fields() {
-        return responses.get(responses.size() - 1);
+        return responses.getLast();
     }
 }

@@ -1,6 +1,7 @@
 package io.dibs;
 
 import com.google.gson.JsonObject;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.LocalDate;
@@ -22,7 +23,7 @@ import org.jspecify.annotations.Nullable;
  * <p>Each call blocks, and retries with one idempotency key until its timeout. It throws {@link RejectedException} if Dibs rejects it,
  * {@link UnavailableException} if it has had no effect, and {@link OutcomeUnknownException} if it may have had one.
  *
- * <p>The class is not final, so that every version of Mockito can mock it.
+ * <p>The class is not final, so that a test can mock it.
  */
 public class Dibs implements AutoCloseable {
     private final Transport transport;
@@ -83,13 +84,41 @@ public class Dibs implements AutoCloseable {
         return call("showClaim", Request.get("campaigns", campaign, "claims", user)).toPollResult();
     }
 
-    /** Confirms a reservation for the order that pays for it. */
-    public Win confirm(Win reservation, String order) {
-        return confirm(reservation.campaign(), reservation.user(), reservation.rank(), Objects.requireNonNull(order, "order"));
+    /** Confirms a reservation after its payment has succeeded. A late or a second payment is a result, and not an exception. */
+    public ConfirmResult confirm(Payment payment) {
+        return changeClaim("confirm", payment.campaign(), payment.user(), payment.fields()).toConfirmResult();
     }
 
-    public Win confirm(String campaign, String user, long rank, @Nullable String order) {
-        return changeClaim("confirm", campaign, user, Maps.withOptional(Map.of("rank", rank), "order", order)).read(Win.class);
+    /** Releases a reservation after a payment has failed. Does nothing if another payment has bought the coupon, or if it has ended. */
+    public void release(Win reservation) {
+        release(reservation.campaign(), reservation.user(), reservation.rank());
+    }
+
+    public void release(String campaign, String user, long rank) {
+        // The request names no order, because the attempt that has succeeded can have the same one.
+        Response response = changeClaim("cancel", campaign, user, Map.of("rank", rank));
+        response.unless("wrong_order", "expired", "no_such_win", "in_use", "replaced").ifPresent(other -> other.read(Win.class));
+    }
+
+    /**
+     * Cancels the coupon that this payment has bought, or its replacement. Dibs moves no money.
+     * If the payment is not confirmed yet, this releases the reservation, and {@link #confirm} then returns {@code AlreadyRefunded}.
+     */
+    public RefundResult refund(Payment payment) {
+        // A refund is safe to repeat without a key, and one key could not cover both the coupon and its replacement.
+        Request request = Request.post(Json.writeFields(payment.fields()), null,
+                "campaigns", payment.campaign(), "claims", payment.user(), "cancel");
+        Response response = call("cancel", nextKey(), request);
+        return response.outcome().equals("replaced") ? refundReplacement(payment, response) : response.toRefundResult();
+    }
+
+    /** Like {@link #refund(Payment)}, but selects the coupon by its code. */
+    public RefundResult refund(Coupon coupon, String order) {
+        Response response = cancelCoupon(coupon, Map.of("order", order));
+        if (!response.outcome().equals("replaced")) {
+            return response.toRefundResult();
+        }
+        return refundReplacement(Payment.of(findCoupon(coupon).orElseThrow(response::toException), order), response);
     }
 
     /** Lets a reservation last for this time from now on. */
@@ -101,7 +130,7 @@ public class Dibs implements AutoCloseable {
         return changeClaim("extend", campaign, user, Map.of("rank", rank, "hold_seconds", time.toSeconds())).read(Win.class);
     }
 
-    /** Cancels a reservation or an unused coupon. */
+    /** Cancels a reservation, or an unused coupon that no order has paid for. */
     public Win cancel(Win win) {
         return cancel(win.campaign(), win.user(), win.rank());
     }
@@ -158,20 +187,19 @@ public class Dibs implements AutoCloseable {
         return undoRedemption(coupon, Map.of("by", by, "order", order));
     }
 
-    /** Undoes the redemption with this {@code by}, also one that has no order. */
-    public Win unredeemAnyOrder(Coupon coupon, String by) {
+    /** Undoes a redemption with this {@code by} that had no order. Dibs rejects the call if an order has used the coupon. */
+    public Win unredeemWithoutOrder(Coupon coupon, String by) {
         return undoRedemption(coupon, Map.of("by", by));
     }
 
-    /** Cancels an unused coupon by its code. */
+    /** Cancels an unused coupon by its code. If an order has paid for it, call {@link #refund(Coupon, String)}. */
     public Win cancel(Coupon coupon) {
         return cancel(coupon, null);
     }
 
     /** Staff see the reason, which is {@code customer_request}, {@code abuse}, {@code mistake} or {@code other}. */
     public Win cancel(Coupon coupon, @Nullable String reason) {
-        Map<String, String> body = Maps.withOptional(Map.of(), "cancel_reason", reason);
-        return call("cancelCoupon", post(body, "coupons", coupon.code(), "cancel").withQuery(coupon.query())).read(Win.class);
+        return cancelCoupon(coupon, Maps.withOptional(Map.of(), "cancel_reason", reason)).read(Win.class);
     }
 
     public CampaignStatus status(String campaign) {
@@ -189,12 +217,21 @@ public class Dibs implements AutoCloseable {
      * @throws RejectedException also if winners would get no row in your coupon table. Nothing is created then.
      */
     public Applied apply(Campaign campaign) {
-        Request request = post(campaign.settings(), "campaigns", campaign.id(), "apply").asOperator();
-        Response dryRun = call("checkCampaign", request.asDryRun());
-        boolean isUnchanged = dryRun.read(Applied.class).result() == Applied.Result.UNCHANGED;
-        (isUnchanged ? Plan.of(dryRun).only("differs_from_file") : Plan.of(dryRun)).logWarnings(campaign.id());
-        // Even if nothing changes, the server must learn the definition that the next one is compared with.
-        return call("applyCampaign", request).read(Applied.class);
+        return apply(post(campaign.settings(), "campaigns", campaign.id(), "apply")).read(Applied.class);
+    }
+
+    /**
+     * Like {@link #apply}, for the {@code .toml} or {@code .json} file of one campaign that {@code dibs campaign apply} takes.
+     *
+     * @throws java.io.UncheckedIOException if the file cannot be read
+     */
+    public Applied applyFile(Path file) {
+        return apply(CampaignFile.read(file));
+    }
+
+    /** Like {@link #applyFile}, for a resource on the classpath, such as {@code campaigns/lunch.toml}. */
+    public Applied applyResource(String name) {
+        return apply(CampaignFile.readResource(name));
     }
 
     /**
@@ -245,8 +282,16 @@ public class Dibs implements AutoCloseable {
 
     /** Adds coupons to one part of a campaign, such as {@code Map.of("store", "gangnam")}. */
     public long restock(String campaign, long units, Map<String, String> part) {
-        Map<String, ?> body = part.isEmpty() ? Map.of("units", units) : Map.of("units", units, "per", part);
-        return control("restock", campaign, body).stock();
+        return adjustStock("restock", campaign, units, part);
+    }
+
+    /** Takes away coupons that nobody has won, and returns the new stock. Needs the operator key. */
+    public long reduce(String campaign, long units) {
+        return reduce(campaign, units, Map.of());
+    }
+
+    public long reduce(String campaign, long units, Map<String, String> part) {
+        return adjustStock("reduce", campaign, units, part);
     }
 
     /** Gives each round of a local day its own quantity. With 0, that day does not open. Needs the operator key. */
@@ -281,6 +326,45 @@ public class Dibs implements AutoCloseable {
         transport.close();
     }
 
+    private Applied apply(CampaignFile file) {
+        try {
+            Response response = apply(Request.post(file.content(), nextKey(), "apply").withMediaType(file.mediaType()));
+            if (response.body().has("trial")) {
+                throw new IllegalArgumentException(file.name() + ": dry_run is not a field of a campaign. Nothing was changed");
+            }
+            return response.read(Applied.class);
+        } catch (RejectedException rejected) {
+            throw rejected.inFile(file.name());
+        }
+    }
+
+    private Response apply(Request definition) {
+        Request request = definition.asOperator();
+        Response dryRun = call("checkCampaign", request.asDryRun());
+        boolean isUnchanged = dryRun.read(Applied.class).result() == Applied.Result.UNCHANGED;
+        Plan plan = isUnchanged ? Plan.of(dryRun).only("differs_from_file") : Plan.of(dryRun);
+        plan.logWarnings(dryRun.body().get("id").getAsString());
+
+        // Even if nothing changes, the server must learn the definition that the next one is compared with.
+        return call("applyCampaign", request);
+    }
+
+    private RefundResult refundReplacement(Payment payment, Response replaced) {
+        record Successor(long currentRank, @Nullable String currentUser) {}
+
+        Successor successor = Json.read(replaced.body(), Successor.class);
+        String owner = Objects.requireNonNullElse(successor.currentUser(), payment.user());
+        return refund(new Payment(payment.campaign(), owner, successor.currentRank(), payment.order()));
+    }
+
+    private Response cancelCoupon(Coupon coupon, Map<String, String> body) {
+        return call("cancelCoupon", post(body, "coupons", coupon.code(), "cancel").withQuery(coupon.query()));
+    }
+
+    private long adjustStock(String operation, String campaign, long units, Map<String, String> part) {
+        return control(operation, campaign, part.isEmpty() ? Map.of("units", units) : Map.of("units", units, "per", part)).stock();
+    }
+
     private Response changeClaim(String operation, String campaign, String user, Map<String, ?> body) {
         return call(operation, post(body, "campaigns", campaign, "claims", user, operation));
     }
@@ -298,7 +382,11 @@ public class Dibs implements AutoCloseable {
     }
 
     private Response call(String operation, Request request) {
-        return run(operation, request.idempotencyKey(), (timeLeft, call) -> transport.send(request, timeLeft, call.circuit()));
+        return call(operation, request.idempotencyKey(), request);
+    }
+
+    private Response call(String operation, @Nullable String key, Request request) {
+        return run(operation, key, (timeLeft, call) -> transport.send(request, timeLeft, call.circuit()));
     }
 
     private Response run(String operation, @Nullable String key, Retries.Attempt attempt) {

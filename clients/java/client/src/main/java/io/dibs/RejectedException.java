@@ -7,6 +7,7 @@ import java.util.Map;
 public final class RejectedException extends DibsException {
     private final int status;
     private final String problem;
+    private final String detail;
     private final Map<String, Object> fields;
 
     public RejectedException(int status, String problem, String detail) {
@@ -17,6 +18,7 @@ public final class RejectedException extends DibsException {
         super(problem + ": " + detail, null);
         this.status = status;
         this.problem = problem;
+        this.detail = detail;
         this.fields = fields;
     }
 
@@ -38,5 +40,9 @@ public final class RejectedException extends DibsException {
     /** Returns all fields of the problem by their names in the API, such as {@code obstacle}. An integer is a {@code Long}. */
     public Map<String, Object> getFields() {
         return fields;
+    }
+
+    RejectedException inFile(String name) {
+        return new RejectedException(status, problem, name + ": " + detail, fields);
     }
 }

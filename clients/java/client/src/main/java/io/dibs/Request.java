@@ -9,27 +9,33 @@ import java.util.stream.Collectors;
 import org.jspecify.annotations.Nullable;
 
 /** A request to the API. One without a body is a GET. */
-record Request(String target, byte @Nullable [] body, @Nullable String idempotencyKey, boolean isOfOperator) {
+record Request(String target, byte @Nullable [] body, String mediaType, @Nullable String idempotencyKey, boolean isOfOperator) {
+    static final String JSON = "application/json";
+
     static Request get(String... path) {
-        return new Request(join(path), null, null, false);
+        return new Request(join(path), null, JSON, null, false);
     }
 
     static Request post(byte[] body, @Nullable String idempotencyKey, String... path) {
-        return new Request(join(path), body, idempotencyKey, false);
+        return new Request(join(path), body, JSON, idempotencyKey, false);
     }
 
     Request withQuery(Map<String, String> parameters) {
         String query = parameters.entrySet().stream().map(each -> encode(each.getKey()) + "=" + encode(each.getValue()))
                 .collect(Collectors.joining("&", "?", ""));
-        return parameters.isEmpty() ? this : new Request(target + query, body, idempotencyKey, isOfOperator);
+        return parameters.isEmpty() ? this : new Request(target + query, body, mediaType, idempotencyKey, isOfOperator);
     }
 
     Request asOperator() {
-        return new Request(target, body, idempotencyKey, true);
+        return new Request(target, body, mediaType, idempotencyKey, true);
+    }
+
+    Request withMediaType(String type) {
+        return new Request(target, body, type, idempotencyKey, isOfOperator);
     }
 
     Request asDryRun() {
-        return new Request(target, body, null, isOfOperator).withQuery(Map.of("dry_run", "true"));
+        return new Request(target, body, mediaType, null, isOfOperator).withQuery(Map.of("dry_run", "true"));
     }
 
     private static String join(String... path) {

@@ -59,9 +59,10 @@ record Response(int status, JsonObject body, @Nullable String problem, Duration 
         String message = isOfDibs() ? text("detail", text("title", "")) : "this response is not from Dibs. Check its URL and your proxy";
         return new RejectedException(status, outcome(), switch (outcome()) {
             case "no_such_route" -> "check the URL of Dibs. It must be the main port of a server that is not older than this library";
-            case "admin_key_required" -> "the API key (dibs.key or dibs.operator-key) is missing, unknown, revoked or expired";
+            case "admin_key_required" -> "Dibs needs a valid API key (dibs.key or dibs.operator-key). It says: " + message;
+            case "wrong_order" -> message + ". In Java, name the order in refund, or call release for a failed payment";
             case "wrong_role" -> message + ". Claims use dibs.key, and changes of a campaign use dibs.operator-key";
-            case "hazardous" -> message + ". In Java, call accept(name) on the Campaign or the Change";
+            case "hazardous" -> message + ". In Java, call accept(name) on the Campaign or the Change, or add accept to the file";
             default -> message;
         }, Json.toMap(body));
     }
@@ -90,6 +91,25 @@ record Response(int status, JsonObject body, @Nullable String problem, Duration 
             return Json.read(body.get("rejection"), PollResult.Rejected.class);
         }
         return body.has("draw_entry") ? Json.read(body, PollResult.LostDraw.class) : new PollResult.Pending();
+    }
+
+    /** Throws for any other problem, because a later call may still confirm the payment. */
+    ConfirmResult toConfirmResult() {
+        return switch (outcome()) {
+            case "already_confirmed", "expired", "coupon_expired", "recalled", "no_such_win" ->
+                    new ConfirmResult.RefundDue(Json.constant(ConfirmResult.Reason.class, outcome()));
+            case "refunded" -> new ConfirmResult.AlreadyRefunded();
+            case "replaced" -> new ConfirmResult.Replaced();
+            default -> new ConfirmResult.Confirmed(read(Win.class));
+        };
+    }
+
+    RefundResult toRefundResult() {
+        return switch (outcome()) {
+            case "wrong_order", "expired", "no_such_win" -> new RefundResult.NoCoupon();
+            case "in_use" -> new RefundResult.Used();
+            default -> new RefundResult.Cancelled(read(Win.class));
+        };
     }
 
     private ClaimResult resultOf(Win win, boolean isNew) {

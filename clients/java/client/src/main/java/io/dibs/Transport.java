@@ -78,7 +78,7 @@ final class Transport {
     }
 
     Response send(Request request, Duration timeLeft, Circuit circuit) throws AttemptFailure {
-        return send(request, timeLeft, circuit, List::of).get(0);
+        return send(request, timeLeft, circuit, List::of).getFirst();
     }
 
     /** {@code split} returns the response of each call that shares the request. */
@@ -114,7 +114,7 @@ final class Transport {
             closeIdleConnections();
         }
         if (responses.stream().allMatch(response -> response.kind().isTemporary())) {
-            circuit.recordFailure(node.url() + ": " + responses.get(0).outcome());
+            circuit.recordFailure(node.url() + ": " + responses.getFirst().outcome());
         } else {
             circuit.recordUsefulResponse();
         }
@@ -131,7 +131,7 @@ final class Transport {
     private Response execute(HttpUriRequestBase message, Duration timeLeft) throws IOException {
         // A socket's timeout covers neither the connection nor a response that arrives slowly.
         CompletableFuture<@Nullable Void> done = new CompletableFuture<>();
-        done.orTimeout(Math.min(timeLeft.toNanos(), attemptTimeout.toNanos()), TimeUnit.NANOSECONDS).exceptionally(late -> {
+        done.orTimeout(Math.min(timeLeft.toNanos(), attemptTimeout.toNanos()), TimeUnit.NANOSECONDS).exceptionally(_ -> {
             message.cancel();
             return null;
         });
@@ -158,7 +158,7 @@ final class Transport {
             message.setHeader("Idempotency-Key", request.idempotencyKey());
         }
         if (request.body() != null) {
-            message.setEntity(new Body(request.body()));
+            message.setEntity(new Body(request.body(), request.mediaType()));
         }
         return message;
     }
@@ -194,8 +194,8 @@ final class Transport {
     private static final class Body extends HttpEntityWrapper {
         private boolean isSent;
 
-        Body(byte[] json) {
-            super(new ByteArrayEntity(json, ContentType.APPLICATION_JSON));
+        Body(byte[] content, String mediaType) {
+            super(new ByteArrayEntity(content, ContentType.create(mediaType)));
         }
 
         @Override

@@ -11,6 +11,7 @@ import java.io.IOException;
 import java.io.InputStream;
 import java.lang.reflect.RecordComponent;
 import java.math.BigDecimal;
+import java.net.InetAddress;
 import java.net.URI;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
@@ -26,6 +27,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.function.Function;
+import org.apache.hc.client5.http.impl.InMemoryDnsResolver;
 import org.jspecify.annotations.Nullable;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
@@ -106,6 +108,16 @@ class ContractTest {
         }
     }
 
+    @Test
+    void a_server_without_a_key_says_why_it_rejects_another_host_name(@TempDir Path data) throws IOException {
+        InMemoryDnsResolver names = new InMemoryDnsResolver();
+        names.add("dibs.test", InetAddress.getByName("127.0.0.1"));
+        try (Node server = Node.startWithoutKey(data);
+                Dibs dibs = Node.client(server.url().replace("127.0.0.1", "dibs.test")).resolver(names).build()) {
+            assertThatThrownBy(() -> dibs.claim("c", 1)).hasMessageContainingAll("serves only localhost", "--admin-key");
+        }
+    }
+
     private static Win reserveAndPay(Dibs dibs) {
         Instant later = Instant.now().plus(Duration.ofDays(9));
         dibs.apply(Campaign.of("seat", 1).title("좌석").reserveFor(Duration.ofMinutes(10)).waitlist(1).closesAt(later).validDays(3)
@@ -115,10 +127,11 @@ class ContractTest {
         assertThat(dibs.claim("seat", 2)).isEqualTo(new ClaimResult.Waitlisted(1));
         assertThat(((ClaimResult.Rejected) dibs.claim("seat", 3)).reason()).isEqualTo(ClaimResult.Reason.SOLD_OUT);
         assertThat(dibs.cancelLatest("seat", "2")).isEmpty();
-        assertThat(dibs.restock("seat", 2)).isEqualTo(3);
+        assertThat(dibs.restock("seat", 4)).isEqualTo(5);
+        assertThat(dibs.reduce("seat", 2)).isEqualTo(3);
         assertThat(dibs.status("seat").state()).isEqualTo(CampaignStatus.State.OPEN);
         assertThat(dibs.extend(held, Duration.ofMinutes(30)).confirmBy()).isAfter(held.confirmBy());
-        return dibs.confirm(held, "order-1");
+        return ((ConfirmResult.Confirmed) dibs.confirm(Payment.of(held, "order-1"))).win();
     }
 
     private static void useCoupon(Dibs dibs, Win win) {
@@ -190,9 +203,10 @@ class ContractTest {
             Coupon coupon = Coupon.of(win.code());
             dibs.redeem(coupon, "page", "A-1");
             assertThatThrownBy(() -> dibs.redeem(coupon, "webhook", "A-1")).isInstanceOf(RejectedException.class);
+            assertThatThrownBy(() -> dibs.unredeemWithoutOrder(coupon, "page")).hasMessageContaining("Send the order");
             assertThat(dibs.unredeem(coupon, "page", "A-1").state()).isEqualTo(Win.State.WON);
             dibs.redeem(coupon, "store", null);
-            assertThat(dibs.unredeemAnyOrder(coupon, "store").state()).isEqualTo(Win.State.WON);
+            assertThat(dibs.unredeemWithoutOrder(coupon, "store").state()).isEqualTo(Win.State.WON);
         }
     }
 

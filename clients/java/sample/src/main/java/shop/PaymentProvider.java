@@ -1,0 +1,20 @@
+package shop;
+
+import org.springframework.http.HttpHeaders;
+
+/** Stands for the SDK of your payment provider. Implement it, and start the shop with the profile {@code payments}. */
+interface PaymentProvider {
+    /** What has become of one attempt to pay. Several attempts can have one order number, but each charge has its own payment id. */
+    record Notice(Status status, String orderNumber, String paymentId) {}
+
+    /** {@code REFUNDED} is a refund of the whole amount. */
+    enum Status {
+        PAID, FAILED, REFUNDED
+    }
+
+    /** Reads a notice. Throws unless the provider has signed it, and its amount is that of the order. */
+    Notice verify(byte[] body, HttpHeaders headers);
+
+    /** Gives a charge back. Send the payment id as the provider's idempotency key, because a crash can repeat this call. */
+    void refund(String paymentId);
+}

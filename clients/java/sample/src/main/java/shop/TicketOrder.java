@@ -1,0 +1,32 @@
+package shop;
+
+import io.dibs.Payment;
+import io.dibs.Win;
+import jakarta.persistence.Entity;
+import jakarta.persistence.Id;
+
+/** The order of a reserved ticket. The checkout commits it before it sends the customer to the payment provider. */
+@Entity
+class TicketOrder {
+    @Id
+    String number;
+    String campaign;
+    String memberId;
+    long winRank;
+    /** The ticket. It is null before the delivery, and after a refund. */
+    String code;
+    boolean cancelled;
+
+    TicketOrder() {}
+
+    TicketOrder(String number, Win reservation) {
+        this.number = number;
+        campaign = reservation.campaign();
+        memberId = reservation.user();
+        winRank = reservation.rank();
+    }
+
+    Payment payment(String paymentId) {
+        return new Payment(campaign, memberId, winRank, paymentId);
+    }
+}
