@@ -162,7 +162,7 @@ class ShopTest {
         void a_cancellation_between_load_and_save_gives_one_discount_for_one_unit() throws Exception {
             stack.database.sql("INSERT INTO coupon_policy VALUES (18, 'single', 5000)").update();
             assertThat(stack.admin.post("/v1/campaigns", """
-                    {"id":"single","stock":1,"valid_days":30,"data":{"policy_id":18}}""").status()).isEqualTo(201);
+                    {"id":"single","stock":1,"valid_days":30,"customers_claim":true,"data":{"policy_id":18}}""").status()).isEqualTo(201);
             Winner first = Winner.add(stack, "single", 100_000);
             Future<Http.Answer> order;
             try (Connection lock = first.blockPayment()) {
