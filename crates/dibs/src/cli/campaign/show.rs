@@ -33,8 +33,9 @@ pub(super) fn format_campaign(campaign: &Value) -> String {
     let mut fields = campaign.as_object().cloned().unwrap_or_default();
     // The mistakes in the plan are printed separately, as warnings.
     fields.remove("plan");
-    // This field only repeats the limits.
+    // These fields only repeat the limits and the settings.
     fields.remove("adjusted");
+    fields.remove("definition");
 
     // `won`, `used` and `left` are the numbers that the console shows.
     if let Some(Ok(counts)) = fields.remove("counts").map(Counts::deserialize) {
