@@ -173,7 +173,6 @@ fn mistakes_in_a_plan_get_a_warning_or_a_refusal_with_the_next_step() {
             0,
             "before the campaign closes",
         ),
-        ("create unpaid --stock 1 --service-confirms", 1, "no effect without a time to pay"),
     ] {
         let said = type_command(&server, line, code);
         assert!(said.contains(text), "{line}: {said}");

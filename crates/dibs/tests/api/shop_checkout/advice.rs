@@ -79,7 +79,9 @@ fn only_a_use_that_the_log_knows_points_to_unredeem() {
 fn a_longer_key_gives_a_second_win_its_row() {
     for status in STATUSES {
         let mut shop = Shop::open(status);
-        shop.create_before_mapping(&[json!({"id": "c", "stock": 2, "per_user_limit": 2})]);
+        shop.create_before_mapping(&[
+            json!({"id": "c", "stock": 2, "per_user_limit": 2, "customers_claim": true}),
+        ]);
         for key in ["first", "second"] {
             let headers = [("x-user", "kim"), ("idempotency-key", key)];
             shop.api().call("POST", "/v1/campaigns/c/claims", &headers, b"").expect_status(201);

@@ -77,7 +77,7 @@ fn the_rows_of_an_old_campaign_with_the_same_policy_are_not_other_rows() {
 fn a_key_with_a_choice_counts_the_values_of_its_campaign() {
     let shop = open("'member', 'sale'", "choice.item");
     for (id, items) in [("first", ["mug", "bag"]), ("second", ["bag", "cap"])] {
-        shop.create(&json!({"id": id, "stock": 5, "choices": {"item": items}}));
+        shop.create(&json!({"id": id, "stock": 5, "choices": {"item": items}, "customers_claim": true}));
         let path = format!("/v1/campaigns/{id}/claims");
         shop.api().call("POST", &path, &[("x-user", id)], br#"{"choice":{"item":"bag"}}"#).expect_status(201);
     }

@@ -75,7 +75,8 @@ fn the_checks_foretell_for_every_key_and_limit_whether_a_second_win_gets_its_row
         let cases = limits.iter().flat_map(|per| [(per, 1, false), (per, 1, true), (per, 2, false)]);
         let campaigns = Vec::from_iter(cases.enumerate().map(|(number, (per, max, again))| {
             json!({ "id": format!("c{number}"), "stock": 99, "rounds": { "every_seconds": 600, "count": 99 },
-                "choices": { "item": ["a", "b"] }, "limits": [{ "per": per, "max": max }], "claim_again_after_cancel": again })
+                "choices": { "item": ["a", "b"] }, "limits": [{ "per": per, "max": max }], "claim_again_after_cancel": again,
+                "customers_claim": true })
         }));
         shop.create_before_mapping(&campaigns);
 

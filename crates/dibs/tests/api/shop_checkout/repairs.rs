@@ -110,6 +110,7 @@ impl History {
 
         let mut campaign = json!({
             "id": "c", "stock": 3, "opens_at": hours_after_opening(0), "choices": {"store": ["a"]}, "data": {"policy": 1},
+            "customers_claim": true,
             "valid_for_round": expiry == Setting::Rounds, "unused_coupons": if random.bool() { "keep" } else { "forfeit" },
         });
         campaign[expiry.name()] = value_of(expiry, 0).unwrap();

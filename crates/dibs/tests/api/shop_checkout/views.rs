@@ -66,7 +66,7 @@ fn views_are_dated_or_say_unknown_while_the_table_cannot_be_read() {
 fn results_and_the_export_cover_a_campaign_of_several_batches() {
     let shop = Shop::open(&format!("{}\nused_at = \"redeemed_at\"", SHAPES[0].settings));
     shop.run("CREATE INDEX by_member ON wallet (member)");
-    shop.create(&json!({ "id": "c", "stock": 1_100 }));
+    shop.create(&json!({ "id": "c", "stock": 1_100, "customers_claim": true }));
     let mut connection = crate::support::http::Connection::open(&shop.server.address);
     for user in 1..=1_100 {
         connection
