@@ -24,9 +24,8 @@ pub(crate) enum KeyCommand {
         /// Name of the key: letters, digits, dots, hyphens and underscores. The log records it with each
         /// change
         name: String,
-        /// One of viewer, till, service, backend, operator or admin. A viewer reads; till redeems coupons at
-        /// a point of sale (POS); service acts for any user; backend does both; operator manages campaigns;
-        /// admin does everything
+        /// A viewer reads; till redeems coupons at a point of sale (POS); service acts for any user; backend
+        /// does both; support helps single customers; operator manages campaigns; admin does everything
         #[arg(long, value_parser = PossibleValuesParser::new(Role::ALL.map(Role::name)))]
         role: String,
         /// Time until the key expires, such as 12h or 90d [default: never]

@@ -167,6 +167,20 @@ fn a_customer_cannot_declare_an_order_refunded() {
 }
 
 #[test]
+fn the_end_of_a_transferred_coupon_names_the_order_of_its_buyer() {
+    let server = Server::start(&["--events", "off"]);
+    let api = Api::new(&server.address);
+    pay_for_seat(&api);
+    grant(&api, "seat", "lee", &json!({"replaces_rank": 1})).expect_status(200);
+    let cancelled = api.post("/v1/campaigns/seat/claims/lee/cancel", &Value::Null).expect_status(200);
+    assert_eq!(cancelled["confirming_order"], Value::Null);
+
+    let orders = "SELECT json_group_array(payload ->> 'order') FROM outbox WHERE type = 'cancelled'";
+    assert_eq!(server.ledger().query_row(orders, [], |row| row.get(0)), Ok(r#"[null,"PAY-77"]"#.to_owned()));
+    assert_eq!(api.audit()["exact"], true);
+}
+
+#[test]
 fn the_event_of_a_replaced_coupon_has_no_order_and_the_audit_accepts_an_older_one() {
     let server = Server::start(&["--events", "off"]);
     let api = Api::new(&server.address);

@@ -218,7 +218,7 @@ fn details(campaign: &Campaign, rank: Rank) -> ChangeDetails {
     let cancellation = if campaign.is_withdrawing_rank(rank) { None } else { campaign.cancellation(rank) };
     ChangeDetails {
         order: shop_order(campaign.published_order(rank)),
-        confirming_order: campaign.confirming_order(rank).map(Into::into),
+        confirming_order: campaign.paying_order(rank).map(Into::into),
         undone_order: shop_order(campaign.undone_order(rank)),
         cancelled_at: cancellation.map(|cancellation| cancellation.at),
         cancelled_by: cancellation.and_then(|cancellation| cancellation.by),

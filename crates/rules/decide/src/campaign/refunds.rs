@@ -33,6 +33,13 @@ impl Campaign {
         self.winners.get(self.last_replacement(rank)).is_some_and(|win| !win.status.is_live())
     }
 
+    /// The order that has paid for a coupon, or for one that it replaces. After a transfer, that is the order
+    /// of an earlier owner, so only the shop may see it.
+    pub fn paying_order(&self, rank: Rank) -> Option<&str> {
+        let mut ranks = core::iter::successors(Some(rank), |rank| self.granted(*rank)?.replaces);
+        ranks.find_map(|rank| self.confirming_order(rank))
+    }
+
     /// The user's win that this order has paid for, or for which it was refunded.
     pub(super) fn rank_of_payment(&self, user: &str, order: &str) -> Option<Rank> {
         let mut ranks = self.winners.wins_of(user).map(|win| win.rank);

@@ -7,9 +7,9 @@ interface PaymentProvider {
     /** What has become of one attempt to pay. Several attempts can have one order number, but each charge has its own payment id. */
     record Notice(Status status, String orderNumber, String paymentId) {}
 
-    /** {@code REFUNDED} is a refund of the whole amount. */
+    /** After {@code DECLINED}, the customer can try another card, and after {@code FAILED} not. {@code REFUNDED} means the whole amount. */
     enum Status {
-        PAID, FAILED, REFUNDED
+        PAID, DECLINED, FAILED, REFUNDED
     }
 
     /** Reads a notice. Throws unless the provider has signed it, and its amount is that of the order. */

@@ -23,6 +23,7 @@ record PaymentWebhook(Dibs dibs, TicketOrders orders, PaymentProvider provider) 
         TicketOrder order = orders.findById(notice.orderNumber()).orElseThrow();
         switch (notice.status()) {
             case PAID -> confirm(order, notice.paymentId());
+            case DECLINED -> { } // The reservation waits for another card.
             case FAILED -> dibs.release(order.campaign, order.memberId, order.winRank);
             case REFUNDED -> takeTicketBack(order, notice.paymentId());
         }
@@ -40,7 +41,7 @@ record PaymentWebhook(Dibs dibs, TicketOrders orders, PaymentProvider provider) 
         }
     }
 
-    /** Returns whether the customer is left without a ticket for this payment. */
+    /** Returns whether the customer is left without a ticket. */
     boolean takeTicketBack(TicketOrder order, String paymentId) {
         return switch (dibs.refund(order.payment(paymentId))) {
             case RefundResult.Cancelled _ -> {
@@ -48,6 +49,7 @@ record PaymentWebhook(Dibs dibs, TicketOrders orders, PaymentProvider provider) 
                 yield true;
             }
             case RefundResult.NoCoupon _ -> true;
+            case RefundResult.OtherPayment _ -> false;
             case RefundResult.Used _ -> {
                 LoggerFactory.getLogger(getClass()).warn("Refund of the used ticket of order {}", order.number);
                 yield false;

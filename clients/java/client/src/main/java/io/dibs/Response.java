@@ -106,7 +106,8 @@ record Response(int status, JsonObject body, @Nullable String problem, Duration 
 
     RefundResult toRefundResult() {
         return switch (outcome()) {
-            case "wrong_order", "expired", "no_such_win" -> new RefundResult.NoCoupon();
+            case "expired", "no_such_win" -> new RefundResult.NoCoupon();
+            case "wrong_order" -> new RefundResult.OtherPayment();
             case "in_use" -> new RefundResult.Used();
             default -> new RefundResult.Cancelled(read(Win.class));
         };

@@ -43,8 +43,8 @@ class PaymentTest {
         Win win = pay("own");
         Payment second = Payment.of(win, "B");
         assertThat(dibs.confirm(second)).isEqualTo(new ConfirmResult.RefundDue(Reason.ALREADY_CONFIRMED));
-        assertThat(dibs.refund(second)).isEqualTo(new RefundResult.NoCoupon());
-        assertThat(dibs.refund(Coupon.of(win.code()), "B")).isEqualTo(new RefundResult.NoCoupon());
+        assertThat(dibs.refund(second)).isEqualTo(new RefundResult.OtherPayment());
+        assertThat(dibs.refund(Coupon.of(win.code()), "B")).isEqualTo(new RefundResult.OtherPayment());
         assertThat(dibs.confirm(second)).isEqualTo(new ConfirmResult.AlreadyRefunded());
         dibs.release(win);
         assertThatThrownBy(() -> dibs.cancel(win)).hasMessageContaining("name the order in refund");
@@ -87,7 +87,7 @@ class PaymentTest {
         replace(leaked, "kim");
         assertThat(dibs.confirm(Payment.of(leaked, "A"))).isEqualTo(new ConfirmResult.Replaced());
         dibs.release(leaked);
-        assertThat(dibs.refund(Payment.of(leaked, "B"))).isEqualTo(new RefundResult.NoCoupon());
+        assertThat(dibs.refund(Payment.of(leaked, "B"))).isEqualTo(new RefundResult.OtherPayment());
         RefundResult result = dibs.withIdempotencyKey("refund-A").refund(Payment.of(leaked, "A"));
         assertThat(result).extracting("win.user", "win.rank", "win.state").containsExactly("kim", 2L, Win.State.CANCELLED);
 
