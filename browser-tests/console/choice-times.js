@@ -153,14 +153,7 @@ await test('weekdays decide the opening, the stock and the rounds of a week, als
   for (const day of '토일') await field(page, day).check();
   await saveDraft(page);
   equal((await saved(page)).rounds.at.length, 16);
-  for (const [isUntilNext, expected] of [
-    [true, '2099-05-25T01:00:00.000Z'],
-    [false, '2099-05-24T15:00:00.000Z'],
-  ]) {
-    await field(page, '자정이 지나도 다음 회차까지 열기').setChecked(isUntilNext);
-    await saveDraft(page);
-    equal((await saved(page)).ends_at, expected);
-  }
+  equal((await saved(page)).ends_at, '2099-05-24T15:00:00.000Z');
   await page.finish();
 });
 

@@ -325,7 +325,10 @@ await test('each example is saved without a change, and its copy has the same ru
     const back = (time) => new Date(Date.parse(time) && Date.parse(time) - 7 * 86_400_000).toISOString();
     const moved = JSON.parse(JSON.stringify(copy).replace(/\d{4}-[\d-]+T[\d:.]+Z/g, back));
     if (moved.rounds?.from) moved.rounds.from = back(moved.rounds.from).slice(0, 10);
-    equal(rulesOf(moved), rulesOf(before), id);
+    // A holiday belongs to its date, so a copy with other dates has none.
+    const withoutHolidays = { ...example, id: `${id}-all`, rounds: { ...example.rounds, except: undefined } };
+    const like = example.rounds?.except ? await server.api('campaigns', { ...withoutHolidays, draft: true }) : before;
+    equal(rulesOf(moved), rulesOf(like), id);
   }
   await page.finish();
 });
@@ -680,7 +683,7 @@ await test('an event is changed: only what was edited, after one question, with 
   await fill(page, { 오픈일: '2099-08-04', '종료 시각': '', '고객이 받는 것': '무료' });
   await server.api('campaigns/plan/page', { ...offer, shop: '동료가 쓴 이름' }, 'PUT');
   await finish(page, '저장하기');
-  equal(sent[0], { opens_at: '2099-08-04T01:00:00.000Z', closes_at: null });
+  equal(sent[0], { opens_at: '2099-08-04T01:00:00.000Z', unset: ['closes_at'] });
   equal(await server.api('campaigns/plan/page'), {
     ...offer,
     benefit: { ko: '무료', en: 'Half' },
@@ -721,18 +724,18 @@ await test('an event is changed: only what was edited, after one question, with 
 
 await test('more days keep a closing time of their own, and otherwise move the end', async () => {
   const rounds = { daily: ['10:00'], zone: 'Asia/Seoul', from: '2099-08-03', days: 2 };
-  await server.api('campaigns', { id: 'days', stock: 9, rounds, closes_at: '2099-08-20T01:00:00Z', draft: true });
+  await server.api('campaigns', { id: 'days', stock: 9, rounds, closes_at: '2099-08-04T05:00:00Z', draft: true });
   const page = await openEditor(server, '#campaign=days');
   await showMore(page);
   for (const [answers, expected] of [
-    [{ 종료일: '2099-08-05' }, [3, '2099-08-20T01:00:00.000Z']],
-    [{ '종료 시각': '' }, [3, '2099-08-06T01:00:00.000Z']],
-    [{ 종료일: '2099-08-06' }, [4, '2099-08-07T01:00:00.000Z']],
+    [{ 종료일: '2099-08-05' }, [3, '2099-08-04T05:00:00.000Z']],
+    [{ '종료 시각': '' }, [3, '2099-08-05T15:00:00.000Z']],
+    [{ 종료일: '2099-08-06' }, [4, '2099-08-06T15:00:00.000Z']],
   ]) {
     await fill(page, answers);
     await saveDraft(page);
     const campaign = await stored('days');
-    equal([campaign.round_count, campaign.closes_at], expected);
+    equal([campaign.rounds.days, campaign.ends_at], expected);
   }
   await page.finish();
 });
@@ -748,10 +751,11 @@ await test('the question names the real end, a missing payment page, and only wh
   const [, period] = await summary(page);
   equal(/8월 3일.* ~ .*낮 12시/.test(period), true, period);
   await pick(page, '매일');
-  await field(page, '자정이 지나도 다음 회차까지 열기').check();
   await fill(page, { 종료일: '2099-08-04' });
   await press(page, '게시하기');
-  await shown(dialog, '8월 4일(화) 뒤로는 새 회차 없이 남은 수량만 2099년 8월 10일(월) 오후 10시까지');
+  await refusedAt(page, '종료 시각', '마지막 회차가');
+  await fill(page, { '종료 시각': '' });
+  await press(page, '게시하기');
   await shown(dialog, '결제 버튼이 나오지 않습니다');
   await press(page, '더 수정하기');
   await fill(page, { '결제 페이지 주소': 'https://shop.example/pay' });
@@ -834,7 +838,7 @@ await test("last week's event is copied with new dates, without winners and code
   await upload(page, '파일 올리기', 'new.csv', 'N-1\nN-2');
   const id = await finish(page);
   const [copy, { benefit, url }] = [await stored(id), await stored(id, '/page')];
-  equal([copy.opens_at, copy.closes_at, copy.won], [`${day(3)}T01:00:00.000Z`, `${day(10)}T01:00:00.000Z`, 0]);
+  equal([copy.opens_at, copy.ends_at, copy.won], [`${day(3)}T01:00:00.000Z`, `${day(9)}T15:00:00.000Z`, 0]);
   equal([benefit, url, await codesOf(id)], ['반값', `${server.url}/shop/e/${id}`, ['N-1', 'N-2']]);
   await page.finish();
 });

@@ -116,13 +116,13 @@ function supplyClauses(campaign, page, t) {
   const { stock, rounds, limits = [] } = campaign;
   const clause = (field) => (limit) => [{ text: limitWords(limit, campaign, page, t), field }];
   const shares = limits.filter(({ per }) => isShare(per, campaign));
-  const all = (drawSeconds(campaign) ? t.drawn : t.firstCome)(t.units(count(stock)));
-  const total = shares.length ? t.total(stock) : t.limit(rounds && t.wholeEvent, '', all);
+  const all = () => (drawSeconds(campaign) ? t.drawn : t.firstCome)(t.units(count(stock)));
+  const total = () => (shares.length ? t.total(stock) : t.limit(rounds && t.wholeEvent, '', all()));
   return [
     ...shares.map(clause('share')),
     ...(stock === undefined || shares.some((limit) => addsUp(limit, campaign))
       ? []
-      : [[{ text: total, field: 'stock' }]]),
+      : [[{ text: total(), field: 'stock' }]]),
     ...limits.filter(({ per }) => !isShare(per, campaign) && !per.includes('user')).map(clause('limits')),
   ];
 }
@@ -207,10 +207,10 @@ function openingWords(campaign) {
 function supplyParts(campaign, page) {
   const t = sentenceWords();
   const [share] = sharedLimits(campaign);
-  if (!share) return [{ text: t.coupons([campaign.stock]), field: 'stock' }];
+  // The editor has no total until the server accepts the definition.
+  if (!share) return [{ text: t.coupons([campaign.stock ?? 0]), field: 'stock' }];
 
   const each = { text: shareWords(share, campaign, (key) => keyName(key, page)), field: 'share' };
-  // The editor has no total until the server accepts the definition.
   return campaign.stock === undefined ? [each] : t.main.withTotal(each, { text: totalWords(campaign), field: 'stock' });
 }
 
