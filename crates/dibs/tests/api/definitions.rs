@@ -31,6 +31,43 @@ fn kinds_of(mistakes: &Value) -> Vec<&str> {
 }
 
 #[test]
+fn today_becomes_a_holiday_only_once_nobody_can_win_today() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    apply_toml(&api, LUNCH.as_bytes());
+    advance(&api, "05-02T16:00");
+    api.claim("lunch", "kim").expect_status(201);
+
+    let file = LUNCH.replace("[2060-05-05]", "[2060-05-05, 2060-05-02]");
+    let rejection = apply_toml(&api, file.as_bytes());
+    assert!(rejection["detail"].as_str().unwrap().contains("close-part lunch --per round=2"), "{rejection}");
+
+    let close = ["campaign", "close-part", "lunch", "--per", "round=2", "--yes", "--url", &server.url()];
+    expect_exit(&run_dibs(&close), 0);
+    assert_eq!(apply_toml(&api, file.as_bytes())["edits"][0]["to"], json!(["2060-05-02", "2060-05-05"]));
+}
+
+#[test]
+fn apply_names_the_value_of_staff_that_it_replaces_and_ignores_the_order_of_keys() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    apply_toml(&api, LUNCH.as_bytes());
+    let rounds = json!({"daily": ["10:00"], "from": "2060-05-01", "days": 12, "except": ["2060-05-05"]});
+    let limits = json!([{"per": ["round", "user"], "max": 1}, {"per": ["round"], "max": 100}]);
+    api.post("/v1/campaigns/lunch/change", &json!({"rounds": rounds, "limits": limits})).expect_status(200);
+
+    let path = server.folder().join("lunch.toml");
+    std::fs::write(&path, LUNCH.replace("days = 7", "days = 10").replace("100", "80")).unwrap();
+    let output = run_dibs(&["campaign", "apply", path.to_str().unwrap(), "--yes", "--url", &server.url()]);
+    assert_eq!(expect_exit(&output, 0), "");
+    let printed = String::from_utf8(output.stdout).unwrap();
+    for line in ["rounds.days: 12 -> 10", "limits[round].max: 100 -> 80", "staff have given rounds.days"] {
+        assert!(printed.contains(line), "{printed}");
+    }
+    assert!(!printed.contains("given limits"), "{printed}");
+}
+
+#[test]
 fn one_zone_gives_days_that_end_at_midnight_and_a_holiday_without_wins() {
     let server = Server::start(&["--test-clock"]);
     let api = Api::new(&server.address);

@@ -316,11 +316,11 @@ names! {
     /// `claimed`, `wins_may_be_missing`: such wins depend on the setting. `only_more`: it can only grow, or
     /// be turned on. `taken`: existing wins would exceed it. `no_effect`: customers would notice nothing.
     /// `expires_first`: coupons expire before the new end. `shut_row`: a row with 0 would lose its limit.
-    /// Later versions can add values.
+    /// `open_round`: a new holiday has a round that takes claims. Later versions can add values.
     ChangeObstacle {
         Closed = "closed", DrawPending = "draw_pending", OlderRules = "older_rules", Granted = "granted", Claimed = "claimed",
         WinsMayBeMissing = "wins_may_be_missing", OnlyMore = "only_more", Taken = "taken", StockLimit = "stock_limit",
-        NoEffect = "no_effect", ExpiresFirst = "expires_first", ShutRow = "shut_row",
+        NoEffect = "no_effect", ExpiresFirst = "expires_first", ShutRow = "shut_row", OpenRound = "open_round",
     }
 }
 
@@ -333,6 +333,12 @@ pub struct Applied {
     pub result: ApplyResult,
     /// The settings that this call changes. The plan names those that stay different from the definition.
     pub changes: Vec<Difference>,
+    /// The changes of `rounds` and `limits` as they are written, down to single values such as `rounds.days`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub edits: Vec<Difference>,
+    /// The single values that this call changes, although staff had changed them since the previous `apply`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaced: Vec<String>,
     /// Whether this call opens the campaign.
     pub opens_now: bool,
     /// Whether the campaign ends with this call, because one of its deadlines has passed.

@@ -51,6 +51,13 @@ impl DailySchedule {
         Some(start.timestamp().as_millisecond()..end.timestamp().as_millisecond())
     }
 
+    /// The date of `except` that contains a time, in ms.
+    pub fn holiday_at(&self, ms: i64) -> Option<Date> {
+        let local =
+            jiff::Timestamp::from_millisecond(ms).ok()?.to_zoned_datetime(crate::zone(&self.zone).ok()?);
+        self.holidays().ok()?.into_iter().find(|holiday| *holiday == local.date())
+    }
+
     /// Computes its times. One that the clocks skip comes so much later, and merges with a round that starts
     /// then. Of a time that occurs twice, the first counts.
     pub fn times(&self) -> Result<DailyTimes, String> {

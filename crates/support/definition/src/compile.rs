@@ -29,6 +29,10 @@ pub fn compile(
         spec.opens_at = immediate_opening(&spec, stored, context.now)?;
     }
     spec.written = written::record(definition, &spec);
+
+    if let Some(stored) = stored {
+        past::check_new_holidays(&spec, stored, context)?;
+    }
     Ok(spec)
 }
 

@@ -78,9 +78,14 @@ fn canonical(setting: Setting, json: Json) -> Result<Json, Invalid> {
     Ok(values::as_written(setting, &values::for_log(setting, &json)?))
 }
 
-/// Gives listed times one spelling. A response has `at` beside `daily`, which a definition leaves out.
+/// Gives holidays and listed times one spelling. A response has `at` beside `daily`, which a definition
+/// leaves out.
 fn canonical_rounds(rounds: Json) -> Result<Json, String> {
     let Json::Object(mut fields) = rounds else { return Ok(rounds) };
+    if let Some(Json::Array(holidays)) = fields.get_mut("except") {
+        holidays.sort_by_key(Json::to_string);
+        holidays.dedup();
+    }
     if !fields.contains_key("at") {
         return Ok(fields.into());
     }

@@ -1,6 +1,6 @@
 //! `apply`: gives a campaign what has changed in its file, and keeps what staff have changed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use dibs_api::{journal::Difference, settings::json_of};
 use dibs_model::{CampaignSpec, Offset, Rule, Setting, SpecChange};
@@ -11,6 +11,7 @@ use crate::{
     Context, Definition, Invalid, Stored, compile,
     compile::reword,
     definition_of,
+    differences::{differences, single_values},
     merge::{kind_of_rounds, merge},
     older::{Digests, digest_of},
 };
@@ -79,6 +80,10 @@ pub struct Merged {
     pub change: Option<SpecChange>,
     /// The settings that stay as staff have left them, from the file's value to the campaign's.
     pub kept: Vec<Difference>,
+    /// The single values that the file changes in the written rounds and limits.
+    pub edits: Vec<Difference>,
+    /// The single values of any setting that it changes, although staff had changed them too.
+    pub replaced: Vec<String>,
 }
 
 /// Merges three definitions: the previous file, this file, and the campaign's.
@@ -89,12 +94,19 @@ pub fn merge_file(
     context: Context<'_>,
 ) -> Result<Merged, Invalid> {
     let (previous, reworded) = previous.resolve(file, stored, context)?;
-    let mut merged = merge(&previous, file, &definition_of(&reworded));
+    let own = definition_of(&reworded);
+    let mut merged = merge(&previous, file, &own);
     // A publication stays, as a pause does.
     if !stored.spec.draft {
         merged.set(Setting::Draft, None);
     }
     let spec = compile(&merged, Some(&reworded), context)?;
+
+    let mut edits = differences(&own, &merged);
+    let replaced = list_replaced(&previous, &own, &edits);
+    edits.retain(|edit| {
+        [Setting::Rounds, Setting::Limits].iter().any(|one| edit.field.starts_with(one.name()))
+    });
 
     let sets_total = file.get(Setting::Stock) != previous.get(Setting::Stock);
     let change = stored.change_to(&spec, if sets_total { &[Setting::Stock] } else { &[] })?;
@@ -105,7 +117,26 @@ pub fn merge_file(
     if !sets_total && merged.has(Setting::Stock) {
         merged.set(Setting::Stock, Some(stored.total.into()));
     }
-    Ok(Merged { change: (!is_idle).then_some(change), kept: list_kept(file, &merged, &spec, context) })
+    let kept = list_kept(file, &merged, &spec, context);
+    Ok(Merged { change: (!is_idle).then_some(change), kept, edits, replaced })
+}
+
+/// The edits of a file that take the place of what staff have written. Lists of holidays and stores merge, so
+/// an edit that only adds to one replaces nothing.
+fn list_replaced(previous: &Definition, own: &Definition, edits: &[Difference]) -> Vec<String> {
+    let mut names = Vec::new();
+    for by_staff in differences(previous, own) {
+        let Some(edit) = edits.iter().find(|edit| edit.field == by_staff.field) else { continue };
+        let only_adds = edit
+            .from
+            .as_array()
+            .zip(edit.to.as_array())
+            .is_some_and(|(old, new)| old.iter().all(|item| new.contains(item)));
+        if !only_adds {
+            names.push(by_staff.field);
+        }
+    }
+    names
 }
 
 /// Where the `merged` definition, which gives `spec`, does not do what the file says.
@@ -131,14 +162,14 @@ fn list_kept(
             Setting::OpensAt if in_file.is_none() && spec.has_begun(context.now) => true,
             _ => by_file.get(&setting) == values.get(&setting),
         };
-        if in_file == own || has_same_effect {
+        if single_values(file, setting) == single_values(merged, setting) || has_same_effect {
             continue;
         }
 
         if let (Setting::Rounds, Some(in_file), Some(own)) = (setting, in_file, own)
             && kind_of_rounds(in_file) == kind_of_rounds(own)
         {
-            kept.extend(differences_of_rounds(in_file, own));
+            kept.extend(differences(file, merged).into_iter().filter(|one| one.field.starts_with("rounds.")));
             continue;
         }
         let [from, to] = [(in_file, &by_file), (own, &values)].map(|(written, values)| {
@@ -148,17 +179,4 @@ fn list_kept(
         kept.push(Difference { field: setting.name().into(), from, to });
     }
     kept
-}
-
-fn differences_of_rounds(in_file: &Json, own: &Json) -> Vec<Difference> {
-    let names =
-        BTreeSet::from_iter([in_file, own].into_iter().filter_map(Json::as_object).flat_map(Map::keys));
-    let differing = names.into_iter().filter(|name| in_file[name] != own[name]);
-    differing
-        .map(|name| Difference {
-            field: format!("rounds.{name}"),
-            from: in_file[name].clone(),
-            to: own[name].clone(),
-        })
-        .collect()
 }

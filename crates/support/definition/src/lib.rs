@@ -14,6 +14,7 @@ mod choice_times;
 mod compile;
 mod defaults;
 mod definition;
+mod differences;
 mod edit;
 mod file;
 mod invalid;

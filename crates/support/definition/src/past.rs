@@ -3,14 +3,17 @@
 
 use std::ops::Range;
 
-use dibs_api::rounds::RoundsSetting;
+use dibs_api::{
+    campaigns::ChangeObstacle,
+    rounds::{RoundsSetting, daily_schedule},
+};
 use dibs_model::{
     CampaignSpec, Rule, Setting, Timestamp, Zone,
     campaign::{SettingValues, Value},
 };
 use serde_json::Value as Json;
 
-use crate::{Stored, merge::key_of_limit, values::as_written};
+use crate::{Context, Invalid, Stored, merge::key_of_limit, values::as_written};
 
 /// A zone is stored with its offsets, which an update of the time zone database can alter. The same name
 /// keeps the stored offsets.
@@ -31,6 +34,31 @@ pub(crate) fn keep_rounds(rounds: Value, stored: &Stored, now: Timestamp) -> Val
     match changed_rounds(new, &old, &stored.spec, begun_rounds(stored), now) {
         Some(changed) => changed.to_log(),
         None => before[&Setting::Rounds].clone(),
+    }
+}
+
+/// Rejects a holiday for the day of the open round. That round stays, so people would win on the holiday.
+pub(crate) fn check_new_holidays(
+    spec: &CampaignSpec,
+    stored: &Stored,
+    context: Context<'_>,
+) -> Result<(), Invalid> {
+    let Some(round) = stored.open_round else { return Ok(()) };
+    let start = stored.spec.round_start(round);
+    let holiday_in = |spec| daily_schedule(spec)?.holiday_at(start.0);
+
+    let stays = spec.round_start(spec.round_at(context.now).max(1)) == start;
+    match holiday_in(spec) {
+        Some(date) if stays && holiday_in(&stored.spec).is_none() => {
+            let close = format!("dibs campaign close-part {} --per round={round}", context.id);
+            let why =
+                format!("{date} cannot become a holiday while its round is open. End that first: `{close}`");
+            Err(Invalid {
+                obstacle: Some(ChangeObstacle::OpenRound),
+                ..Invalid::within(Setting::Rounds, why)
+            })
+        }
+        _ => Ok(()),
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use dibs_decide::{Campaign, Mutability};
 use dibs_model::{
     CampaignSpec, Setting, SpecChange, Timestamp,
+    allotment::Part,
     campaign::{SettingValues, Value},
 };
 
@@ -21,6 +22,8 @@ pub struct Stored {
     pub total: u64,
     /// The number of rounds that must stay. `None` while the campaign can change freely.
     pub(crate) committed_rounds: Option<u32>,
+    /// The round that takes claims now.
+    pub(crate) open_round: Option<u32>,
     /// The settings that cannot change in its present state.
     fixed_now: BTreeSet<Setting>,
     /// Those that its rules have fixed at the creation.
@@ -35,6 +38,7 @@ impl Stored {
             first: campaign.first_spec().clone(),
             total: campaign.stock(),
             committed_rounds: campaign.is_committed(now).then(|| campaign.committed_rounds(now)),
+            open_round: open_round(campaign, now),
             fixed_now: BTreeSet::new(),
             fixed_for_ever: BTreeSet::new(),
         };
@@ -50,7 +54,7 @@ impl Stored {
 
     /// The campaign as it was created.
     pub(crate) fn at_creation(&self) -> Stored {
-        Stored { spec: self.first.clone(), committed_rounds: None, ..self.clone() }
+        Stored { spec: self.first.clone(), committed_rounds: None, open_round: None, ..self.clone() }
     }
 
     pub(crate) fn is_fixed(&self, setting: Setting) -> bool {
@@ -84,4 +88,13 @@ impl Stored {
         });
         Ok(SpecChange::new(values).written_as(spec.written.clone()))
     }
+}
+
+fn open_round(campaign: &Campaign, now: Timestamp) -> Option<u32> {
+    let spec = campaign.spec();
+    let round = spec.round_at(now);
+    let is_in_time = round > 0 && now < spec.round_end(round).min(spec.closes_at);
+    let is_ended =
+        campaign.is_closed() || campaign.part_ended_at(Part { round, ..Part::default() }).is_some();
+    (is_in_time && !is_ended).then_some(round)
 }

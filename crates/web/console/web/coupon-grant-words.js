@@ -5,7 +5,7 @@ import { endWords } from './dates.js';
 
 /** @typedef {{ title: string, yes: string, user: string, effects: (campaign: Campaign) => (string | false)[] }} Question */
 /**
- * @typedef {Record<'lead' | 'choose' | 'transfer' | 'next' | 'reason' | 'quantity' | 'addUnit' | 'skipWaitlist' | 'isGone' | 'done', string>
+ * @typedef {Record<'lead' | 'choose' | 'transfer' | 'fixesPlan' | 'next' | 'reason' | 'quantity' | 'addUnit' | 'skipWaitlist' | 'isGone' | 'done', string>
  *   & Record<'grant' | 'replace', Question> & Record<'reasons' | 'refusals', Record<string, string>>
  *   & Record<'expiry' | 'replacedExpiry', (end?: string | null) => string>
  *   & Record<'granted' | 'successor' | 'replacedBy', (text: string) => string>} Words
@@ -35,6 +35,7 @@ const words = {
         '남은 수량은 그대로입니다.',
       ],
     },
+    fixesPlan: '지금 발급하면 오픈할 때까지 일정, 선택 항목, 한도를 바꿀 수 없습니다.',
     transfer: '양도하려면 받을 고객의 ID를 입력하세요.',
     next: '다음',
     choose: '선택해 주세요',
@@ -102,6 +103,7 @@ const words = {
         'The number of coupons left stays the same.',
       ],
     },
+    fixesPlan: 'After this, the schedule, the options and the limits cannot change until the event opens.',
     transfer: 'For a transfer, enter the id of the new owner.',
     next: 'Next',
     choose: 'Choose…',

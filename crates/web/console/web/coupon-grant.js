@@ -80,6 +80,7 @@ export async function askToGrant(id, user = '', replaced = undefined) {
   const path = campaignPath(id);
   const [campaign, page] = await Promise.all([api(path), optional(`${path}/page`)]);
   const question = replaced ? t.replace : t.grant;
+  const isBeforeOpening = campaign.state === 'scheduled' && campaign.can_change?.rounds === 'freely';
   const grants = /** @type {const} */ (`${path}/grants`);
   /** @type {Record<string, unknown>} */
   let body = {};
@@ -96,6 +97,7 @@ export async function askToGrant(id, user = '', replaced = undefined) {
         <label for="user">${question.user}</label>
         <input id="user" name="user" value="${user}" pattern=".*\\S.*" autocomplete="off" autocapitalize="off" required>
         ${replaced && html`<p class="hint">${t.transfer}</p>`}
+        ${isBeforeOpening && html`<p class="hint">${t.fixesPlan}</p>`}
       </div>
       <div class="field">
         <span class="label">${t.reason}</span>

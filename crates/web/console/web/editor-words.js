@@ -255,6 +255,7 @@ const ko = {
     granted: '직접 발급한 쿠폰에 적용된 조건이라 바꿀 수 없습니다. 원래 값으로 되돌려 주세요.',
     wins_may_be_missing: '백업 복구 때 빠진 당첨이 있을 수 있어 바꿀 수 없습니다. 원래 값으로 되돌려 주세요.',
     shut_row: '수량이 0장인 날짜나 항목이 다시 열리게 됩니다. 이벤트 화면의 표에서 그 줄에 수량을 먼저 정해 주세요.',
+    open_round: '오늘 회차가 진행 중이라 쉬는 날로 정할 수 없습니다. 이벤트 화면의 표에서 오늘 회차를 먼저 종료해 주세요.',
     stock_limit: '이 번호 형식으로는 그만큼 발급할 수 없습니다. 수량을 줄여 주세요.',
     'claimed.choices':
       '고객이 신청한 항목은 삭제할 수 없습니다. 최신 내용을 불러와 되돌리고, 신청을 막으려면 긴급 조치에서 그 항목을 종료해 주세요.',
@@ -506,6 +507,7 @@ const en = {
     granted: 'Coupons that staff have granted depend on this. Put the old value back.',
     wins_may_be_missing: 'A restore may have lost wins that depend on this. Put the old value back.',
     shut_row: 'A day or an option with 0 coupons would open. First give it a quantity in the table of the overview.',
+    open_round: 'Today cannot become a day off while its round is open. First end it in the table of the overview.',
     stock_limit: 'The format of the codes does not allow this many coupons. Lower the quantity.',
     'claimed.choices':
       'An option with claims cannot be removed. Load the latest version to get it back. To stop its claims, end it with the emergency controls.',

@@ -105,7 +105,8 @@ async function showPlan(work) {
 // Applies a change of the answers, and keeps the others in step with it.
 function change(t, work, apply) {
   const { answers } = work;
-  const before = { start: answers.start, isDivided: isDivided(answers), total: work.plan.total };
+  const span = daysBetween(answers.start, answers.end);
+  const before = { start: answers.start, span, isDivided: isDivided(answers), total: work.plan.total };
   const neededPayment = needsPayment(answers);
   apply(answers);
   answers.factTimes = factTimesOf(answers);
@@ -121,7 +122,7 @@ function change(t, work, apply) {
   if (work.defaultValidity) answers.validity = hasOwnExpiry ? 'none' : work.defaultValidity;
   if (!hasRounds(answers) && answers.validity === 'round') answers.validity = '7';
   if (answers.start !== before.start && daysBetween(answers.start, answers.end) < 0 && answers.start.length === 10) {
-    answers.end = addDays(answers.start, 6);
+    answers.end = addDays(answers.start, before.span >= 0 ? before.span : 6);
   }
   Object.assign(work, { problem: undefined, isJustSaved: false });
   if (hasRules(answers)) void showPlan(work);

@@ -8,6 +8,7 @@ use std::{
 use anyhow::{Context, anyhow, bail, ensure};
 use dibs_api::campaigns::{Applied, ApplyResult};
 use dibs_definition::toml_as_json;
+use dibs_model::Setting;
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
 
@@ -196,7 +197,23 @@ fn describe(applied: &Applied, tense: &str) -> String {
     } else {
         ""
     };
-    format!("{}: {tense}{}{effect}\n{}", applied.id, applied.result.name(), format_changes(&applied.changes))
+    format!("{}: {tense}{}{effect}\n{}", applied.id, applied.result.name(), format_edits(applied))
+}
+
+/// Rounds and limits appear as they are written, because the campaign's own have the past in them.
+fn format_edits(applied: &Applied) -> String {
+    let mut lines = applied.changes.clone();
+    for setting in [Setting::Rounds, Setting::Limits].map(Setting::name) {
+        let edits =
+            Vec::from_iter(applied.edits.iter().filter(|edit| edit.field.starts_with(setting)).cloned());
+        if !edits.is_empty() {
+            lines.retain(|line| line.field != setting);
+            lines.extend(edits);
+        }
+    }
+
+    let note = |field| format!("  The file replaces the value that staff have given {field}.\n");
+    format_changes(&lines) + &String::from_iter(applied.replaced.iter().map(note))
 }
 
 /// Reads the campaign definitions of all files, where `-` is the standard input. Each needs an id of its own.

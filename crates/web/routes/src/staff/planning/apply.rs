@@ -55,7 +55,7 @@ async fn apply_to_new(
     check_data(&write.app, &wanted)?;
     write.expect_revision(0)?;
 
-    let answer = applied(&id, ApplyResult::Created, &[], None, &wanted, None);
+    let answer = Done::new(applied(&id, ApplyResult::Created, &[], None, &wanted, None));
     let outline = plan::prepare(&write, id.as_str(), &wanted, Effect::Definition).await?;
     let prepared = PreparedWrite::checked(creation(&id, &wanted), answer.clone().revision(0), async move {
         send_create(&write, &id, wanted).await?;
@@ -72,7 +72,7 @@ async fn apply_to_existing(
     revision: u64,
 ) -> Result<PreparedWrite, Problem> {
     let previous = previous_apply::read(&write, &id).await?;
-    let Merged { change, kept } =
+    let Merged { change, kept, edits, replaced } =
         in_context(&write.app, id.as_str(), |context| merge_file(&file, previous, &stored, context))?;
 
     let kept_total = kept.iter().any(|kept| kept.field == Setting::Stock.name()).then_some(stored.total);
@@ -83,8 +83,8 @@ async fn apply_to_existing(
     let Some(change) = change else {
         write.check_idle(revision)?;
         let spec = &stored.spec;
-        let answer =
-            applied(&id, ApplyResult::Unchanged, &[], Some(spec), spec, kept_total).revision(revision);
+        let answer = Done::new(applied(&id, ApplyResult::Unchanged, &[], Some(spec), spec, kept_total))
+            .revision(revision);
         let outline = with_kept(plan::prepare(&write, id.as_str(), spec, Effect::None).await?);
         let prepared =
             PreparedWrite::idle(work("change", Some(id.as_str())), answer.clone()).answered_by(async move {
@@ -104,7 +104,8 @@ async fn apply_to_existing(
 
     let changes = Vec::from_iter(change.compare(&edited));
     let result = if changes.is_empty() { ApplyResult::Unchanged } else { ApplyResult::Changed };
-    let answer = applied(&id, result, &changes, Some(&change.before), &change.after, kept_total);
+    let applied = applied(&id, result, &changes, Some(&change.before), &change.after, kept_total);
+    let answer = Done::new(Applied { edits, replaced, ..applied });
     let extension = Extension::survey(&write, &change.before, &change.after).await?;
     let outline = with_kept(extension.add_to(change.outline(&write).await?, &write.variable));
 
@@ -139,7 +140,7 @@ fn applied(
     earlier: Option<&CampaignSpec>,
     wanted: &CampaignSpec,
     total_stock: Option<u64>,
-) -> Done {
+) -> Applied {
     let now = now();
     let is_changed = result != ApplyResult::Unchanged;
 
@@ -151,13 +152,15 @@ fn applied(
     let is_between_rounds = round > 0 && wanted.round_end(round) <= now;
     let opens_now = is_running(wanted) && !is_between_rounds && !earlier.is_some_and(is_running);
 
-    Done::new(Applied {
+    Applied {
         id: id.to_string(),
         result,
         changes: changes.to_vec(),
+        edits: Vec::new(),
+        replaced: Vec::new(),
         opens_now: opens_now && is_changed,
         ends_now: ends_now && is_changed,
         draft: wanted.draft,
         total_stock,
-    })
+    }
 }

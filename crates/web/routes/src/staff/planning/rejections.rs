@@ -28,7 +28,11 @@ pub(crate) fn rejected_change((obstacle, setting): ChangeRejection, campaign: &C
         Obstacle::OlderRules => {
             (Name::OlderRules, ", because the campaign has the rules of an earlier release")
         }
-        Obstacle::Granted => (Name::Granted, ", because it would affect coupons that staff have granted"),
+        Obstacle::Granted => (
+            Name::Granted,
+            ", because it would affect coupons that staff have granted before the opening. Set the quantity of a day or \
+             a store instead, or wait for the opening",
+        ),
         Obstacle::WinsMayBeMissing => (Name::WinsMayBeMissing, ", because a restore may have lost wins"),
         Obstacle::Claimed => (
             Name::Claimed,
