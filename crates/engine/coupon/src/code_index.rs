@@ -185,4 +185,26 @@ mod tests {
         let code = codes.code(state.at(0), 1).unwrap();
         assert_eq!(index.find(&state, &codes, &code, |_, _| true).found, [(state.at(0).id().clone(), 1)]);
     }
+
+    #[test]
+    fn an_indexed_code_is_found_with_letters_for_its_digits() {
+        let mut state = State::new(0);
+        let create = r#"{"type":"create","rules":9,"title":"t","stock":20}"#.to_owned();
+        let claims = (1..=20).map(|user| format!(r#"{{"type":"claim","user":"u{user}"}}"#));
+        for (offset, command) in (0..).zip([create].into_iter().chain(claims)) {
+            state.apply_record(Record::new(offset, Timestamp(1), b"c", command.as_bytes()), &mut Vec::new());
+        }
+        let codes = Codes::new(Secret::new([1; 32]));
+        let index = CodeIndex::default();
+        index.grow(|| &state, &codes, || Timestamp(2 * QUIET_MS));
+
+        let mut all_typed = String::new();
+        for rank in 1..=20 {
+            let typed = codes.code(state.at(0), rank).unwrap().replace('0', "O").replace('1', "l");
+            let found = index.find(&state, &codes, &typed, |_, _| true).found;
+            assert_eq!(found, [(state.at(0).id().clone(), rank)], "{typed}");
+            all_typed += &typed;
+        }
+        assert!(all_typed.contains('O') && all_typed.contains('l'));
+    }
 }

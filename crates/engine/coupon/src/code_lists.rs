@@ -18,7 +18,7 @@ use dibs_log::{
     PartitionLog,
     records::{self, Isolation, RecordError, RecordReader},
 };
-use dibs_model::{CampaignId, Offset, limits};
+use dibs_model::{CampaignId, Offset, limits, read_symbol};
 
 /// Marks a removed code. No code can begin with it.
 pub const REMOVED: char = '!';
@@ -225,7 +225,7 @@ pub(crate) struct Imported {
     pub(crate) list: Vec<Arc<str>>,
     /// Numbers of the codes that were not removed.
     pub(crate) numbers: HashMap<Arc<str>, u32>,
-    /// Numbers by the hash of [`simple`] codes.
+    /// Numbers by the [`simple_hash`] of their codes.
     simple: HashMap<u32, Numbers>,
 }
 
@@ -273,7 +273,7 @@ impl Imported {
         let code: Arc<str> = code.into();
         self.list.push(code.clone());
         let number = self.list.len() as u32;
-        let same = self.simple.entry(hash(&code)).or_default();
+        let same = self.simple.entry(simple_hash(&code)).or_default();
         same.count += 1;
         same.combined ^= number;
         self.numbers.insert(code, number);
@@ -282,7 +282,7 @@ impl Imported {
     /// Forgets a code, so that it can be added again with another number.
     fn remove(&mut self, code: &str) {
         let Some(number) = self.numbers.remove(code) else { return };
-        if let Entry::Occupied(mut same) = self.simple.entry(hash(code)) {
+        if let Entry::Occupied(mut same) = self.simple.entry(simple_hash(code)) {
             same.get_mut().count -= 1;
             same.get_mut().combined ^= number;
             if same.get().count == 0 {
@@ -303,7 +303,7 @@ impl Imported {
             return Some(*number);
         }
 
-        let same = self.simple.get(&hash(code)).filter(|same| same.count == 1)?;
+        let same = self.simple.get(&simple_hash(code)).filter(|same| same.count == 1)?;
         simple(self.code(same.combined)?).eq(simple(code)).then_some(same.combined)
     }
 }
@@ -313,10 +313,20 @@ fn simple(code: &str) -> impl Iterator<Item = char> {
     code.chars().filter(|char| char.is_ascii_alphanumeric()).map(|char| char.to_ascii_uppercase())
 }
 
-/// A hash of a code that does not depend on how people type it.
+/// A hash of a code that does not depend on how people type it. It serves searches for both kinds of code, so
+/// it takes the letter O for 0, as generated codes do. The campaign then confirms a match.
 pub(crate) fn hash(code: &str) -> u32 {
+    hash_bytes(simple(code).map(|char| read_symbol(char as u8)))
+}
+
+/// A hash that keeps the imported codes `A0` and `AO` apart.
+fn simple_hash(code: &str) -> u32 {
+    hash_bytes(simple(code).map(|char| char as u8))
+}
+
+fn hash_bytes(bytes: impl Iterator<Item = u8>) -> u32 {
     let mut hasher = DefaultHasher::new();
-    simple(code).for_each(|char| hasher.write_u8(char as u8));
+    bytes.for_each(|byte| hasher.write_u8(byte));
     hasher.finish() as u32
 }
 
@@ -325,6 +335,15 @@ mod tests {
     use dibs_log::{MemoryStorage, Store, StoreConfig};
 
     use super::*;
+
+    #[test]
+    fn imported_codes_keep_letters_and_digits_apart() {
+        let mut list = Imported::default();
+        for code in ["A-0", "A-O", "B-1"] {
+            list.add(code);
+        }
+        assert_eq!(["a0", "ao", "bl"].map(|typed| list.number(typed)), [Some(1), Some(2), None]);
+    }
 
     #[test]
     fn a_search_finds_codes_in_archived_lists_and_leaves_them_archived() {

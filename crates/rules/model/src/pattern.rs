@@ -9,6 +9,15 @@ use crate::{Rank, limits};
 /// them when they read a code aloud or from paper.
 pub const SYMBOLS: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 
+/// The symbol that a person means by a typed character: O is 0, and I and L are 1, in either case.
+pub fn read_symbol(typed: u8) -> u8 {
+    match typed.to_ascii_uppercase() {
+        b'O' => b'0',
+        b'I' | b'L' => b'1',
+        other => other,
+    }
+}
+
 /// Bits per symbol.
 pub const BITS_PER_SYMBOL: u32 = 5;
 
@@ -102,7 +111,8 @@ impl Pattern {
     }
 
     /// Extracts the secret number from a code. Returns `None` if the code does not match the pattern. Ignores
-    /// case, spaces, and the characters `-` and `_`, because people type a code without them.
+    /// case, spaces, and the characters `-` and `_`, because people type a code without them. In the place
+    /// of a `#`, it also accepts the letters of [`read_symbol`].
     pub fn parse(&self, code: &str) -> Option<u64> {
         let is_sign = |c: &u8| !matches!(c, b'-' | b'_' | b' ');
         let mut typed = code.bytes().filter(is_sign);
@@ -110,7 +120,7 @@ impl Pattern {
         for expected in self.0.bytes().filter(is_sign) {
             let c = typed.next()?.to_ascii_uppercase();
             if expected == b'#' {
-                let symbol = SYMBOLS.iter().position(|s| *s == c)?;
+                let symbol = SYMBOLS.iter().position(|s| *s == read_symbol(c))?;
                 value = value << BITS_PER_SYMBOL | symbol as u64;
             } else if expected != c {
                 return None;
@@ -156,6 +166,19 @@ mod tests {
         assert_eq!(pattern.parse("SUMMER-28T5-CY4T0"), None);
         assert_eq!(pattern.parse("SUMMER-28T5-CY4U"), None);
         assert_eq!(pattern.parse("WINTER-28T5-CY4T"), None);
+    }
+
+    #[test]
+    fn letters_stand_for_digits_only_in_the_random_part() {
+        let pattern = Pattern::new("OIL10-####").unwrap();
+        let value = pattern.parse("OIL10-0110");
+        assert_eq!(value, Some(0b1_00001_00000));
+        for typed in ["OIL10-OILO", "oil10-oilo"] {
+            assert_eq!(pattern.parse(typed), value, "{typed}");
+        }
+        for typed in ["01110-0110", "OILLO-0110"] {
+            assert_eq!(pattern.parse(typed), None, "{typed}");
+        }
     }
 
     #[test]
