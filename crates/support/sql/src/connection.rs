@@ -6,6 +6,7 @@ use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use crate::{
+    advice::Advice,
     dialect::Dialect,
     error::SqlError,
     insert::Insert,
@@ -23,6 +24,8 @@ use crate::{
 pub struct ConnectOptions {
     server: Server,
     password: Option<Password>,
+    /// `None` advises the privileges of a Dibs server.
+    advice: Option<Advice>,
 }
 
 enum Server {
@@ -43,7 +46,7 @@ impl ConnectOptions {
             DatabaseUrl::Mysql(address) => Server::Mysql(Box::new(MysqlOptions::new(address)?)),
             DatabaseUrl::Sqlite(path) => Server::Sqlite(path.clone()),
         };
-        Ok(ConnectOptions { server, password: password.cloned() })
+        Ok(ConnectOptions { server, password: password.cloned(), advice: None })
     }
 }
 
@@ -87,9 +90,23 @@ impl Connection {
         url: &'a DatabaseUrl,
         password: Option<&'a Password>,
     ) -> BoxFuture<'a, Result<Connection, SqlError>> {
+        Connection::open_with_advice(url, password, None)
+    }
+
+    /// Like [`Connection::open`]. If a privilege is missing, the error ends with `advice`, or else names the
+    /// privileges of a Dibs server.
+    ///
+    /// # Errors
+    ///
+    /// As [`Connection::open`].
+    pub fn open_with_advice<'a>(
+        url: &'a DatabaseUrl,
+        password: Option<&'a Password>,
+        advice: Option<Advice>,
+    ) -> BoxFuture<'a, Result<Connection, SqlError>> {
         Box::pin(async move {
             let options = ConnectOptions::new(url, password).map_err(|why| SqlError::Broken(why.into()))?;
-            let mut connection = Connection::connect(&options).await?;
+            let mut connection = Connection::connect(&ConnectOptions { advice, ..options }).await?;
             if connection.dialect.is_mysql() {
                 connection.run(&session::mysql_long_idle()).await?;
             }
@@ -107,12 +124,14 @@ impl Connection {
         Box::pin(async move {
             let password = options.password.as_ref().map(Password::read).transpose()?;
             let password = password.as_deref().filter(|password| !password.is_empty());
+            let advice = options.advice.as_ref();
             let (inner, dialect) = match &options.server {
                 Server::Postgres(options) => {
-                    (Inner::Postgres(PostgresSession::connect(options, password).await?), Dialect::Postgres)
+                    let session = PostgresSession::connect(options, password, advice).await?;
+                    (Inner::Postgres(session), Dialect::Postgres)
                 }
                 Server::Mysql(options) => {
-                    let session = MysqlSession::connect(options, password).await?;
+                    let session = MysqlSession::connect(options, password, advice).await?;
                     let dialect = session.dialect();
                     (Inner::Mysql(Box::new(session)), dialect)
                 }

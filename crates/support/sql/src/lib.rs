@@ -13,6 +13,7 @@
 //! Public async functions return boxed futures. Otherwise each crate that awaits them would compile them
 //! again.
 
+mod advice;
 mod column;
 mod connection;
 mod dialect;
@@ -33,6 +34,7 @@ mod tls;
 mod url;
 mod value;
 
+pub use advice::{Advice, Login};
 pub use column::Column;
 pub use connection::{ConnectOptions, Connection, MIGRATION_LOCK};
 pub use dialect::Dialect;

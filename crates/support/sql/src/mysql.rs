@@ -11,6 +11,7 @@ use mysql_async::{
 };
 
 use crate::{
+    advice::{Advice, Login},
     dialect::Dialect,
     error::{SqlError, TransientCause},
     insert::Insert,
@@ -104,6 +105,7 @@ pub(crate) struct MysqlSession {
     /// User and host as the server has them in its list of accounts, which the host of this process can
     /// match.
     account: String,
+    advice: Option<Advice>,
     /// The time zone that the server gives to a new session.
     usual_zone: String,
     /// The time limit of a query that it gives to a new session. Zero without one.
@@ -118,11 +120,12 @@ impl MysqlSession {
     pub(crate) async fn connect(
         options: &MysqlOptions,
         password: Option<&str>,
+        advice: Option<&Advice>,
     ) -> Result<MysqlSession, SqlError> {
         let conn = match tokio::time::timeout(CONNECT_TIMEOUT, Self::log_in(options, password)).await {
             Ok(Ok(conn)) => conn,
             Ok(Err(error)) => {
-                return Err(classify(&error, options.opts.user().unwrap_or_default(), &options.opts));
+                return Err(classify(&error, options.opts.user().unwrap_or_default(), &options.opts, advice));
             }
             Err(_) => {
                 let detail = format!("no connection within {CONNECT_TIMEOUT:?}");
@@ -133,6 +136,7 @@ impl MysqlSession {
         let mut session = MysqlSession {
             conn: PoliteConn(Some(conn)),
             account: String::new(),
+            advice: advice.cloned(),
             usual_zone: String::new(),
             usual_limit: Duration::ZERO,
             max_allowed_packet: usize::MAX,
@@ -231,7 +235,7 @@ impl MysqlSession {
 
     fn error(&mut self, error: Error) -> SqlError {
         self.closed |= error.is_fatal();
-        classify(&error, &self.account, self.conn.opts())
+        classify(&error, &self.account, self.conn.opts(), self.advice.as_ref())
     }
 
     pub(crate) async fn run(&mut self, sql: &str) -> Result<(), SqlError> {
@@ -351,7 +355,7 @@ fn read_value(value: Option<MyValue>, column: &Column) -> Result<Value<'static>,
 ///
 /// An unknown number is temporary. Galera, Group Replication and proxies have their own ones for "not now":
 /// 1047, 3101, 1999, 9001.
-fn classify(error: &Error, account: &str, opts: &Opts) -> SqlError {
+fn classify(error: &Error, account: &str, opts: &Opts, advice: Option<&Advice>) -> SqlError {
     let server = match error {
         Error::Server(server) => server,
         // If the user does not exist, MySQL asks for any login method. So strangers cannot find out who
@@ -380,15 +384,10 @@ fn classify(error: &Error, account: &str, opts: &Opts) -> SqlError {
             format!("{detail}. The URL has no user. Add one, as in mysql://dibs@HOST/DATABASE"),
         ),
         // A privilege for the database, a table, a column or a routine is missing.
-        1044 | 1142 | 1143 | 1227 | 1370 => {
-            let command = grants_command(account);
-            SqlError::transient(
-                TransientCause::Denied,
-                format!(
-                    "{detail}. A database administrator can grant it. For the tables of Dibs, {command} prints the statements"
-                ),
-            )
-        }
+        1044 | 1142 | 1143 | 1227 | 1370 => SqlError::transient(
+            TransientCause::Denied,
+            format!("{detail}. {}", advise(account, opts, advice)),
+        ),
         // Wrong user, password or database.
         1045 | 1049 | 1698 => SqlError::transient(TransientCause::Denied, detail),
         // Locks and deadlocks.
@@ -416,11 +415,18 @@ fn classify(error: &Error, account: &str, opts: &Opts) -> SqlError {
     }
 }
 
-/// `account` is the result of `CURRENT_USER()`.
-fn grants_command(account: &str) -> String {
+/// What to do about a missing privilege. `account` is the result of `CURRENT_USER()`.
+fn advise(account: &str, opts: &Opts, advice: Option<&Advice>) -> String {
     let (user, host) = account.rsplit_once('@').unwrap_or((account, "%"));
     let [user, host] = [user, host].map(|text| Dialect::Mysql.quote_text(text));
-    format!("`dibs schema URL --grants \"{user}@{host}\"`")
+    let account = format!("{user}@{host}");
+    match advice {
+        Some(advice) => advice(&Login { account: &account, schema: opts.db_name() }),
+        None => format!(
+            "A database administrator can grant it. For the tables of Dibs, `dibs schema URL --grants \"{account}\"` prints \
+             the statements"
+        ),
+    }
 }
 
 #[cfg(test)]
@@ -433,7 +439,7 @@ mod tests {
 
     fn error(code: u16, state: &str) -> SqlError {
         let error = ServerError { code, message: "no".into(), state: state.into() };
-        classify(&Error::Server(error), "dibs@%", &Opts::default())
+        classify(&Error::Server(error), "dibs@%", &Opts::default(), None)
     }
 
     #[test]

@@ -10,6 +10,7 @@ use tokio_postgres::{
 };
 
 use crate::{
+    advice::{Advice, Login},
     dialect::Dialect,
     error::{SqlError, TransientCause},
     insert::{Insert, Type},
@@ -53,13 +54,18 @@ impl PostgresOptions {
         Ok(PostgresOptions { config, tls: PostgresTls::new(address.tls().client_config()?), schema })
     }
 
-    /// Statements that give the user all necessary privileges.
-    fn grants(&self) -> String {
-        let schema = Dialect::Postgres.quote(&self.schema);
+    /// What to do about a missing privilege.
+    fn advise(&self, advice: Option<&Advice>) -> String {
         let user = Dialect::Postgres.quote(self.config.get_user().unwrap_or("dibs"));
+        if let Some(advice) = advice {
+            return advice(&Login { account: &user, schema: None });
+        }
+
+        let schema = Dialect::Postgres.quote(&self.schema);
         format!(
-            "GRANT USAGE, CREATE ON SCHEMA {schema} TO {user}; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN \
-             SCHEMA {schema} TO {user}; /* without CREATE if a DBA runs the output of dibs schema */"
+            "A database administrator can run: GRANT USAGE, CREATE ON SCHEMA {schema} TO {user}; GRANT SELECT, INSERT, \
+             UPDATE, DELETE ON ALL TABLES IN SCHEMA {schema} TO {user}; /* without CREATE if a DBA runs the output of \
+             dibs schema */"
         )
     }
 }
@@ -67,25 +73,26 @@ impl PostgresOptions {
 /// One connection.
 pub(crate) struct PostgresSession {
     client: Client,
-    /// See [`PostgresOptions::grants`].
-    grants: Arc<str>,
+    /// See [`PostgresOptions::advise`].
+    advice: Arc<str>,
 }
 
 impl PostgresSession {
     pub(crate) async fn connect(
         options: &PostgresOptions,
         password: Option<&str>,
+        advice: Option<&Advice>,
     ) -> Result<PostgresSession, SqlError> {
-        let grants: Arc<str> = options.grants().into();
+        let advice: Arc<str> = options.advise(advice).into();
         let mut config = options.config.clone();
         if let Some(password) = password {
             config.password(password);
         }
         let connected = config.connect(options.tls.clone()).await;
-        let (client, connection) = connected.map_err(|error| classify(error, &grants))?;
+        let (client, connection) = connected.map_err(|error| classify(error, &advice))?;
         // The task ends when the client is dropped. Errors also reach the client's calls.
         tokio::spawn(async move { drop(connection.await) });
-        Ok(PostgresSession { client, grants })
+        Ok(PostgresSession { client, advice })
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -93,7 +100,7 @@ impl PostgresSession {
     }
 
     fn error(&self, error: tokio_postgres::Error) -> SqlError {
-        classify(error, &self.grants)
+        classify(error, &self.advice)
     }
 
     pub(crate) async fn run(&self, sql: &str) -> Result<(), SqlError> {
@@ -212,7 +219,7 @@ impl<'a> FromSql<'a> for Value<'static> {
 }
 
 /// Explains an error, and sorts it.
-fn classify(error: tokio_postgres::Error, grants: &str) -> SqlError {
+fn classify(error: tokio_postgres::Error, advice: &str) -> SqlError {
     let Some(db) = error.as_db_error() else {
         let cause = error.source().and_then(|source| source.downcast_ref::<std::io::Error>());
         if let Some(problem) = cause.and_then(tls::certificate_problem) {
@@ -226,26 +233,25 @@ fn classify(error: tokio_postgres::Error, grants: &str) -> SqlError {
         Some(detail) => format!("{} ({detail})", db.message()),
         None => db.message().to_owned(),
     };
-    // The shop's own trigger has failed. It uses other tables than Dibs, so `grants` would not help.
+    // The shop's own trigger has failed. It uses other tables than Dibs, so `advice` would not help.
     if let (&SqlState::INSUFFICIENT_PRIVILEGE, Some(context)) = (db.code(), db.where_()) {
         let function = context.lines().last().unwrap_or_default();
         let message = format!("{detail}, in {function}. Grant this privilege to the user of Dibs");
         return SqlError::transient(TransientCause::Denied, message);
     }
-    sort(db.code(), detail, grants)
+    sort(db.code(), detail, advice)
 }
 
 /// Sorts errors by their SQLSTATE (PostgreSQL manual, appendix A).
 ///
 /// An unknown one is temporary. Proxies, extensions and a server with a full disk have their own ones for
 /// "not now".
-fn sort(code: &SqlState, detail: String, grants: &str) -> SqlError {
+fn sort(code: &SqlState, detail: String, advice: &str) -> SqlError {
     match code {
         &SqlState::UNIQUE_VIOLATION => SqlError::Duplicate(detail.into()),
-        &SqlState::INSUFFICIENT_PRIVILEGE => SqlError::transient(
-            TransientCause::Denied,
-            format!("{detail}. A database administrator can run: {grants}"),
-        ),
+        &SqlState::INSUFFICIENT_PRIVILEGE => {
+            SqlError::transient(TransientCause::Denied, format!("{detail}. {advice}"))
+        }
         &SqlState::TOO_MANY_CONNECTIONS => SqlError::transient(TransientCause::ConnectionLimit, detail),
         &SqlState::DISK_FULL => SqlError::transient(TransientCause::DiskFull, detail),
         code => match &code.code()[..2] {
