@@ -13,6 +13,7 @@ use dibs_reconcile::{
 use serde_json::json;
 
 use super::{
+    local_time::local_time,
     outcome::{InvalidConfig, Outcome},
     table::format_table,
 };
@@ -48,8 +49,8 @@ pub(crate) struct ReconcileCommand {
     watch: Option<Duration>,
 
     /// After the first comparison, only compare rows that were changed since the last one. The column has the
-    /// time of a row's last change; LEFT=RIGHT if its name differs. Needs --watch or --state. Does not notice
-    /// deleted rows
+    /// time of a row's last change; LEFT=RIGHT if its name differs. Needs --watch or --state. Once a day, it
+    /// compares all rows, which finds deleted ones
     #[arg(long, value_name = "COLUMN")]
     since: Option<String>,
 
@@ -182,6 +183,10 @@ impl ReconcileCommand {
             self.print(report);
             return Ok(if differences.is_empty() { Outcome::Success } else { Outcome::Failure });
         }
+        // Standard output has only SQL.
+        if let Some(line) = describe_full_comparison(report) {
+            eprintln!("{line}");
+        }
         if differences.is_empty() {
             return Ok(Outcome::Success);
         }
@@ -259,17 +264,21 @@ impl ReconcileCommand {
                     .iter()
                     .map(|found| json!({ "key": found.key, "left": found.left, "right": found.right })),
             );
-            println!(
-                "{}",
-                json!({ "left": left, "right": right, "only_changed": report.is_partial, "rows_read": read,
-                    "differences": differences })
-            );
+            let mut result = json!({ "left": left, "right": right, "only_changed": report.is_partial,
+                "rows_read": read, "differences": differences });
+            if let Some(time) = report.full_at {
+                result["last_full_comparison"] = time.to_string().into();
+            }
+            println!("{result}");
             return;
         }
 
         let rows = if report.is_partial { "changed rows" } else { "rows" };
         println!("{left} {rows} in {}", self.left);
         println!("{right} {rows} in {}", self.right);
+        if let Some(line) = describe_full_comparison(report) {
+            println!("{line}");
+        }
         if differences.is_empty() {
             println!("no differences");
             return;
@@ -279,6 +288,11 @@ impl ReconcileCommand {
         print!("{}", format_table(&["KEY", "DIFFERENCE", "LEFT", "RIGHT"], &rows));
         println!("{} differences, {read} rows read", differences.len());
     }
+}
+
+/// Says up to when deleted rows were found. `None` without `--since`.
+fn describe_full_comparison(report: &Report) -> Option<String> {
+    Some(format!("last full comparison: {}", local_time(format!("{:.0}", report.full_at?))))
 }
 
 fn difference_row(difference: &Difference) -> Vec<String> {

@@ -102,11 +102,12 @@ fn a_state_file_remembers_the_differences_of_its_key() {
             let keys = report["differences"].as_array().unwrap().iter().map(|d| d["key"].clone());
             (report["only_changed"] == true, keys.collect::<Value>())
         };
-        // The released format.
+        // The released format does not say when all rows were compared.
         let (url, prefix, latest) = (&db.url, &db.prefix, 1_782_950_400_000_i64);
         let state = json!({ "compared": format!("{prefix}left in {url} {prefix}right in {url} []"),
             "progress": { "left": latest, "right": latest, "keys": ["7", "NULL"] } });
         fs::write(&file, state.to_string()).unwrap();
+        assert_eq!(compare("member_id"), (false, json!(["7", "NULL"])));
         assert_eq!(compare("member_id"), (true, json!(["7", "NULL"])));
         assert_eq!(compare("policy_id,member_id"), (false, json!([["17", null], ["18", "7"]])));
         let key = "member_id,policy_id";
@@ -116,6 +117,32 @@ fn a_state_file_remembers_the_differences_of_its_key() {
         // These are most of the changed rows, but a small share of the table.
         db.reconcile(key, &[&since[..], &["--sql", "--execute"]].concat(), 1);
         assert_eq!(compare(key), (true, json!([[null, "17"]])));
+    }
+}
+
+#[test]
+fn a_deleted_row_is_found_when_the_last_full_comparison_is_a_day_old() {
+    for db in Database::all("daily") {
+        db.create_coupons();
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("state.json");
+        let since = ["--since", "changed", "--state", file.to_str().unwrap()];
+        assert!(db.reconcile("member_id", &since, 0).0.contains("last full comparison: 20"));
+        db.run("DELETE FROM T_right WHERE member_id = 7");
+
+        let now = jiff::Timestamp::now().as_millisecond();
+        for (hours, is_full) in [(23, false), (24, true), (-1, true)] {
+            let full_at = now - hours * 3_600_000;
+            let mut state: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+            state["progress"]["full_at"] = full_at.into();
+            fs::write(&file, state.to_string()).unwrap();
+
+            let (printed, _) = db.reconcile("member_id", &[&since[..], &["--json"]].concat(), is_full.into());
+            let report: Value = serde_json::from_str(&printed).unwrap();
+            let reported: jiff::Timestamp = report["last_full_comparison"].as_str().unwrap().parse().unwrap();
+            assert_eq!(report["only_changed"], !is_full);
+            assert_eq!(reported.as_millisecond() == full_at, !is_full);
+        }
     }
 }
 
@@ -202,9 +229,10 @@ fn an_outbox_as_hibernate_creates_it_gets_unpublished_events() {
              aggregate_id bigint NOT NULL, event_type varchar(255) NOT NULL, payload {payload} NOT NULL, published {flag} NOT NULL, \
              created_at {time} NOT NULL, region varchar(9) NOT NULL)"
         ));
-        let (_, why) = db.reconcile("member_id", &["--outbox", "T_outbox", "--execute"], 3);
-        assert!(why.contains("region") && why.contains("set.COLUMN=VALUE"), "{why}");
-        db.reconcile("member_id", &["--outbox", "T_outbox?type=Issued&set.region=KR", "--execute"], 0);
+        let (_, why) = db.reconcile("member_id", &["--outbox", "T_outbox?set.region=KR", "--execute"], 3);
+        assert!(why.contains("published") && why.contains("set.COLUMN=VALUE"), "{why}");
+        let outbox = "T_outbox?type=Issued&set.region=KR&set.published=false";
+        db.reconcile("member_id", &["--outbox", outbox, "--execute"], 0);
         let events =
             db.run("SELECT CONCAT(aggregate_id, event_type, region) FROM T_outbox WHERE published = false");
         assert_eq!(events, ["7IssuedKR"]);

@@ -6,6 +6,7 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
@@ -20,6 +21,8 @@ use crate::{
 
 /// A transaction can commit this long after the time that it writes into its rows, in ms.
 const LATE_COMMITS_MS: i64 = 10 * 60 * 1_000;
+/// Age of the last full comparison from which the next one is full, in ms. Only that finds deleted rows.
+const FULL_AFTER_MS: i64 = 24 * 3_600 * 1_000;
 /// If more rows were changed, a comparison of all rows is faster.
 const MOST_CHANGES: usize = 100_000;
 /// Maximum number of differences that are looked up by their keys. For more, the groups are read again.
@@ -69,6 +72,9 @@ pub struct Progress {
     right: i64,
     /// Keys that differed. They are checked again, because nobody may have changed them.
     keys: Vec<Key>,
+    /// Start of the last full comparison, in ms since 1970. 0 in the state files of 0.8.0 and earlier.
+    #[serde(default)]
+    full_at: i64,
 }
 
 /// Result of a comparison.
@@ -80,6 +86,8 @@ pub struct Report {
     pub right: u64,
     /// Whether only changed rows were compared.
     pub is_partial: bool,
+    /// Start of the last full comparison, which can be this one. Set with [`Options::since`].
+    pub full_at: Option<Timestamp>,
     /// Keys that differ, in order.
     pub differences: Vec<Difference>,
     /// Number of rows that were read.
@@ -88,7 +96,8 @@ pub struct Report {
     pub progress: Option<Progress>,
 }
 
-/// Compares two sides. With the progress of an earlier comparison, only rows that were changed since then.
+/// Compares two sides. With the progress of an earlier comparison, only rows that were changed since then,
+/// unless the last full comparison is a day old.
 ///
 /// # Errors
 /// If a side cannot be read.
@@ -101,6 +110,11 @@ pub fn compare<'a>(
     Box::pin(async move {
         let (mut left, mut right, pairs) = connect(left, right, options).await?;
 
+        // After the clock was set back, the age of the last full comparison is unknown.
+        let now = Timestamp::now().as_millisecond();
+        let earlier =
+            earlier.filter(|earlier| (0..FULL_AFTER_MS).contains(&now.saturating_sub(earlier.full_at)));
+
         let mut latest = None;
         let mut changed = None;
         if let Some(columns) = &options.since {
@@ -111,8 +125,16 @@ pub fn compare<'a>(
             }
         }
 
-        // Without a list of changed keys, the hashes of groups narrow the search.
         let mut report = Report { is_partial: changed.is_some(), ..Report::default() };
+        let full_at = match earlier {
+            Some(earlier) if report.is_partial => earlier.full_at,
+            _ => now,
+        };
+        if options.since.is_some() {
+            report.full_at = Timestamp::from_millisecond(full_at).ok();
+        }
+
+        // Without a list of changed keys, the hashes of groups narrow the search.
         let groups;
         let parts = match &changed {
             Some(keys) if keys.is_empty() => Vec::new(),
@@ -130,7 +152,7 @@ pub fn compare<'a>(
             && report.differences.len() < MOST_CHANGES
         {
             let keys = report.differences.iter().map(|difference| difference.key.clone()).collect();
-            report.progress = Some(Progress { left, right, keys });
+            report.progress = Some(Progress { left, right, keys, full_at });
         }
         Ok(report)
     })
@@ -147,7 +169,7 @@ async fn latest_times(
     let latest = Option::zip(left.latest(left_column).await?, right.latest(right_column).await?);
 
     // A single row with a time in the far future must not hide all later changes.
-    let now = jiff::Timestamp::now().as_millisecond();
+    let now = Timestamp::now().as_millisecond();
     Ok(latest.map(|(left, right)| (left.min(now), right.min(now))))
 }
 

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use dibs_relay::{is_marker, recognize_column};
+use dibs_relay::recognize_column;
 use dibs_sql::{Column, ColumnRules, Dialect};
 use futures_util::future::BoxFuture;
 
@@ -109,16 +109,13 @@ impl Outbox {
             }
         }
 
-        // JPA sets these in Java, so its tables have no defaults.
-        let time = find("time")?;
+        // JPA sets the time in Java, so its tables have no default for it.
         let is_required =
-            |column: &&Column| rules.iter().any(|rules| rules.name == column.name && rules.is_required);
-        for column in columns.iter().filter(is_required) {
-            if time == Some(column) {
-                common.extend(left.now(Kind::of(column)).map(|now| (column, now)));
-            } else if is_marker(column) && (Kind::of(column) == Kind::Bool || column.kind == "tinyint(1)") {
-                common.push((column, "false".to_owned()));
-            }
+            |column: &Column| rules.iter().any(|rules| rules.name == column.name && rules.is_required);
+        if let Some(time) = find("time")?
+            && is_required(time)
+        {
+            common.extend(left.now(Kind::of(time)).map(|now| (time, now)));
         }
 
         // The user's constants replace all of those.
@@ -127,17 +124,23 @@ impl Outbox {
                 .iter()
                 .find(|column| column.name.eq_ignore_ascii_case(name))
                 .ok_or_else(|| missing(name))?;
-            // MySQL would take a digit in quotes for the bits of its character.
-            let bits = if column.base_kind() == "bit" {
-                left.dialect.literal(Some(value), Kind::Bits)
-            } else {
-                None
-            };
             common.retain(|(other, _)| *other != column);
-            common.push((column, bits.unwrap_or_else(|| sql.quote_text(value))));
+            common.push((column, constant(left, column, value)));
         }
         Ok(Layout { aggregate_id: find("aggregateid")?, payload, common })
     }
+}
+
+/// A literal for the user's value of a column.
+fn constant(table: &TableSource, column: &Column, value: &str) -> String {
+    // MySQL's flags are numbers or bits. It takes no `false` in quotes, and a digit for the bits of its
+    // character.
+    let unquoted = match (column.base_kind(), value) {
+        ("bit" | "tinyint", "true" | "false") if table.dialect.sql.is_mysql() => Some(value.to_owned()),
+        ("bit", _) => table.dialect.literal(Some(value), Kind::Bits),
+        _ => None,
+    };
+    unquoted.unwrap_or_else(|| table.dialect.sql.quote_text(value))
 }
 
 /// Expression for the id of a new event. `None` for a number, which the database assigns.

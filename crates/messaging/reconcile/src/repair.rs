@@ -10,14 +10,16 @@ use crate::{
     compare::connect,
     key::Key,
     kind::{Kind, Pair, uuid},
+    references::{self, Effect, Reference},
     rows::Values,
+    sequence::{self, Sequence},
     side::Source,
     table::TableSource,
 };
 
 /// Returns a statement for each difference that makes the right table agree with the left side. It is a
 /// comment if a person must decide. Rows are deleted first, because others may take their place in a unique
-/// index.
+/// index. The last statements advance sequences, because a rollback would not undo that.
 ///
 /// # Errors
 /// If the right side is no table, if a side cannot be read, if there are more differences than
@@ -44,10 +46,21 @@ pub fn repair_statements<'a>(
 
         let right = right.table("a repair")?;
         let stored_uuids = right.stored_uuids().await?;
+        let existing =
+            Vec::from_iter(differences.iter().filter(|row| row.right > 0).map(|row| row.key.clone()));
+        let references = references::read(right, &existing).await?;
+        let sequences = sequence::read(right).await?;
+
         let pairs = [pairs.key, pairs.columns].concat();
-        let (statements, deleted) =
-            Repair { table: right, pairs: &pairs, stored_uuids: &stored_uuids, microseconds }
-                .statements(&changes);
+        let (statements, deleted) = Repair {
+            table: right,
+            pairs: &pairs,
+            stored_uuids: &stored_uuids,
+            microseconds,
+            references,
+            sequences,
+        }
+        .statements(&changes);
         if !options.allow_mass_delete {
             reject_mass_delete(right, deleted).await?;
         }
@@ -72,6 +85,9 @@ struct Repair<'a> {
     stored_uuids: &'a [Option<String>],
     /// See [`TableSource::microseconds`], of the left side.
     microseconds: HashMap<Key, Values>,
+    /// The foreign keys of its children.
+    references: Vec<Reference>,
+    sequences: Vec<Sequence>,
 }
 
 impl Repair<'_> {
@@ -87,6 +103,7 @@ impl Repair<'_> {
 
         let mut respelled = HashSet::new();
         let mut others = Vec::new();
+        let mut written = Vec::new();
         for change in changes.iter().filter(|change| change.difference.left > 0) {
             let is_missing =
                 (change.difference.left, change.difference.right) == (1, 0) && has_spelling(change);
@@ -98,6 +115,9 @@ impl Repair<'_> {
                 }
                 _ => self.statement(change),
             };
+            if statement.is_ok() {
+                written.push(change);
+            }
             others.push(self.or_comment(change, statement));
         }
 
@@ -115,7 +135,27 @@ impl Repair<'_> {
         }
 
         statements.extend(others);
+        for sequence in &self.sequences {
+            let ids = written.iter().filter_map(|change| self.written_value(change, &sequence.column));
+            statements.extend(sequence.advance(ids));
+        }
         (statements, deleted_rows)
+    }
+
+    /// The value that the statement for a change writes into a column. `None` if it writes none, or NULL.
+    fn written_value<'c>(&self, change: &'c Change<'_>, column: &str) -> Option<&'c str> {
+        let is_new_row = change.difference.right == 0;
+        if let Some(index) = self.table.key.iter().position(|(name, _)| name == column) {
+            return if is_new_row { change.difference.key.0[index].as_deref() } else { None };
+        }
+        let index = self.table.columns.iter().position(|(name, _)| name == column)?;
+        let is_set = is_new_row || (change.differs[index] && !self.table.rules(column).is_identity);
+        if is_set { change.left.as_ref()?[index].as_deref() } else { None }
+    }
+
+    /// Fails with the reason if a foreign key would pass the effect on a row on to its children.
+    fn check_children(&self, key: &Key, effect: Effect<'_>) -> Result<(), String> {
+        self.references.iter().try_for_each(|reference| reference.check(key, effect))
     }
 
     /// If there is no statement, a person must decide.
@@ -144,9 +184,12 @@ impl Repair<'_> {
         let name = self.table.dialect.quote_table(&self.table.table.name);
         let is_key = self.is_key(key)?;
         match (left, right) {
-            (0, _) => Ok(format!("DELETE FROM {name} WHERE {is_key};")),
+            (0, _) => {
+                self.check_children(key, Effect::Delete)?;
+                Ok(format!("DELETE FROM {name} WHERE {is_key};"))
+            }
             (1, 0) => self.insert(change),
-            (1, 1) => Ok(format!("UPDATE {name} SET {} WHERE {is_key};", self.set(change)?.join(", "))),
+            (1, 1) => Ok(format!("UPDATE {name} SET {} WHERE {is_key};", self.set(change, key)?.join(", "))),
             _ => Err(format!("{right} rows instead of {left}")),
         }
     }
@@ -185,8 +228,8 @@ impl Repair<'_> {
         Ok(format!("INSERT INTO {table} ({names}){overriding} VALUES ({literals});"))
     }
 
-    /// Assignments for the columns that differ.
-    fn set(&self, change: &Change<'_>) -> Result<Vec<String>, String> {
+    /// Assignments for the columns that differ. `row` is the key that the right table has.
+    fn set(&self, change: &Change<'_>, row: &Key) -> Result<Vec<String>, String> {
         let mut set = Vec::new();
         let mut computed = Vec::new();
         for (index, (name, _)) in self.table.columns.iter().enumerate() {
@@ -199,6 +242,7 @@ impl Repair<'_> {
                 continue;
             }
 
+            self.check_children(row, Effect::Update(name))?;
             let value = change.left.as_ref().and_then(|values| values[index].as_deref());
             let literal = self.literal(change, self.table.key.len() + index, name, value)?;
             set.push(format!("{} = {literal}", self.table.dialect.quote(name)));
@@ -227,6 +271,10 @@ impl Repair<'_> {
         let refused = || format!("{} cannot be written into {name}", value.unwrap_or("NULL"));
         if value.is_some() && !pair.can_write() {
             return Err(refused());
+        }
+        if let Some(value) = value {
+            let mut sequences = self.sequences.iter().filter(|sequence| sequence.column == name);
+            sequences.try_for_each(|sequence| sequence.check(value))?;
         }
 
         if let Some(ms) = value
@@ -273,6 +321,7 @@ impl Repair<'_> {
             if !is_same || !has_one_row {
                 return Err(format!("the right side has {old}, which can be the same"));
             }
+            self.check_children(old, Effect::Update(name))?;
             let literal = self.literal(change, index, name, Some(wanted))?;
             key.push(format!("{} = {literal}", self.table.dialect.quote(name)));
         }
@@ -284,7 +333,7 @@ impl Repair<'_> {
             differs: vec![true; self.table.columns.len()],
             ..*change
         };
-        let others = if self.table.columns.is_empty() { Vec::new() } else { self.set(&all)? };
+        let others = if self.table.columns.is_empty() { Vec::new() } else { self.set(&all, old)? };
 
         let name = self.table.dialect.quote_table(&self.table.table.name);
         let set = [key, others].concat().join(", ");
@@ -340,6 +389,8 @@ mod tests {
             pairs: &pairs,
             stored_uuids: &[None, None],
             microseconds: HashMap::new(),
+            references: Vec::new(),
+            sequences: Vec::new(),
         };
         let difference = Difference { key: id.into(), left, right };
         let values = amount.map(|amount| Some(amount.to_owned())).into_iter().collect();

@@ -3,9 +3,12 @@
 use std::{
     collections::{HashMap, HashSet},
     fmt,
+    sync::Arc,
 };
 
-use dibs_sql::{Column as TableColumn, ColumnRules, Connection, DatabaseUrl, SqlError, TextRow};
+use dibs_sql::{
+    Advice, Column as TableColumn, ColumnRules, Connection, DatabaseUrl, Login, SqlError, TextRow,
+};
 
 use crate::{
     ReconcileError,
@@ -55,8 +58,10 @@ impl Table {
     /// Connects, and looks up the types of the columns.
     pub(crate) async fn connect(&self, password: Option<&str>) -> Result<TableSource, ReconcileError> {
         let failed = |error: SqlError| ReconcileError::Database { side: self.to_string(), error };
+        let advice: Advice = Arc::new(|_: &Login<'_>| "A database administrator can grant it".to_owned());
+        let password = password.map(Into::into);
         let mut connection =
-            Connection::open(&self.url, password.map(Into::into).as_ref()).await.map_err(failed)?;
+            Connection::open_with_advice(&self.url, password.as_ref(), Some(advice)).await.map_err(failed)?;
         let name = dibs_sql::Table::parse(&self.name);
         let types = connection.columns(&name).await.map_err(failed)?;
         let rules = connection.column_rules(&name).await.map_err(failed)?;
@@ -340,7 +345,7 @@ impl TableSource {
     }
 
     /// Runs a query for some keys at a time. Its first columns are the key.
-    async fn query_keys(
+    pub(crate) async fn query_keys(
         &mut self,
         keys: &[Key],
         sql: impl Fn(&str) -> String,
@@ -376,7 +381,7 @@ impl TableSource {
         Ok(rows.into_iter().map(split).collect())
     }
 
-    async fn query(&mut self, sql: &str) -> Result<Vec<TextRow>, ReconcileError> {
+    pub(crate) async fn query(&mut self, sql: &str) -> Result<Vec<TextRow>, ReconcileError> {
         let rows = self.connection.query_texts(sql).await;
         rows.map_err(|error| ReconcileError::Database { side: self.table.to_string(), error })
     }

@@ -4,6 +4,7 @@
 mod composite;
 mod meaning;
 mod repair;
+mod side_effects;
 
 use std::time::Duration;
 
