@@ -7,7 +7,7 @@ use anyhow::Context;
 use dibs_client::ClientConfig;
 use dibs_relay::{Columns, Doubt, Errors, KafkaTarget, Outbox, RecordKey, Relay, RelayError, Target};
 use dibs_server::config::{is_webhook, read_properties, webhook};
-use dibs_sql::{Connection, DatabaseUrl as LedgerUrl};
+use dibs_sql::DatabaseUrl as LedgerUrl;
 use jiff::tz::TimeZone;
 use metrics::{counter, gauge};
 use serde_json::json;
@@ -95,26 +95,21 @@ struct OutboxArgs {
     /// Columns that are not named as in Debezium:
     /// id=COLUMN,aggregatetype=...,aggregateid=...,type=...,payload=... and, if there are such columns,
     /// topic=..., time=..., headers=... and order=... (orders the events if their ids do not). The column -
-    /// is none
-    #[arg(
-        long,
-        value_name = "ROLE=COLUMN,...",
-        global = true,
-        default_value = "",
-        hide_default_value = true
-    )]
-    columns: Columns,
+    /// is none. Can be repeated
+    #[arg(long, value_name = "ROLE=COLUMN,...", global = true)]
+    columns: Vec<String>,
 
-    /// Condition in SQL for the rows to publish, such as "published = false" [default: all]
+    /// Condition in SQL for the rows to publish, such as "published = false", or 1=1 for all. Required if
+    /// the table has a column that the relay does not read
     #[arg(long = "where", value_name = "SQL", global = true)]
     condition: Option<String>,
 
     /// Keep published rows, and mark them with these SQL assignments, such as "published = true". Needs a
-    /// --where that leaves out marked rows [default: delete them]
+    /// --where that leaves out marked rows
     #[arg(long, value_name = "SQL", global = true)]
     mark: Option<String>,
 
-    /// Delete published rows, although the table has a column that could mark them
+    /// Delete published rows. This is the default only if the relay reads every column of the table
     #[arg(long, global = true, conflicts_with = "mark")]
     delete: bool,
 
@@ -155,6 +150,7 @@ enum ErrorsCommand {
 impl OutboxArgs {
     fn outbox(&self) -> anyhow::Result<Outbox> {
         let url = self.from.clone().context("--from URL is missing: the database with the outbox");
+        let columns = self.columns.join(",").parse::<Columns>();
         Ok(Outbox {
             url: url.context(InvalidConfig)?,
             password: match &self.from_password_file {
@@ -165,7 +161,7 @@ impl OutboxArgs {
                 None => self.from_password.as_deref().map(Into::into),
             },
             table: Some(self.table.clone()),
-            columns: self.columns.clone(),
+            columns: columns.map_err(anyhow::Error::msg).context("--columns").context(InvalidConfig)?,
             condition: self.condition.clone(),
             mark: self.mark.clone(),
             confirms_deletion: self.delete,
@@ -245,7 +241,7 @@ async fn serve_metrics(address: SocketAddr) -> anyhow::Result<()> {
 /// Lists, retries or skips the events that the target has rejected. The outcome is a failure if an id is not
 /// among them.
 async fn manage_errors(outbox: &Outbox, command: ErrorsCommand) -> anyhow::Result<Outcome> {
-    let mut db = Connection::open(&outbox.url, outbox.password.as_ref()).await?;
+    let mut db = outbox.connect().await?;
     let mut errors = Errors::open(&mut db, outbox).await?;
 
     let mut outcome = Outcome::Success;
@@ -280,20 +276,16 @@ async fn manage_errors(outbox: &Outbox, command: ErrorsCommand) -> anyhow::Resul
 }
 
 fn report_doubt(doubt: Doubt) -> Outcome {
-    let privileges = "SELECT, INSERT, UPDATE and DELETE on dibs_relay_errors";
     match doubt {
         Doubt::EventsWait => {
             eprintln!(
                 "The outbox has rows, so this list may be incomplete. Only a running relay lists rejected events, and its user \
-                 needs {privileges}"
+                 needs SELECT, INSERT, UPDATE and DELETE on dibs_relay_errors"
             );
             Outcome::Success
         }
         Doubt::CannotList(error) => {
-            eprintln!(
-                "dibs: cannot know whether the events in the outbox are rejected. Grant the relay's user {privileges}, and \
-                 restart the relay ({error})"
-            );
+            eprintln!("dibs: cannot know whether the events in the outbox are rejected: {error}");
             Outcome::Failure
         }
     }

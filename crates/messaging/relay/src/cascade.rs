@@ -89,7 +89,12 @@ async fn read_definition(db: &mut Connection, table: &Table) -> Result<String, S
         Ok(rows) => Ok(String::from_iter(rows.into_iter().flatten().flatten()).replace(['`', '"'], "")),
         Err(error @ SqlError::Transient { cause: TransientCause::Busy, .. }) => Err(error),
         Err(error) => {
-            tracing::warn!(%error, "the keys of {quoted} cannot be checked. If deleting an event cascades to other events, they are lost");
+            // The advice in the error is about the relay's own tables.
+            tracing::debug!(%error, "the definition of {quoted} cannot be read");
+            tracing::warn!(
+                "the keys of {quoted} cannot be checked without SELECT on it. If deleting an event cascades to other events, they \
+                 are lost"
+            );
             Ok(String::new())
         }
     }

@@ -8,10 +8,8 @@ use crate::{
     Outbox, RelayError, cascade,
     column::Column,
     mark::Mark,
-    markers,
     order::{Order, Rows},
-    schedule::Schedule,
-    table::{PARTS, PAYLOAD, find_columns, mentions, other_columns},
+    table::{PARTS, PAYLOAD, find_columns, mentions},
 };
 
 /// Largest payload in bytes that is read together with the other columns. So a batch of large ones does not
@@ -42,7 +40,6 @@ pub(crate) struct Layout {
     pub(crate) has_local_times: bool,
     /// Whether the relay reads or compares any times without a time zone.
     pub(crate) needs_zone: bool,
-    pub(crate) schedule: Schedule,
 }
 
 impl Layout {
@@ -50,8 +47,7 @@ impl Layout {
     ///
     /// # Errors
     ///
-    /// If an event could be lost or damaged: it is not clear what a column means, or which rows are
-    /// published.
+    /// If an event could be lost or damaged: it is not clear what a column means, or a deletion cascades.
     pub(crate) async fn read(db: &mut Connection, outbox: &Outbox) -> Result<Layout, RelayError> {
         let dialect = db.dialect();
         let place = outbox.place();
@@ -63,12 +59,8 @@ impl Layout {
 
         // `outbox.table` is `None` for Dibs' own outbox, which needs none of these checks.
         let is_shop_table = outbox.table.is_some();
-        let others = other_columns(dialect, &table_columns, &columns);
         if let Some(condition) = &outbox.condition {
             check_condition(db, &table, condition).await?;
-        }
-        if is_shop_table {
-            markers::check(db, outbox, &table_columns, &others).await?;
         }
         if is_shop_table && mark.is_none() {
             cascade::check(db, outbox).await?;
@@ -93,13 +85,10 @@ impl Layout {
             is_shop_table.then(|| content_hash(dialect, &columns))
         };
 
-        let is_unconditional = is_shop_table && outbox.condition.is_none();
-        let schedule = if is_unconditional { Schedule::new(dialect, &others) } else { Schedule::default() };
         let has_local_times = columns.get("time").is_some_and(|column| is_local_time(dialect, column));
 
         Ok(Layout {
-            needs_zone: has_local_times || compares_local_times(dialect, outbox, &others, &schedule),
-            schedule,
+            needs_zone: has_local_times || compares_local_times(dialect, outbox, &table_columns),
             dialect,
             select: select(dialect, &columns, version.as_deref().unwrap_or("NULL"), &payload, &size),
             version,
@@ -228,24 +217,14 @@ fn is_local_time(dialect: Dialect, column: &Column) -> bool {
     }
 }
 
-/// Whether the schedule or the condition compares times without a zone with the clock. In PostgreSQL, a
-/// condition sees the server's zone, as the user's own sessions do.
-fn compares_local_times(
-    dialect: Dialect,
-    outbox: &Outbox,
-    others: &[dibs_sql::Column],
-    schedule: &Schedule,
-) -> bool {
+/// Whether the condition can compare times without a zone with the clock. In PostgreSQL, a condition sees the
+/// server's zone, as the user's own sessions do.
+fn compares_local_times(dialect: Dialect, outbox: &Outbox, all: &[dibs_sql::Column]) -> bool {
+    let Some(condition) = &outbox.condition else { return false };
     let is_local = |column: &dibs_sql::Column| {
-        let is_date = dialect != Dialect::Sqlite && column.kind == "date";
-        is_date || is_local_time(dialect, &Column::new(dialect, column))
+        column.kind == "date" || is_local_time(dialect, &Column::new(dialect, column))
     };
-    match &outbox.condition {
-        None => schedule.columns().iter().any(is_local),
-        Some(condition) => {
-            dialect.is_mysql() && others.iter().any(|column| is_local(column) && mentions(condition, column))
-        }
-    }
+    dialect.is_mysql() && all.iter().any(|column| is_local(column) && mentions(condition, column))
 }
 
 async fn check_condition(db: &mut Connection, table: &str, condition: &str) -> Result<(), RelayError> {

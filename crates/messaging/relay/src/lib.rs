@@ -5,8 +5,8 @@
 //!
 //! - [`Outbox`] and [`Columns`] (`table`): where the events are.
 //! - `layout`: what the database tells about the table. `order` finds the column that sorts the events,
-//!   `column` compares values, and `zone` knows what times mean. `markers` looks for rows that the table
-//!   keeps, and `schedule` for events that are due later. Where any of this is not clear, the relay stops.
+//!   `column` compares values, and `zone` knows what times mean. Where any of this is not clear, the relay
+//!   stops. `unread` asks the user about the other columns, and `rights` says which privileges to grant.
 //! - `source`: reads events, deletes or marks them (`completion`, `mark`), and waits for new ones (`wait`).
 //!   `lock`, `transaction` and `lease` make one relay the active one, and `identity` makes the ids of events
 //!   unique.
@@ -30,16 +30,16 @@ mod layout;
 mod lease;
 mod lock;
 mod mark;
-mod markers;
 mod order;
 mod refused;
 mod refused_events;
 mod relay;
-mod schedule;
+mod rights;
 mod skip;
 mod source;
 mod table;
 mod transaction;
+mod unread;
 mod wait;
 mod webhook;
 mod zone;
@@ -47,13 +47,25 @@ mod zone;
 pub use errors::{BlockedEvent, Doubt, Errors, RefusalCause};
 pub use event::Event;
 pub use kafka::{AGGREGATE_TYPE, Envelope, KafkaTarget, RecordKey};
-pub use markers::is_marker;
 pub use refused_events::{RefusedEvents, RetriedEvent, Retry};
 pub use relay::{MAX_DUPLICATES, Relay, Target};
 pub use table::{Columns, Outbox, recognize_column};
 pub use webhook::{WebhookSecret, WebhookTarget};
 
-use dibs_sql::SqlError;
+use dibs_sql::{Connection, SqlError};
+use futures_util::future::BoxFuture;
+
+impl Outbox {
+    /// Connects to the database. An error about a missing privilege says what this relay needs.
+    ///
+    /// # Errors
+    /// If the database cannot be used.
+    pub fn connect(&self) -> BoxFuture<'_, Result<Connection, SqlError>> {
+        // The outbox of Dibs has the user of the ledger, and its advice.
+        let advice = self.table.is_some().then(|| rights::advice(self));
+        Connection::open_with_advice(&self.url, self.password.as_ref(), advice)
+    }
+}
 
 /// Why a relay stopped, or a call failed.
 #[derive(Clone, Debug, thiserror::Error)]

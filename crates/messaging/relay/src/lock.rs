@@ -49,7 +49,7 @@ pub(crate) async fn connect_and_lock(
     {
         return Ok((db, lock));
     }
-    let mut db = Connection::open(&outbox.url, outbox.password.as_ref()).await?;
+    let mut db = outbox.connect().await?;
     let lock = lock(&mut db, outbox).await?;
     Ok((db, lock))
 }

@@ -113,25 +113,22 @@ impl Order {
             return Ok(by_id());
         }
 
-        // The columns that the database numbers itself when a row is inserted.
-        let numbered = numbered_columns(db, &outbox.place()).await?;
-        let is_numbered = |column: &Column| numbered.iter().any(|name| dialect.quote(name) == column.quoted);
         let time = columns.get("time").map(|column| &*column.quoted);
         // An SQL expression for the order of insertion, as well as the database knows it.
         let insertion = rows.insertion_order(&id.quoted, time);
 
         // The user's choice comes first, then whatever the database numbers.
         if let Some(column) = columns.get(ORDER) {
-            if !is_numbered(column) && !column.is_number() {
+            if !column.is_number() && !numbered_columns(db, &outbox.place()).await?.contains(&column.quoted) {
                 warn(outbox, dialect, "times can be equal, and need not have the order of the transactions");
             }
             return Ok(by(format!("{}, {insertion}", column.quoted)));
         }
-        if is_numbered(id) || (rows.have_rowids && id.is_number()) {
-            return Ok(by_id());
+        if let Some(column) = find_numbered_order(db, outbox, columns).await? {
+            return Ok(if column == id.quoted { by_id() } else { by(column) });
         }
-        if let Some(name) = numbered.first() {
-            return Ok(by(dialect.quote(name)));
+        if rows.have_rowids && id.is_number() {
+            return Ok(by_id());
         }
         if rows.have_rowids {
             return Ok(by(insertion));
@@ -145,6 +142,21 @@ impl Order {
         warn(outbox, dialect, "its ids have no order");
         Ok(by(insertion))
     }
+}
+
+/// The quoted name of the column that sorts the events because the database numbers it. `None` if there is
+/// none, or if the user has named the order.
+pub(crate) async fn find_numbered_order(
+    db: &mut Connection,
+    outbox: &Outbox,
+    columns: &HashMap<&'static str, Column>,
+) -> Result<Option<String>, RelayError> {
+    if columns.contains_key(ORDER) {
+        return Ok(None);
+    }
+    let numbered = numbered_columns(db, &outbox.place()).await?;
+    let id = &columns["id"].quoted;
+    Ok(if numbered.contains(id) { Some(id.clone()) } else { numbered.into_iter().next() })
 }
 
 fn warn(outbox: &Outbox, dialect: Dialect, why: &str) {
@@ -164,8 +176,8 @@ fn warn(outbox: &Outbox, dialect: Dialect, why: &str) {
     );
 }
 
-/// The columns that the database numbers in the order of the insertions: one by one, without blocks for each
-/// session.
+/// The quoted names of the columns that the database numbers in the order of the insertions: one by one,
+/// without blocks for each session.
 async fn numbered_columns(db: &mut Connection, table: &Table) -> Result<Vec<String>, RelayError> {
     let sql = match db.dialect() {
         // A sequence belongs to an identity column, or to the default of another one.
@@ -187,5 +199,5 @@ async fn numbered_columns(db: &mut Connection, table: &Table) -> Result<Vec<Stri
         Dialect::Sqlite => return Ok(Vec::new()),
     };
     let names = db.query(&sql).await?.into_iter().flatten();
-    Ok(names.filter_map(Value::into_text).collect())
+    Ok(names.filter_map(Value::into_text).map(|name| db.dialect().quote(&name)).collect())
 }

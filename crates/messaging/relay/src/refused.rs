@@ -51,10 +51,7 @@ impl Refused {
         };
         self.has_list = listed.is_ok();
         let listed = listed.unwrap_or_else(|error| {
-            tracing::warn!(
-                %error,
-                "rejected events cannot be listed. The relay needs SELECT, INSERT, UPDATE and DELETE on dibs_relay_errors"
-            );
+            tracing::warn!(%error, "rejected events cannot be listed");
             Vec::new()
         });
         for event in listed {

@@ -23,6 +23,7 @@ use crate::{
     event::{Outcome, RowId},
     refused::Refused,
     source::{BATCH, KEEP_ALIVE, Knowledge, Source},
+    unread,
 };
 
 /// Maximum number of events that are published again after a crash.
@@ -99,6 +100,9 @@ pub struct Relay {
     /// Events that are published and not deleted or marked yet.
     published: Vec<RowId>,
     refused: Refused,
+    /// Whether the table has passed the check of its unread columns. A column that is added later must not
+    /// end a running relay.
+    is_checked: bool,
     /// Since when the target takes no events, and how often it was asked.
     failing: Option<(Instant, u32)>,
     task: Task,
@@ -113,6 +117,7 @@ impl Relay {
             knowledge: Knowledge::default(),
             published: Vec::new(),
             refused: Refused::default(),
+            is_checked: false,
             failing: None,
             task: Task::default(),
         }
@@ -209,8 +214,18 @@ impl Relay {
         idle: &mut Option<Connection>,
         stop: &mut watch::Receiver<bool>,
     ) -> Result<(), RelayError> {
+        let open = async {
+            // This comes before the lock, so a standby relay fails at its start, and not at a failover.
+            if self.outbox.table.is_some() && !self.is_checked {
+                let mut db = self.outbox.connect().await?;
+                unread::check(&mut db, &self.outbox).await?;
+                self.is_checked = true;
+                *idle = Some(db);
+            }
+            Source::open(&self.outbox, self.knowledge.clone(), idle).await
+        };
         let opened = tokio::select! {
-            opened = Source::open(&self.outbox, self.knowledge.clone(), idle) => opened?,
+            opened = open => opened?,
             never = report_silence(&self.task) => match never {},
         };
 

@@ -12,7 +12,8 @@ use crate::{
     zone::set_zone_statement,
 };
 
-const MARKS: &str = "dibs_relay_marks";
+pub(crate) const MARKS: &str = "dibs_relay_marks";
+pub(crate) const MARKS_COLUMNS: &str = "outbox VARCHAR(200) PRIMARY KEY";
 
 /// Deletes or marks an event that was not published.
 pub(crate) async fn skip_event(db: &mut Connection, outbox: &Outbox, id: &str) -> Result<(), RelayError> {
@@ -66,8 +67,7 @@ pub(crate) async fn record_mode(db: &mut Connection, outbox: &Outbox) -> Result<
         (true, None) => Sql::new(format!("DELETE FROM {table} WHERE outbox = ")).param(outbox.name()),
         (false, Some(_)) => {
             if db.columns(&place).await?.is_empty() {
-                db.run(&format!("CREATE TABLE IF NOT EXISTS {table} (outbox VARCHAR(200) PRIMARY KEY)"))
-                    .await?;
+                db.run(&format!("CREATE TABLE IF NOT EXISTS {table} ({MARKS_COLUMNS})")).await?;
             }
             Sql::new(format!("INSERT INTO {table} VALUES (")).param(outbox.name()).text(")")
         }

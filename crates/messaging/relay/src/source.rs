@@ -20,7 +20,6 @@ use crate::{
     layout::{INLINE_BYTES, Layout},
     lease::{Lease, has_several_writers},
     lock::{Lock, connect_and_lock, unlock_session},
-    schedule::not_due,
     table::{PARTS, end_transaction, shared_ids},
     transaction::Transaction,
     wait::wait_statement,
@@ -201,8 +200,8 @@ impl Source {
             }
             self.read_sorted().await?
         } else {
-            let sql = self.first(&self.select(), after, self.limit, without);
-            let rows = self.query_events(&sql).await?;
+            let sql = self.first(&self.layout.select, after, self.limit, without);
+            let rows = self.db.query(&sql).await?;
             self.has_more = rows.len() == self.limit;
             rows
         };
@@ -221,24 +220,6 @@ impl Source {
             }
         }
         Ok(events)
-    }
-
-    /// The columns of a query for [`Source::query_events`].
-    fn select(&self) -> String {
-        let Layout { dialect, select, schedule, .. } = &self.layout;
-        format!("{select}, {} AS event_future", schedule.find_future(*dialect, &self.time_zone))
-    }
-
-    /// Returns rows with the columns of [`Layout::select`]. Fails if one of them may not be due yet.
-    async fn query_events(&mut self, sql: &Sql<'_>) -> Result<Vec<Vec<Value<'static>>>, RelayError> {
-        let mut rows = self.db.query(sql).await?;
-        for row in &mut rows {
-            if let Some(column) = row.pop().and_then(Value::into_text) {
-                let id = row.swap_remove(0).into_text().unwrap_or_default();
-                return Err(not_due(&self.outbox, &id, &column));
-            }
-        }
-        Ok(rows)
     }
 
     /// Fails if an id (the first column) is NULL, because its row could never be deleted.
@@ -365,13 +346,13 @@ impl Source {
             return Ok(Vec::new());
         }
         let names: Vec<&str> = next.iter().map(String::as_str).collect();
-        let sql = Sql::new(format!("SELECT {} FROM {}", self.select(), self.layout.table))
+        let sql = Sql::new(format!("SELECT {} FROM {}", self.layout.select, self.layout.table))
             .text(" WHERE ")
             .append(self.layout.still_selected(self.layout.are(&names)));
         let positions: HashMap<&str, usize> = names.iter().copied().zip(0..).collect();
         // Some events can be gone meanwhile.
         let mut rows = vec![None; next.len()];
-        for row in self.query_events(&sql).await? {
+        for row in self.db.query(&sql).await? {
             let name = if self.layout.rows.have_ctids { row.last() } else { row.first() };
             let name = name.cloned().and_then(Value::into_text).unwrap_or_default();
             if let Some(position) = positions.get(name.as_str()) {

@@ -24,7 +24,7 @@ pub struct Outbox {
     /// SQL assignments that mark a published row, so that `condition` no longer selects it. `None` deletes
     /// the row.
     pub mark: Option<String>,
-    /// Whether the user has said to delete published rows, although a column could mark them.
+    /// Whether the user has said to delete published rows. A table with unread columns needs this or `mark`.
     pub confirms_deletion: bool,
     /// Time zone of times that the database stores without one.
     pub time_zone: Option<TimeZone>,
@@ -86,6 +86,13 @@ const OTHER_NAMES: [(&str, &[&str]); 9] = [
     ),
 ];
 
+impl Columns {
+    /// Whether the user has said that no column has this part of an event.
+    pub(crate) fn declares_none(&self, part: &str) -> bool {
+        self.0.get(part).is_some_and(|name| name == "-")
+    }
+}
+
 impl FromStr for Columns {
     type Err = String;
 
@@ -135,8 +142,7 @@ pub(crate) fn find_columns(
     let mut found = HashMap::new();
     for part in PARTS.into_iter().chain([PAYLOAD, ORDER]) {
         let column = match outbox.columns.0.get(part) {
-// The user says that the table has no such column.
-            Some(name) if name == "-" => None,
+            Some(_) if outbox.columns.declares_none(part) => None,
             Some(name) => {
                 let column = all.iter().find(|column| column.name.eq_ignore_ascii_case(name));
                 let missing = || RelayError::Table(format!("the table {table} has no column {name}"));
@@ -163,7 +169,7 @@ pub(crate) fn find_columns(
     Ok(found)
 }
 
-/// The columns that hold no part of an event. `found` is the result of [`find_columns`].
+/// The columns that have no role. `found` is the result of [`find_columns`].
 pub(crate) fn other_columns(
     dialect: Dialect,
     all: &[dibs_sql::Column],
@@ -171,7 +177,7 @@ pub(crate) fn other_columns(
 ) -> Vec<dibs_sql::Column> {
     let is_part = |column: &dibs_sql::Column| {
         let quoted = dialect.quote(&column.name);
-        found.iter().any(|(part, found)| *part != ORDER && found.quoted == quoted)
+        found.values().any(|found| found.quoted == quoted)
     };
     all.iter().filter(|column| !is_part(column)).cloned().collect()
 }
@@ -208,7 +214,7 @@ pub fn recognize_column<'a>(
 }
 
 /// A name without capitals and underscores.
-pub(crate) fn simple(name: &str) -> String {
+fn simple(name: &str) -> String {
     name.chars().filter(|char| *char != '_').flat_map(char::to_lowercase).collect()
 }
 

@@ -146,7 +146,8 @@ async fn a_cascade_is_found_in_partitions_and_inheriting_tables() {
         "PARTITION BY RANGE (id); CREATE TABLE TABLE_b PARTITION OF TABLE_ DEFAULT",
         "; CREATE TABLE TABLE_a () INHERITS (TABLE_); CREATE TABLE TABLE_b (PRIMARY KEY (id)) INHERITS (TABLE_a)",
     ] {
-        let plain = Shape { create: format!("{table} {part}").leak(), insert, ..SHAPE };
+        let plain =
+            Shape { create: format!("{table} {part}").leak(), insert, condition: Some("1=1"), ..SHAPE };
         let linked = [("", ""), ("b", ""), ("b", "b")].map(|(child, parent)| {
             let key = format!(
                 "ALTER TABLE TABLE_{child} ADD FOREIGN KEY (link) REFERENCES TABLE_{parent} ON DELETE CASCADE"
@@ -181,6 +182,7 @@ async fn a_cascade_is_found_with_few_rights_and_through_other_databases() {
             create,
             insert,
             before: before.leak(),
+            condition: Some("1=1"),
             has_own_user,
             expected,
             ..SHAPE
@@ -288,6 +290,15 @@ async fn an_empty_list_of_rejected_events_is_doubted_without_the_privileges() {
     }
 }
 
+#[tokio::test]
+async fn the_advised_privileges_suffice_and_reach_no_other_table() {
+    let admin = Database { url: postgres().url.replace("dibs@", "postgres@"), ..postgres_with_numbers() };
+    checks::rights::follow_the_advice(&admin, "schema").await;
+    for database in [mariadb(), mysql()] {
+        checks::rights::follow_the_advice(&as_root(database), "prefix").await;
+    }
+}
+
 /// PgBouncer in transaction mode. `pool` is a name that `interop/ledger` gives it.
 fn pgbouncer(pool: &str) -> Database {
     let url = url("DIBS_TEST_PGBOUNCER");
@@ -331,6 +342,7 @@ async fn every_common_outbox_of_postgres_works_or_is_refused() {
             create: "CREATE TABLE TABLE_ (id bigserial PRIMARY KEY, aggregate_type text, aggregate_id uuid, event_type text, \
                      payload jsonb, created_at timestamp DEFAULT now(), published boolean NOT NULL DEFAULT false)",
             insert: USUAL,
+            condition: Some("1=1"),
             ..SHAPE
         },
         Shape {
@@ -338,7 +350,7 @@ async fn every_common_outbox_of_postgres_works_or_is_refused() {
                      payload text, published boolean NOT NULL DEFAULT false)",
             before: "INSERT INTO TABLE_ (published) VALUES (true)",
             insert: USUAL,
-            expected: Refused("--where \"published = false\""),
+            expected: Refused("does not read: published"),
             ..SHAPE
         },
         Shape {
@@ -364,6 +376,7 @@ async fn every_common_outbox_of_postgres_works_or_is_refused() {
                      text)",
             insert: "INSERT INTO TABLE_ (destination, payload, message_key, message_type) VALUES ('events.order', 'PAYLOAD', \
                      'AGGREGATE', 'TYPE')",
+            condition: Some("published = 0"),
             ..SHAPE
         },
         // Spring Modulith.
@@ -420,7 +433,7 @@ async fn every_common_outbox_of_mysql_works_or_is_refused() {
                          event_type VARCHAR(255), payload TEXT, processed BIT(1) NOT NULL DEFAULT b'0') CHARACTER SET utf8mb4",
                 before: "INSERT INTO TABLE_ (processed) VALUES (b'1')",
                 insert: USUAL,
-                expected: Refused("--where \"processed = 0\""),
+                expected: Refused("does not read: processed"),
                 ..SHAPE
             },
             Shape {
@@ -505,20 +518,28 @@ async fn marks_wait_for_no_open_transaction() {
 }
 
 #[tokio::test]
-async fn marks_that_are_missing_delete_no_row_unless_confirmed() {
-    on_each_server(checks::marks::that_are_missing_delete_no_row_unless_confirmed).await;
+async fn unread_columns_need_a_condition_and_a_mark_or_deletion() {
+    on_each_server(checks::unread::need_a_condition_and_a_mark_or_deletion).await;
+}
+
+#[tokio::test]
+async fn unread_columns_may_hold_the_type() {
+    on_each_server(checks::unread::may_hold_the_type).await;
+}
+
+#[tokio::test]
+async fn unread_columns_do_not_include_the_order() {
+    on_each_server(checks::unread::do_not_include_the_order).await;
+}
+
+#[tokio::test]
+async fn unread_columns_are_checked_at_the_start() {
+    on_each_server(checks::unread::are_checked_at_the_start).await;
 }
 
 /// Each server with its type for times without a zone.
 fn servers_with_local_times() -> [(Database, &'static str); 3] {
     [(postgres(), "timestamp"), (mariadb(), "DATETIME"), (mysql(), "DATETIME")]
-}
-
-#[tokio::test]
-async fn schedules_stop_a_relay_without_a_condition() {
-    for (server, kind) in servers_with_local_times() {
-        checks::schedules::stop_a_relay_without_a_condition(&server, kind).await;
-    }
 }
 
 #[tokio::test]

@@ -94,7 +94,7 @@ fn a_relay_marks_rows_and_exports_metrics_and_deletes_them_only_if_told() {
     Connection::open(shell.path("shop.db")).unwrap().execute_batch(sql).unwrap();
     shell.write("secret", "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw");
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let from = "--from sqlite:shop.db --where status='NEW'";
+    let from = "--from sqlite:shop.db --where status='NEW' --columns type=- --columns id=id";
     let relay =
         format!("relay {from} --to http://{}/ --webhook-secret-file secret", listener.local_addr().unwrap());
     serve_webhooks(listener, Arc::new(AtomicU16::new(200)));
@@ -112,7 +112,7 @@ fn a_relay_marks_rows_and_exports_metrics_and_deletes_them_only_if_told() {
     assert_eq!(select(&shell, "shop.db", "SELECT status FROM outbox"), ["SENT", "SKIPPED"]);
 
     let mut unconfirmed = shell.start(&relay);
-    assert!(unconfirmed.wait_for_rejection().contains("To delete them, add --delete"));
+    assert!(unconfirmed.wait_for_rejection().contains("To delete it, add --delete"));
     Connection::open(shell.path("shop.db"))
         .unwrap()
         .execute_batch("INSERT INTO outbox VALUES (3, '{}', 'NEW')")

@@ -1,7 +1,5 @@
 //! Outbox tables that keep their published rows. The checks add columns to the table that they get.
 
-use std::time::Duration;
-
 use dibs_relay::Errors;
 use jiff::tz::{TimeZone, offset};
 
@@ -78,39 +76,6 @@ pub(crate) async fn that_are_wrong_stop_the_relay(database: &Database) {
         if expected == "still selects" {
             assert_eq!(world.receive(1).await.len(), 1, "{mark}");
         }
-    }
-}
-
-pub(crate) async fn that_are_missing_delete_no_row_unless_confirmed(database: &Database) {
-    for (columns, condition, marker) in [
-        ("relayed BOOLEAN DEFAULT false", "NOT relayed", Some("relayed")),
-        ("relayed BOOLEAN DEFAULT false", "1 = 1", Some("relayed")),
-        ("phase CHAR(1) DEFAULT 'N'", "PHASE = 'N'", Some("phase")),
-        ("phase CHAR(1) DEFAULT 'N'", "phase <> 'Y'", Some("phase")),
-        ("left_at TIMESTAMP NULL", "aggregatetype = 'order' AND left_at IS NULL", Some("left_at")),
-        (STATUS, "aggregatetype = 'order'", Some("status")),
-        (
-            "run_at TIMESTAMP NULL",
-            "aggregatetype = 'order' AND (run_at IS NULL OR run_at <= CURRENT_TIMESTAMP)",
-            None,
-        ),
-        ("aggregate INT", "aggregatetype = 'order'", None),
-    ] {
-        let mut world = World::new(&with_columns(database, columns), "history").await;
-        world.outbox.condition = Some(condition.into());
-        world.run(&world.event("a", "1", "{}")).await;
-        if let Some(marker) = marker {
-            let ended = tokio::time::timeout(Duration::from_secs(60), world.relay().done).await;
-            let error = ended.expect(condition).unwrap().unwrap_err().to_string();
-            assert!(
-                error.contains(&format!("--mark \"{marker} = ")) && error.contains("--delete"),
-                "{error}"
-            );
-            assert_eq!(world.count("1 = 1").await, 1, "{condition}");
-            world.outbox.confirms_deletion = true;
-        }
-        publish_two(&world).await;
-        assert_eq!(world.count("1 = 1").await, 0, "{condition}");
     }
 }
 

@@ -8,6 +8,7 @@ pub(crate) mod rights;
 pub(crate) mod schedules;
 pub(crate) mod shapes;
 pub(crate) mod shared_ids;
+pub(crate) mod unread;
 
 use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc, time::Duration};
 

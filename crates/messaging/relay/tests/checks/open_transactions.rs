@@ -8,7 +8,11 @@ use super::{Database, World, wait_for_row};
 /// these rows depends on their number, so this tries several.
 pub(crate) async fn hold_up_no_other_event(database: &Database) {
     for count in [1, 3, 75, 1_750] {
-        let world = World::new(database, "open").await;
+        let mut world = World::new(database, "open").await;
+        if database.create.contains("shard") {
+            world.outbox.condition = Some("1=1".into());
+            world.outbox.confirms_deletion = true;
+        }
         let (mut db, mut open) = (world.connect().await, world.connect().await);
         let event = |kind| world.event(super::A, kind, "{}");
         open.run("BEGIN").await.unwrap();

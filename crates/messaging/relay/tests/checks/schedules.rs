@@ -1,7 +1,5 @@
 //! Outbox tables with events that are due later. `kind` is a type of the database for times.
 
-use std::time::Duration;
-
 use jiff::{
     SignedDuration, Timestamp,
     tz::{TimeZone, offset},
@@ -19,25 +17,11 @@ async fn with_event_in(database: &Database, kind: &str, hours: i64, zone_hours: 
     world
 }
 
-pub(crate) async fn stop_a_relay_without_a_condition(database: &Database, kind: &str) {
-    for zone_hours in [-8, 0, 9] {
-        let future = with_event_in(database, kind, 1, zone_hours).await;
-        let ended = tokio::time::timeout(Duration::from_secs(60), future.relay().done).await;
-        let error = ended.expect("the relay stops").unwrap().unwrap_err().to_string();
-        assert!(error.contains("future time in the column run_at"), "{error}");
-        assert_eq!(future.count("1 = 1").await, 1);
-
-        let due = with_event_in(database, kind, 0, zone_hours).await;
-        let relay = due.relay();
-        due.receive(1).await;
-        relay.stop().await;
-    }
-}
-
 pub(crate) async fn compare_with_the_time_in_the_named_zone(database: &Database, kind: &str) {
     for (hours, zone_hours, first, kept) in [(1, -8, "2", 1), (-1, 9, "1", 0)] {
         let mut world = with_event_in(database, kind, hours, zone_hours).await;
         world.outbox.condition = Some("run_at IS NULL OR run_at <= now()".into());
+        world.outbox.confirms_deletion = true;
         world.run(&world.event("a", "2", "{}")).await;
 
         let relay = world.relay();

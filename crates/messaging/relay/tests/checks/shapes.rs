@@ -69,7 +69,9 @@ pub(crate) async fn no_cascade_deletes_an_unsent_event(url: &str) {
         let before =
             format!("CREATE TABLE TABLE_b (id BIGINT PRIMARY KEY); {}", Vec::from_iter(links).join("; "));
         let expected = if is_refused { Expected::Refused("ON DELETE CASCADE") } else { Expected::Published };
-        check(&database, &Shape { create, insert, before: before.leak(), expected, ..SHAPE }).await;
+        let shape =
+            Shape { create, insert, before: before.leak(), condition: Some("1=1"), expected, ..SHAPE };
+        check(&database, &shape).await;
     }
 }
 

@@ -100,7 +100,7 @@ async fn every_common_outbox_works_or_is_refused() {
                      TEXT, published BOOLEAN DEFAULT 0)",
             before: "INSERT INTO TABLE_ (published) VALUES (1)",
             insert,
-            expected: Refused("--where \"published = false\""),
+            expected: Refused("does not read: published"),
             ..SHAPE
         },
         Shape {
@@ -108,7 +108,7 @@ async fn every_common_outbox_works_or_is_refused() {
                      TEXT, relayed BOOLEAN DEFAULT 0)",
             before: "INSERT INTO TABLE_ (relayed) VALUES (1)",
             insert,
-            expected: Refused("--where \"relayed = false\""),
+            expected: Refused("does not read: relayed"),
             ..SHAPE
         },
     ];
@@ -171,13 +171,21 @@ async fn marks_spare_reading_old_rows() {
 }
 
 #[tokio::test]
-async fn marks_that_are_missing_delete_no_row_unless_confirmed() {
-    run(checks::marks::that_are_missing_delete_no_row_unless_confirmed).await;
+async fn unread_columns_need_a_condition_and_a_mark_or_deletion() {
+    run(checks::unread::need_a_condition_and_a_mark_or_deletion).await;
 }
 
 #[tokio::test]
-async fn schedules_stop_a_relay_without_a_condition() {
-    for kind in ["DATETIME", "TEXT"] {
-        run(async |database| checks::schedules::stop_a_relay_without_a_condition(database, kind).await).await;
-    }
+async fn unread_columns_may_hold_the_type() {
+    run(checks::unread::may_hold_the_type).await;
+}
+
+#[tokio::test]
+async fn unread_columns_do_not_include_the_order() {
+    run(checks::unread::do_not_include_the_order).await;
+}
+
+#[tokio::test]
+async fn unread_columns_are_checked_at_the_start() {
+    run(checks::unread::are_checked_at_the_start).await;
 }
