@@ -9,11 +9,11 @@ use serde_with::skip_serializing_none;
 pub struct FileOptions {
     /// Name of the column with the codes, or its number from 1. Required if the file has several columns.
     pub column: Option<String>,
-    /// Name of the sheet with the codes. By default, the only one that is not empty.
+    /// Name of the sheet. By default, the only one that is not empty.
     pub sheet: Option<String>,
     /// Number of lines before the first code. By default, they are found by their content.
     pub skip_lines: Option<u32>,
-    /// Also takes codes that look like a mistake, such as NULL, rounded numbers or hidden rows.
+    /// Also takes codes that look like a mistake, such as NULL, lost zeros, rounded numbers or hidden rows.
     #[serde(default)]
     pub as_is: bool,
 }

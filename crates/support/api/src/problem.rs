@@ -318,7 +318,7 @@ pub struct Problem {
     pub first_rows: Option<Vec<crate::links::FileRow>>,
 }
 
-const FILE_REASONS: [&str; 21] = [
+const FILE_REASONS: [&str; 22] = [
     "no_codes",
     "unreadable",
     "too_large",
@@ -331,6 +331,7 @@ const FILE_REASONS: [&str; 21] = [
     "changed_by_excel",
     "word",
     "rounded",
+    "lost_zeros",
     "phone_numbers",
     "cut_off",
     "hidden_rows",

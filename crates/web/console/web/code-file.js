@@ -4,7 +4,16 @@ import { api } from './api.js';
 import { count, html, Icon } from './html.js';
 
 // Doubts that a person can overrule.
-export const DOUBTS = ['word', 'empty_cell', 'rounded', 'phone_numbers', 'cut_off', 'hidden_rows', 'hidden_column'];
+export const DOUBTS = [
+  'word',
+  'empty_cell',
+  'rounded',
+  'lost_zeros',
+  'phone_numbers',
+  'cut_off',
+  'hidden_rows',
+  'hidden_column',
+];
 
 /** @type {Record<string, { inUse: (used: Schemas['CodesInUse']) => string, allow: string }>} */
 const words = {

@@ -40,7 +40,7 @@ pub(crate) struct CodeFileArgs {
     #[arg(long, value_name = "NAME")]
     sheet: Option<String>,
 
-    /// Also take codes that look like a mistake, such as NULL, rounded numbers or hidden rows
+    /// Also take codes that look like a mistake, such as NULL, lost zeros, rounded numbers or hidden rows
     #[arg(long)]
     as_is: bool,
 }

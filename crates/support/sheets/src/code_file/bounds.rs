@@ -23,5 +23,8 @@ pub(super) const STYLES: usize = 100_000;
 
 /// The rejection of a file that has more than this.
 pub(super) fn exceeded(limit: impl std::fmt::Display) -> Unclear {
-    Unclear::new("too_large", format!("the file has more than {limit}. Copy only the codes into a new file"))
+    Unclear::new(
+        "too_large",
+        format!("the file has more than {limit}. Copy only what you need into a new file"),
+    )
 }

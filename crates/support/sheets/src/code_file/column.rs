@@ -192,6 +192,7 @@ impl Column {
             return Err(no_codes());
         }
         confirm(suspicion::find(self.name.as_deref(), &self.codes).or_else(|| self.cut_off()))?;
+        confirm(suspicion::find_lost_zeros(&self.codes))?;
         Ok(if is_hidden { self.rows.count } else { self.hidden.count })
     }
 

@@ -124,6 +124,9 @@ impl CustomerList {
         if let Some(title) = name.filter(|name| name.parse() != Ok(column + 1)) {
             return cells.position(|cell| cell.to_lowercase() == title.to_lowercase());
         }
+        if self.rows[0].numbers_its_columns() {
+            return Some(0);
+        }
         let (row, top) = cells.by_ref().enumerate().find(|(_, cell)| !cell.is_empty())?;
         let is_id = is_contact(top) || top.is_ascii() && has_digit(top);
         (!is_id && (self.width > 1 || cells.next().is_some_and(is_contact))).then_some(row)

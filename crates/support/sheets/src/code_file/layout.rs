@@ -140,6 +140,10 @@ fn unclear_column(names: &[String]) -> Unclear {
 
 /// The number of rows before the first code: a title, and the names of the columns.
 fn header_rows(rows: &[Row], column: usize) -> Result<usize, Unclear> {
+    if rows[0].numbers_its_columns() {
+        return Ok(1);
+    }
+
     // A single line has nothing to be compared with.
     if let [only] = rows
         && is_code(only.cell(column))
@@ -151,11 +155,13 @@ fn header_rows(rows: &[Row], column: usize) -> Result<usize, Unclear> {
     let header = rows_of_words(rows, column);
     let Some((first, rest)) = rows[header..].split_first() else { return Ok(header) };
 
-    // A word without digits above codes that all have one may be either.
+    // A word without digits above codes that all have one may be either. So may the 0 that pandas writes
+    // above a single column.
     let mut rest = rest.iter().take(1_000).filter(|row| !row.is_total(column));
     let line = first.line;
     let text = first.cell(column);
-    if rest.clone().count() > 1 && !has_digit(text) && rest.all(|row| has_digit(row.cell(column))) {
+    let is_word = rest.clone().count() > 1 && !has_digit(text) && rest.all(|row| has_digit(row.cell(column)));
+    if is_word || (header == 0 && text == "0") {
         let why = format!(
             "{text:?} can be a code or the name of the column. Say it with --skip-lines {} or --skip-lines {line}",
             line - 1

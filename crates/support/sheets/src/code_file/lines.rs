@@ -1,24 +1,36 @@
 //! The lines of a text file, one at a time.
 
-use encoding_rs::{Decoder, DecoderResult, EUC_KR, Encoding, UTF_8};
+use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 
 use super::{bounds, unclear::Unclear};
 
 /// Bytes that are decoded at once.
 const CHUNK_BYTES: usize = 64 * 1024;
+/// Bytes that tell the encoding, from the first one that is not ASCII. The detector is too slow for a whole
+/// list.
+const DETECTED_BYTES: usize = 64 * 1024;
 
-/// The encoding that a byte order mark names, else UTF-8, else the CP949 in which Korean Excel saves CSV.
+/// The encoding that a byte order mark names, else UTF-8, else the detected one.
 pub(super) fn encoding_of(bytes: &[u8]) -> &'static Encoding {
     match Encoding::for_bom(bytes) {
         Some((marked, _)) => marked,
         None if str::from_utf8(bytes).is_ok() => UTF_8,
-        None => EUC_KR,
+        None => detect_encoding(bytes),
     }
 }
 
+/// With the hint for Korea, a text that is valid in CP949 is Korean, however short it is.
+fn detect_encoding(bytes: &[u8]) -> &'static Encoding {
+    let end = bytes.len().min(Encoding::ascii_valid_up_to(bytes) + DETECTED_BYTES);
+    let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
+    // As a prefix, a file that is cut within a character keeps its encoding, and its decoder rejects it.
+    detector.feed(&bytes[..end], false);
+    detector.guess(Some(b"kr"), Utf8Detection::Allow)
+}
+
 pub(super) fn not_a_text() -> Unclear {
-    let why = "the file is neither an Excel workbook nor a whole text in UTF-8, CP949, or UTF-16 with a byte order \
-               mark. Save it as UTF-8";
+    let why = "the file is neither an Excel workbook nor a whole text in a known encoding. Save it as UTF-8";
     Unclear::new("unreadable", why)
 }
 

@@ -63,6 +63,12 @@ impl Row {
         !has_code && self.cells.iter().find(|cell| !cell.is_empty()).is_some_and(is_word)
     }
 
+    /// Whether it is the header that pandas writes for columns without names: `,0`, `,0,1` or `0,1`.
+    pub(super) fn numbers_its_columns(&self) -> bool {
+        let numbers = &self.cells[usize::from(self.cell(0).is_empty())..];
+        self.cells.len() > 1 && numbers.iter().enumerate().all(|(number, cell)| *cell == number.to_string())
+    }
+
     pub(super) fn original(&self, column: usize) -> Option<&Original> {
         self.originals.iter().find(|(own, _)| *own == column).map(|(_, original)| original)
     }

@@ -63,6 +63,28 @@ pub(super) fn is_last_short(rows: &[(usize, String)]) -> bool {
         && before.iter().all(|(_, code)| code.len() == before[0].1.len() && code.len() > last.len())
 }
 
+/// Finds a code that seems to have lost its leading zeros: only numbers are shorter than the longest code,
+/// and no number begins with 0.
+pub(super) fn find_lost_zeros(rows: &[(usize, String)]) -> Option<Unclear> {
+    let is_number = |code: &str| code.bytes().all(|byte| byte.is_ascii_digit());
+    let length = rows.iter().map(|(_, code)| code.len()).max()?;
+    let mut shorter = rows.iter().filter(|(_, code)| code.len() < length);
+    let has_kept_zeros =
+        rows.iter().any(|(_, code)| code.len() > 1 && code.starts_with('0') && is_number(code));
+    if has_kept_zeros || !shorter.clone().all(|(_, code)| is_number(code)) {
+        return None;
+    }
+
+    let count = shorter.clone().count();
+    let (line, code) = shorter.next()?;
+    let why = format!(
+        "{code} is shorter than the {length} characters of other codes, as if a spreadsheet had removed its leading zeros \
+         ({count} of {} codes). Use the partner's file itself",
+        rows.len()
+    );
+    Some(Unclear::at("lost_zeros", *line, code, why))
+}
+
 fn is_rounded(code: &str) -> bool {
     let is_long_number = code.len() > EXACT_DIGITS && code.bytes().all(|byte| byte.is_ascii_digit());
     is_long_number && !code.starts_with('0') && code[EXACT_DIGITS..].bytes().all(|digit| digit == b'0')

@@ -38,9 +38,8 @@ fn a_list_may_have_a_header_and_any_encoding() {
     }
 
     let cut_off = [&[0xff, 0xfe], &utf16(u16::to_le_bytes)[..], b"\n"].concat();
-    for file in
-        [utf16(u16::to_le_bytes), cut_off, b"c\xf3d\xff\nGIFT-0001\n".to_vec(), b"GIFT-0001\0\n".to_vec()]
-    {
+    let cut_utf8 = "쿠폰\nGIFT-0001\n합계".as_bytes().split_last().unwrap().1.to_vec();
+    for file in [utf16(u16::to_le_bytes), cut_off, cut_utf8, b"GIFT-0001\0\n".to_vec()] {
         assert!(read(&file).unwrap_err().contains("Save it as UTF-8"), "{file:?}");
     }
 }
@@ -99,6 +98,59 @@ fn a_column_is_found_by_its_korean_name_in_cp949() {
     assert_eq!(joined(&CodeFile::read(&bytes, &options).unwrap()), "GIFT-A81K GIFT-B22X");
 }
 
+/// The cells of a list of customers.
+fn cells(bytes: &[u8]) -> Vec<String> {
+    let list = CustomerList::read(bytes, &CodeFileOptions::default()).unwrap();
+    list.first_rows().flat_map(|(_, cells)| cells).collect()
+}
+
+#[test]
+fn a_short_list_keeps_its_letters_in_the_encoding_of_its_excel() {
+    let korean =
+        ["김", "이", "박", "똠", "홍길동", "金", "㈜다", "№"].map(|name| (encoding_rs::EUC_KR, name));
+    let western =
+        ["Müller", "René", "Schäfer", "König", "Muñoz", "François", "Weiß", "Søren", "João", "Müller 5 €"];
+    for (encoding, name) in korean.into_iter().chain(western.map(|name| (encoding_rs::WINDOWS_1252, name))) {
+        let text = format!("id;name\r\n7001;{name}\r\n");
+        assert_eq!(cells(&encoding.encode(&text).0), ["id", "name", "7001", name]);
+    }
+}
+
+#[test]
+fn a_declared_separator_is_no_line_of_the_file() {
+    let table = "code;price, in €\r\nA-1;1,50\r\nA-2;2,50\r\n";
+    let expected = "A-1 A-2 | 2 codes, from A-1 to A-2, in the column code. Left out: line 1 (header)";
+    for first in ["sep=;", "\u{feff}sep=;", "\"sep=;\"", "SEP=;"] {
+        let text = format!("{first}\r\n{table}");
+        assert_eq!(read_column(&text, "1").as_deref(), Ok(expected), "{first}");
+
+        for skip_lines in [None, Some(1)] {
+            let options = CodeFileOptions { skip_lines, ..choose("1") };
+            let list = CustomerList::read(text.as_bytes(), &options).unwrap();
+            let customers = list.customers(list.id_column(|_| false).unwrap());
+            assert_eq!(Vec::from_iter(customers.map(|row| (row.line, row.id))), [(2, "A-1"), (3, "A-2")]);
+        }
+    }
+}
+
+#[test]
+fn the_header_of_pandas_is_neither_a_code_nor_a_customer() {
+    for table in [",0\n0,A-1\n1,A-2\n", ",0,1\n0,A-1,x\n1,A-2,y\n", "0,1\nx,A-1\ny,A-2\n"] {
+        assert!(read_column(table, "2").unwrap().starts_with("A-1 A-2 |"), "{table}");
+        let list = CustomerList::read(table.as_bytes(), &choose("2")).unwrap();
+        let customers = list.customers(list.id_column(|_| false).unwrap());
+        assert_eq!(Vec::from_iter(customers.map(|row| row.id)), ["A-1", "A-2"]);
+    }
+    assert!(read("0\nA-1\nA-2\n").unwrap_err().contains("--skip-lines 0 or --skip-lines 1"));
+}
+
+#[test]
+fn codes_of_several_lengths_pass_unless_only_numbers_are_short() {
+    for text in ["0123\n45678\n", "A-1\nA-22\n7\n", "1234\n5678\n"] {
+        assert!(read(text).is_ok(), "{text}");
+    }
+}
+
 #[test]
 fn a_quoted_cell_keeps_its_separators() {
     let table = "name, code\n\"Kim,\nJ.\", A-1\n\"Lee, \"\"B\"\"\",\"A-2\"\nPark,=\"0012\"\n";
@@ -126,7 +178,7 @@ fn a_workbook_gives_what_its_cells_show_or_a_reason() {
     assert!(sheet("other").contains("Its sheets are: 쿠폰, numbers"));
     assert_eq!(
         read(bytes).unwrap_err(),
-        "it is not clear which sheet has the codes: 쿠폰, numbers. Choose it with --sheet"
+        "the file has several sheets: 쿠폰, numbers. Choose one with --sheet"
     );
     assert!(read(&bytes[..bytes.len() / 2]).unwrap_err().contains("damaged"));
     assert!(read(b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1").unwrap_err().contains("password"));
@@ -152,6 +204,8 @@ fn codes_that_look_like_a_mistake_need_a_confirmation() {
         ("price,code,note\n900,A-1,\"\n4,500,A-2,\"\n900,A-3,\n", "A-2 is part of another cell"),
         ("price,code,note\n900,A-1,\"\nA-2,\"\n900,A-3,\n", "A-2 is part of another cell"),
         ("A-1\nNULL\n", "line 2"),
+        ("code\n4400120001\n44001202\n5400120003\n", "line 3: 44001202 is shorter than the 10 characters"),
+        ("0A81F2\n91234\n7C93D4\n", "leading zeros (1 of 3 codes)"),
         ("A-1\n-\n", "line 2"),
         ("8801234567890120\n8801234567891230\n8801234567894560\n8801234567897890\n", "rounded"),
         ("이름,휴대폰\n김,010-1234-5678\n이,010-2345-6789\n", "phone numbers"),

@@ -29,10 +29,21 @@ pub(super) fn read(
 ) -> Result<(), Unclear> {
     let encoding = encoding_of(bytes);
     check_kind(bytes, encoding)?;
-    let separator = separator(Lines::new(bytes, encoding))?.unwrap_or(NO_SEPARATOR);
+
+    let mut lines = Lines::new(bytes, encoding);
+    let separator = match lines.next_line()?.and_then(declared_separator) {
+        Some(declared) => {
+            // Excel does not show this line, so it has no number.
+            lines.number = 0;
+            declared
+        }
+        None => {
+            lines = Lines::new(bytes, encoding);
+            separator(Lines::new(bytes, encoding))?.unwrap_or(NO_SEPARATOR)
+        }
+    };
 
     // A row may have several lines, because a cell in quotes may have line breaks.
-    let mut lines = Lines::new(bytes, encoding);
     let mut record = Record::new(separator);
     let mut number = 0;
     while let Some(line) = lines.next_line()? {
@@ -75,6 +86,16 @@ fn check_kind(bytes: &[u8], encoding: &'static Encoding) -> Result<(), Unclear> 
         Err(Unclear::new("unreadable", "the file is JSON. Send a text with one code on each line"))
     } else {
         Ok(())
+    }
+}
+
+/// The separator that a first line such as `sep=;` declares for Excel.
+fn declared_separator(line: &str) -> Option<u8> {
+    let line = line.trim_end_matches(' ');
+    let (name, separator) = line.strip_circumfix('"', '"').unwrap_or(line).split_once('=')?;
+    match separator.as_bytes() {
+        [separator] if name.eq_ignore_ascii_case("sep") => Some(*separator),
+        _ => None,
     }
 }
 

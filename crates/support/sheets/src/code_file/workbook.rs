@@ -118,7 +118,7 @@ impl<'a> Workbook<'a> {
             [] | [_] => Ok(filled.pop()),
             _ => {
                 let names = Vec::from_iter(filled.iter().map(|index| all[*index].clone()));
-                unclear("it is not clear which sheet has the codes", &names, ". Choose it with --sheet")
+                unclear("the file has several sheets", &names, ". Choose one with --sheet")
             }
         }
     }
