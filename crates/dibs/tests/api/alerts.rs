@@ -108,6 +108,10 @@ fn read_a_topic_twice(served: &mut Served) {
     seen.ends(&shop.server);
     shop.producer.send("requests", [message("{")]);
     let seen = see(&shop.server, Kind::DeadLetters);
+    let groups = shop.api.get("/v1/dead-letters").expect_status(200);
+    let oldest: jiff::Timestamp = groups["groups"][0]["first"].as_str().unwrap().parse().unwrap();
+    let expiry = oldest + jiff::SignedDuration::from_hours(30 * 24);
+    let seen = seen.saying(&format!("The oldest expires at {expiry:.3}."));
     shop.api.post("/v1/dead-letters/requests/drop", &json!({"execute": true})).expect_status(200);
     seen.ends(&shop.server);
 }

@@ -1,6 +1,6 @@
 //! Creates, changes and deletes topics.
 
-use dibs_log::batch::DEAD_LETTER_SUFFIX;
+use dibs_log::batch::{DEAD_LETTER_RETENTION, DEAD_LETTER_SUFFIX};
 use kafka_protocol::messages::{
     BrokerId, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest,
     IncrementalAlterConfigsRequest,
@@ -101,7 +101,9 @@ impl Cluster {
                 return Ok(found);
             }
             let partitions = Some(self.topic(original, false).await?.partitions.len() as i32);
-            self.ensure_topic(&NewTopic { name, partitions, ..NewTopic::default() }).await
+            let (setting, value) = DEAD_LETTER_RETENTION;
+            let configs = vec![(setting.to_owned(), value.to_owned())];
+            self.ensure_topic(&NewTopic { name, partitions, configs, ..NewTopic::default() }).await
         })
     }
 

@@ -8,7 +8,7 @@ const SPRING_SUFFIXES: [&str; 2] = [DEAD_LETTER_SUFFIX, ".DLT"];
 const WORDS: [&str; 5] = ["dlt", "dlq", "deadletter", "deadletters", "deadletterqueue"];
 /// Beginnings of the headers that describe a failure. A replayed record must not have them: Spring's
 /// `@RetryableTopic` would count the attempts that the record has used up.
-const PREFIXES: [&str; 8] = [
+const PREFIXES: [&str; 13] = [
     "kafka_dlt-",
     "kafka_original-",
     "kafka_exception-",
@@ -17,6 +17,12 @@ const PREFIXES: [&str; 8] = [
     "springDeserializerException",
     "__connect.errors.",
     "__streams.errors.",
+    "x-exception-",
+    // Applications have headers such as `x-original-url` of their own.
+    "x-original-topic",
+    "x-original-partition",
+    "x-original-offset",
+    "x-original-timestamp",
 ];
 /// Header in which Spring Kafka names the consumer group that failed.
 pub(crate) const GROUP_HEADER: &str = "kafka_dlt-original-consumer-group";
@@ -35,7 +41,7 @@ pub(crate) struct HeaderNames {
 }
 
 /// The frameworks, from the one that hands over a record to the one that may have received it before.
-pub(crate) const FRAMEWORKS: [HeaderNames; 4] = [
+pub(crate) const FRAMEWORKS: [HeaderNames; 5] = [
     // Spring Kafka's DeadLetterPublishingRecoverer, and Dibs.
     HeaderNames {
         topic: "kafka_dlt-original-topic",
@@ -57,6 +63,15 @@ pub(crate) const FRAMEWORKS: [HeaderNames; 4] = [
         timestamp: Some("kafka_original-timestamp"),
         classes: &["kafka_exception-cause-fqcn", "kafka_exception-fqcn", "kafka_key-exception-fqcn"],
         messages: &["kafka_exception-message", "kafka_key-exception-message"],
+    },
+    // The Kafka binder of Spring Cloud Stream, with enableDlq.
+    HeaderNames {
+        topic: "x-original-topic",
+        partition: "x-original-partition",
+        offset: "x-original-offset",
+        timestamp: Some("x-original-timestamp"),
+        classes: &["x-exception-fqcn"],
+        messages: &["x-exception-message"],
     },
     // Kafka Connect, with errors.deadletterqueue.context.headers.enable (KIP-298).
     HeaderNames {
@@ -83,9 +98,13 @@ pub(crate) fn describes_failure(header: &str) -> bool {
     PREFIXES.iter().any(|prefix| header.starts_with(prefix))
 }
 
-/// Whether a topic has dead-lettered records, by its name: `orders-dlt`, `dlq-orders-sink` or
-/// `orders.dead-letter`.
+/// Whether a topic has dead-lettered records, by its name: `orders-dlt`, `dlq-orders-sink`,
+/// `orders.dead-letter`, or Spring Cloud Stream's `error.TOPIC.GROUP`.
 pub fn is_dead_letter_topic(name: &str) -> bool {
+    if name.strip_prefix("error.").is_some_and(|rest| rest.contains('.')) {
+        return true;
+    }
+
     let words: Vec<String> =
         name.split(|c: char| !c.is_ascii_alphanumeric()).map(str::to_ascii_lowercase).collect();
     let is_dead = |pair: &[String]| pair[0] == "dead" && pair[1].starts_with("letter");
@@ -124,12 +143,26 @@ mod tests {
             "dlq-orders-sink",
             "orders.dead-letter",
             "my_deadletter",
+            "error.orders.billing",
         ] {
             assert!(is_dead_letter_topic(name), "{name}");
         }
-        for name in ["orders", "orders-retry-0", "dlterra", "deadline-letters", "letters"] {
+        for name in ["orders", "orders-retry-0", "dlterra", "deadline-letters", "letters", "error.log"] {
             assert!(!is_dead_letter_topic(name), "{name}");
         }
+    }
+
+    #[test]
+    fn a_replay_removes_the_failure_headers_of_each_framework_and_no_others() {
+        for HeaderNames { topic, partition, offset, timestamp, classes, messages } in FRAMEWORKS {
+            let mut names =
+                [topic, partition, offset].into_iter().chain(timestamp).chain([classes, messages].concat());
+            assert!(names.all(describes_failure), "{topic}");
+        }
+        assert!(
+            describes_failure("x-exception-stacktrace") && describes_failure("x-original-timestamp-type")
+        );
+        assert!(!describes_failure("x-original-url"));
     }
 
     #[test]

@@ -22,6 +22,8 @@ pub struct Group {
     pub count: u64,
     /// Earliest timestamp, in ms since 1970.
     pub first: i64,
+    /// The dead-letter topic of the earliest record.
+    pub topic_of_first: String,
     /// Latest timestamp, in ms since 1970.
     pub last: i64,
     /// Message of the latest record.
@@ -73,6 +75,7 @@ impl Groups {
             cause: cause.to_owned(),
             count: 0,
             first: time,
+            topic_of_first: letter.partition.topic.clone(),
             last: time,
             message: String::new(),
             consumer_groups: BTreeSet::new(),
@@ -82,7 +85,10 @@ impl Groups {
             group.consumer_groups.extend(letter.consumer_group().map(|name| shorten(name).to_owned()));
         }
         group.count += 1;
-        group.first = group.first.min(time);
+        if time < group.first {
+            group.first = time;
+            group.topic_of_first.clone_from(&letter.partition.topic);
+        }
         if time >= group.last {
             group.last = time;
             group.message = shorten(letter.message()).to_owned();

@@ -283,7 +283,16 @@ pub(crate) mod tests {
                 ("__streams.errors.message", b"connect timed out"),
             ],
         );
-        for letter in [retryable, connect, streams] {
+        let cloud_stream = letter(
+            "k",
+            &[
+                ("x-original-topic", b"payments"),
+                ("x-original-partition", &3_i32.to_be_bytes()),
+                ("x-exception-fqcn", b"java.net.SocketTimeoutException"),
+                ("x-exception-message", b"connect timed out"),
+            ],
+        );
+        for letter in [retryable, connect, streams, cloud_stream] {
             assert_eq!((letter.original_topic(), letter.original_partition()), (Some("payments"), Some(3)));
             let cause = (letter.cause(), letter.message());
             assert_eq!(cause, ("java.net.SocketTimeoutException", "connect timed out"));

@@ -1,8 +1,8 @@
 //! Finds dead-lettered records in a Kafka cluster, and sends them back to their topics.
 //!
-//! A dead-lettered record is a record that a consumer could not process. Spring Kafka, Kafka Connect, Kafka
-//! Streams and Dibs write it to another topic, with headers that say where it came from and what went wrong
-//! (`failure`).
+//! A dead-lettered record is a record that a consumer could not process. Spring Kafka, Spring Cloud Stream,
+//! Kafka Connect, Kafka Streams and Dibs write it to another topic, with headers that say where it came from
+//! and what went wrong (`failure`).
 //!
 //! ```text
 //! orders-dlt ─ TopicReader ─> Letters (Filter) ─> Replay (Transform) ──> orders

@@ -14,7 +14,7 @@ use crate::Time;
 pub struct StatementValue {
     /// `opens`: absent for at once. `rounds`: start of the last one. `closes`, `coupon_end`: absent for no
     /// fixed end. `hold`: `hold_until`. `opening_passed`, `end_passed`: the time that has passed.
-    /// `coupons_end_early`, `pace`: the expiry.
+    /// `coupons_end_early`, `pace`: the expiry. `dead_letters`: the expiry of the oldest record.
     pub at: Option<Time>,
     /// `rounds`: number of those in which a claim can win. Absent if they have no end. `adjusted`: number
     /// of the changed quantities that the plan does not name. Most findings: what their message counts.

@@ -66,7 +66,9 @@ const ko = {
   refused_events: [({ count: n }) => `외부 연동 ${count(n)}건이 거절되었습니다.`],
   outbox_locked: ['다른 프로세스가 잠금을 쥐고 있어 외부 연동이 나가지 않습니다.'],
   unread_events: ['outbox 테이블을 읽는 곳이 없어 테이블이 계속 커집니다.'],
-  dead_letters: ['처리하지 못한 레코드가 있습니다.'],
+  dead_letters: [
+    ({ at }) => `처리하지 못한 레코드가 있습니다.${at ? ` 가장 오래된 것은 ${timeWords(at)}에 만료됩니다.` : ''}`,
+  ],
   saga_timeouts: ['주문을 처리하는 서비스가 제때 응답하지 않습니다.'],
   stuck_sagas: ['멈춘 주문이 있습니다.'],
   overdue_sagas: ['예상보다 오래 걸리는 주문이 있습니다.'],

@@ -57,6 +57,28 @@ fn replayed_letters_return_to_their_topic_in_order_and_are_not_offered_again() {
     assert!(!headers.contains("exception"), "{headers}");
 }
 
+#[test]
+fn a_record_of_spring_cloud_stream_is_replayed_from_its_default_topic() {
+    let kafka = Kafka::start();
+    let topic = kafka.create_topic(1);
+    let letters = format!("error.{topic}.billing");
+    kafka.run_ok(&["topic", "create", "--topic", &letters, "--partitions", "1"]);
+    wait_until("the topic is visible", || {
+        let described = kafka.command(&["topic", "describe", "--topic", &letters]).output().unwrap();
+        described.status.success().then_some(())
+    });
+    let letter =
+        format!("x-original-topic:{topic},x-exception-fqcn:shop.LateException,x-original-url:/pay\tkim\t5\n");
+    kafka.produce(&letters, &["--property", "parse.key=true", "--property", "parse.headers=true"], &letter);
+    assert_eq!(counts(&kafka, &topic), [("shop.LateException".to_owned(), 1)]);
+
+    assert_eq!(kafka.run_json(&["dead-letter", "replay", "--topic", &topic, "--execute"])["replayed"], 1);
+    let records =
+        kafka.run_json_lines(&["consume", "--topic", &topic, "--from-beginning", "--max-messages", "1"]);
+    let names = Vec::from_iter(records[0]["headers"].as_array().unwrap().iter().map(|header| &header[0]));
+    assert_eq!(names, ["x-original-url", "dibs-replayed-from"]);
+}
+
 /// Otherwise Spring's `@RetryableTopic` would send the record straight back to its dead letters.
 #[test]
 fn a_replayed_record_has_no_attempts_behind_it() {

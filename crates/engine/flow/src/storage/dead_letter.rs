@@ -5,7 +5,9 @@ use std::{collections::BTreeSet, fmt::Display, sync::Arc};
 
 use dibs_log::{
     PartitionLog, Store, TimestampType, TopicError,
-    batch::{BatchBuilder, DEAD_LETTER_SUFFIX, Failure, Header, ORIGINAL_OFFSET, Record},
+    batch::{
+        BatchBuilder, DEAD_LETTER_RETENTION, DEAD_LETTER_SUFFIX, Failure, Header, ORIGINAL_OFFSET, Record,
+    },
     records::{Entry, Isolation, RecordError, RecordReader},
 };
 use dibs_model::{Offset, Verdict};
@@ -13,6 +15,7 @@ use dibs_model::{Offset, Verdict};
 use super::{
     batch_writer::{BATCH_BYTES, BatchWriter, WriteError},
     remote::RemoteLog,
+    topics::CLAIMS_TOPIC,
 };
 use crate::clock::Clock;
 
@@ -199,7 +202,18 @@ fn open_partition(
     partitions: u32,
 ) -> Result<Arc<PartitionLog>, WriteError> {
     let created = match store.topic(name).map_or(0, |topic| topic.partitions().len() as u32) {
-        0 => store.create_topic(name, partitions),
+        // The dead letters of the claims are part of the log, which never expires.
+        0 if name.strip_suffix(DEAD_LETTER_SUFFIX) == Some(CLAIMS_TOPIC) => {
+            store.create_topic(name, partitions)
+        }
+        0 => {
+            let (setting, value) = DEAD_LETTER_RETENTION;
+            match store.create_topic_with(name, partitions, [(setting.into(), value.into())].into()) {
+                // The writer of another partition can be faster.
+                Err(_) if store.partition(name, number).is_some() => Ok(()),
+                created => created.map(drop),
+            }
+        }
         existing if existing < partitions => store.add_partitions(name, partitions),
         _ => Ok(()),
     };

@@ -7,6 +7,9 @@ use super::{BatchBuilder, Header, Record};
 
 /// End of the names of dead-letter topics.
 pub const DEAD_LETTER_SUFFIX: &str = "-dlt";
+/// Name and value of the setting with which Dibs creates a dead-letter topic: 30 days. Kafka's seven days can
+/// pass during one holiday.
+pub const DEAD_LETTER_RETENTION: (&str, &str) = ("retention.ms", "2592000000");
 /// Header with the offset of the original record, 8 bytes, big endian.
 pub const ORIGINAL_OFFSET: &str = "kafka_dlt-original-offset";
 /// Largest record that is copied with key, value and headers. A batch of dead-lettered records may have 1

@@ -23,7 +23,7 @@ pub(crate) use build::{
 };
 pub use codec::MAX_UNPACKED_BYTES;
 pub use convert::{COPY_HEADER, Replacement};
-pub use dead_letter::{DEAD_LETTER_SUFFIX, Failure, ORIGINAL_OFFSET};
+pub use dead_letter::{DEAD_LETTER_RETENTION, DEAD_LETTER_SUFFIX, Failure, ORIGINAL_OFFSET};
 pub use read::{Batch, Batches, Header, Headers, Record, Records};
 
 use dibs_model::Offset;

@@ -265,6 +265,9 @@ async fn an_event_that_cannot_start_a_saga_becomes_a_dead_letter() {
     });
     read.unwrap();
     assert_eq!(letters, [("u".into(), "no JSON".into(), "dibs.MalformedEvent".into())]);
+    let settings = cluster.topic_configs("dibs.coupons-dlt").await.unwrap();
+    let retention = settings.iter().find(|setting| setting.name == "retention.ms").unwrap();
+    assert_eq!(retention.value, Some((30 * 24 * 3_600_000_i64).to_string()));
     stop.send_replace(true);
     running.await.unwrap();
     broker.stop().await;

@@ -6,7 +6,7 @@
 //! A log in a database has its own dead-letter topic, which can only be read. The others are on the brokers.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     future::Future,
     sync::Arc,
     time::{Duration, Instant},
@@ -316,8 +316,15 @@ async fn count_page(
     Ok(DeadLetterGroups { groups: groups.iter().map(Group::shown).collect(), next: cursor(next) })
 }
 
+/// Records that nobody has replayed or dropped.
+pub(crate) struct Unresolved {
+    pub(crate) group: api::DeadLetterGroup,
+    /// From when the broker may delete the oldest. `None` if it never does, or does not tell.
+    pub(crate) expires_at: Option<Time>,
+}
+
 /// Groups the first unresolved records of the replica and of the brokers. Each can fail on its own.
-pub(crate) async fn find_unresolved(app: &RouteState) -> Vec<Result<Vec<api::DeadLetterGroup>, Problem>> {
+pub(crate) async fn find_unresolved(app: &RouteState) -> Vec<Result<Vec<Unresolved>, Problem>> {
     let mut found = Vec::new();
     if let Some(replica) = &app.dead_letters.replica {
         let mut recent = Request::default();
@@ -330,11 +337,7 @@ pub(crate) async fn find_unresolved(app: &RouteState) -> Vec<Result<Vec<api::Dea
     found
 }
 
-async fn survey(
-    app: &RouteState,
-    source: &Source,
-    request: &Request,
-) -> Result<Vec<api::DeadLetterGroup>, Problem> {
+async fn survey(app: &RouteState, source: &Source, request: &Request) -> Result<Vec<Unresolved>, Problem> {
     let mut groups = Groups::new(1_000);
     let mut count = 0;
     let _permit = within(app.dead_letters.readers.acquire()).await?;
@@ -348,7 +351,31 @@ async fn survey(
             count += 1;
         }
     }
-    Ok(groups.iter().map(Group::shown).collect())
+
+    let cluster = source.cluster().await?;
+    let topics = BTreeSet::from_iter(groups.iter().map(|group| group.topic_of_first.as_str()));
+    let mut retentions = BTreeMap::new();
+    for topic in topics {
+        retentions.insert(topic, within(read_retention_ms(cluster, topic)).await?);
+    }
+
+    let unresolved = |group: &Group| {
+        let expiry = retentions[group.topic_of_first.as_str()].and_then(|ms| group.first.checked_add(ms));
+        // A retention of centuries means for ever, and is no valid time.
+        let expiry = expiry.filter(|ms| jiff::Timestamp::from_millisecond(*ms).is_ok());
+        Unresolved { group: group.shown(), expires_at: expiry.map(Time::from_ms) }
+    };
+    Ok(groups.iter().map(unresolved).collect())
+}
+
+/// How long a topic keeps a record. `None` for ever, or if this user may not read the topic's settings.
+async fn read_retention_ms(cluster: &Cluster, topic: &str) -> Option<i64> {
+    let settings = cluster.topic_configs(topic).await.ok()?;
+    let value = |name: &str| settings.iter().find(|setting| setting.name == name)?.value.as_deref();
+    if value("cleanup.policy") == Some("compact") {
+        return None;
+    }
+    value("retention.ms")?.parse().ok().filter(|ms| *ms >= 0)
 }
 
 /// `GET /v1/dead-letters/{topic}`

@@ -48,12 +48,16 @@ pub(super) async fn find_dead_letters(app: &RouteState, may_see_causes: bool) ->
     found
 }
 
-fn describe_letters(group: &DeadLetterGroup, may_see_causes: bool) -> Finding {
-    let DeadLetterGroup { topic, cause, message, .. } = group;
+fn describe_letters(letters: &dead_letters::Unresolved, may_see_causes: bool) -> Finding {
+    let DeadLetterGroup { topic, cause, message, .. } = &letters.group;
     let mut found = match may_see_causes {
         true => Kind::DeadLetters.with(format!("{topic} ({cause})")),
         false => Kind::DeadLetters.with(topic),
     };
+    if let Some(expiry) = letters.expires_at {
+        found.message += &format!(" The oldest expires at {expiry}.");
+        found.value.at = Some(expiry);
+    }
     if is_start_failure(cause) {
         found.fix = match may_see_causes {
             true => format!("The latest one says: {message}."),
