@@ -240,7 +240,7 @@ fn nodes_behind_pgbouncer_hold_a_draw_and_reject_an_intake_topic() {
     assert_eq!(verdicts(&nodes[0]).iter().filter(|rank| **rank == 1).count(), 1);
 
     create(&nodes[0], &json!({"id": "fed", "stock": 1, "intake_topic": "requests"}));
-    assert!(ready(&nodes[1]).get("/v1/campaigns/fed").text().contains("intake topics need Kafka"));
+    assert!(ready(&nodes[1]).get("/v1/campaigns/fed").text().contains("--brokers kafka://"));
 }
 
 #[test]

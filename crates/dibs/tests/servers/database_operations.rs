@@ -277,7 +277,8 @@ fn a_node_without_ddl_rights_follows_a_new_password_and_notices_a_read_only_serv
 
     admin("SET GLOBAL read_only = 1");
     let api = Api::new(&node.address);
-    assert_eq!(api.get("/v1/campaigns/c/claims/nobody").status, 503);
+    let is_unavailable = || api.get("/v1/campaigns/c/claims/nobody").status == 503;
+    wait_until("the node stops answering from memory", || is_unavailable().then_some(()));
     wait_for_status(&node, "NOT READY");
     for (path, status) in [("/e/c", 200), ("/e/new", 503)] {
         let page = get(&node.address, path);
@@ -338,5 +339,5 @@ fn a_second_installation_is_told_to_use_another_kafka_cluster() {
     let own = ["--ledger", &second.log, "--secret", &"cd".repeat(32), "--data", &second.path("data")];
     let started = run_dibs(&[&["serve", "--listen", "127.0.0.1:0", "--log", &log][..], &own].concat());
     let error = expect_exit(&started, 3).1;
-    assert!(error.contains("needs another Kafka cluster") && !error.contains("secret.key"), "{error}");
+    assert!(error.contains("needs brokers of its own") && !error.contains("secret.key"), "{error}");
 }
