@@ -57,7 +57,7 @@ async function startWork(answers, campaign) {
 async function startCopy(campaign, page) {
   const answers = copiedAnswers(campaign, page);
   const work = await startWork(answers);
-  const isSum = isDivided(answers) && Number(answers.stock) >= (work.plan.sumOfRows ?? Infinity);
+  const isSum = isDivided(answers) && Number(answers.stock) === work.plan.sumOfRows;
   return isSum ? startWork({ ...answers, stock: '' }) : work;
 }
 
