@@ -6,7 +6,7 @@ use std::{
     str::FromStr,
 };
 
-use java_properties::PropertiesIter;
+use java_properties::{Line, LineContent, PropertiesIter};
 
 use crate::ClientError;
 
@@ -29,10 +29,20 @@ impl Properties {
     /// [`ClientError::Config`] for a malformed `\u` escape. It names the line, and never quotes it.
     pub fn parse(text: &str) -> Result<Properties, ClientError> {
         let mut properties = Properties::default();
+        let text = text.replace("\r\n", "\n");
+        let lines = Vec::from_iter(text.split(['\n', '\r']));
+        let is_comment = |number: usize| lines[number - 1].trim_ascii_start().starts_with(['#', '!']);
+
         // The library's default is Windows-1252.
-        PropertiesIter::new_with_encoding(text.as_bytes(), encoding_rs::UTF_8)
-            .read_into(|name, value| properties.set(&name, &value))
-            .map_err(|error| ClientError::Config(format!("{error}. Write a backslash as two")))?;
+        for line in PropertiesIter::new_with_encoding(text.as_bytes(), encoding_rs::UTF_8) {
+            match line.map(Line::consume_content) {
+                Ok(LineContent::KVPair(name, value)) => properties.set(&name, &value),
+                Ok(LineContent::Comment(_)) => {}
+                // Unlike Java, the library reads escapes in comments, and fails on a path such as `C:\users`.
+                Err(error) if error.line_number().is_some_and(is_comment) => {}
+                Err(error) => return Err(ClientError::Config(format!("{error}. Write a backslash as two"))),
+            }
+        }
         Ok(properties)
     }
 
@@ -107,6 +117,16 @@ mod tests {
             let value = format!("{}🎟", "김".repeat(length));
             assert_eq!(Properties::parse(&format!("a={value}")).unwrap().take("a"), Some(value));
         }
+    }
+
+    #[test]
+    fn a_comment_has_no_escapes() {
+        for end in ["\n", "\r\n", "\r"] {
+            let text = ["a=1", r"# see C:\users\kim", r"  ! or \u", "b=2"].join(end);
+            assert_eq!(Vec::from_iter(Properties::parse(&text).unwrap().names()), ["a", "b"]);
+        }
+        // A continued line is no comment.
+        assert!(Properties::parse("a=1\\\n# C:\\users").is_err());
     }
 
     #[test]

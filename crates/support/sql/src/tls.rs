@@ -95,8 +95,12 @@ impl Tls {
     /// Reads the client's certificate and its key, which the JDBC driver of PostgreSQL keeps as DER.
     pub(crate) fn identity(&self) -> Result<Option<CertifiedKey>, String> {
         let (Some(certificate), Some(file)) = (&self.certificate, &self.key) else { return Ok(None) };
-        let bytes = read("sslkey", file)?;
-        let key = PrivateKeyDer::from_pem_slice(&bytes).ok().or_else(|| bytes.try_into().ok());
+        let bytes = dibs_setting_file::read_secret_bytes("sslkey", file)
+            .map_err(|error| format!("sslkey: {error}"))?;
+        let key = match dibs_setting_file::decode(&bytes) {
+            Some(text) => PrivateKeyDer::from_pem_slice(text.as_bytes()).ok(),
+            None => bytes.try_into().ok(),
+        };
         #[expect(deprecated, reason = "Cargo.toml says why rustls uses ring")]
         let key = key.and_then(|key| ring::default_provider().key_provider.load_private_key(key).ok());
         let advice = "it has no key without a passphrase. `openssl pkey -in FILE -out plain.key` removes one";

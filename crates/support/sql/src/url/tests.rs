@@ -1,7 +1,7 @@
 use std::path::Path;
 
 use super::*;
-use crate::tls::TlsMode;
+use crate::tls::{Tls, TlsMode};
 
 fn address(text: &str) -> Address {
     match text.parse() {
@@ -234,5 +234,20 @@ fn no_text_makes_the_parser_panic() {
         if let Ok(DatabaseUrl::Postgres(address) | DatabaseUrl::Mysql(address)) = text.parse() {
             assert!(without_password(&text).starts_with(&address.to_string()), "{text}");
         }
+    }
+}
+
+#[test]
+fn a_client_key_can_be_pem_or_der() {
+    use rustls::pki_types::{PrivateKeyDer, pem::PemObject};
+
+    let testdata = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../engine/cluster/testdata");
+    let pem = testdata.join("localhost.key.pem");
+    let der = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&der, PrivateKeyDer::from_pem_file(&pem).unwrap().secret_der()).unwrap();
+
+    for key in [pem, der.path().to_owned()] {
+        let tls = Tls { certificate: Some(testdata.join("localhost.pem")), key: Some(key), ..Tls::default() };
+        tls.identity().unwrap().unwrap().keys_match().unwrap();
     }
 }
