@@ -36,15 +36,20 @@ impl std::error::Error for Copied {}
 fn identify(file: &Metadata) -> String {
     match file.created().ok().and_then(|born| born.duration_since(UNIX_EPOCH).ok()) {
         Some(born) => format!("born {}\n", born.as_nanos()),
-        None => format!("inode {}\n", file.ino()),
+        None => by_inode(file),
     }
+}
+
+fn by_inode(file: &Metadata) -> String {
+    format!("inode {}\n", file.ino())
 }
 
 /// False for a folder without a stamp, such as one of an earlier release.
 pub(crate) fn is_copied(folder: &Path) -> bool {
     let path = folder.join(STAMP_FILE);
     let stamp = fs::read_to_string(&path).ok().zip(fs::metadata(&path).ok());
-    stamp.is_some_and(|(stamp, file)| stamp != identify(&file))
+    // Times of birth can appear later, as with a new kernel.
+    stamp.is_some_and(|(stamp, file)| stamp != identify(&file) && stamp != by_inode(&file))
 }
 
 /// Says that the files are those of the server that uses them now.
@@ -56,4 +61,21 @@ pub(crate) fn renew(folder: &Path) -> io::Result<()> {
     file.write_all(identify(&file.metadata()?).as_bytes())?;
     file.sync_all()?;
     fs::rename(new, folder.join(STAMP_FILE))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stamp_with_an_inode_is_compared_by_its_inode() {
+        let [folder, copy] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let stamp = folder.path().join(STAMP_FILE);
+        renew(folder.path()).unwrap();
+        fs::write(&stamp, by_inode(&fs::metadata(&stamp).unwrap())).unwrap();
+        assert!(!is_copied(folder.path()));
+
+        fs::copy(&stamp, copy.path().join(STAMP_FILE)).unwrap();
+        assert!(is_copied(copy.path()));
+    }
 }
