@@ -354,7 +354,11 @@ fn no_route_ignores_a_name_and_no_trial_or_refusal_changes_anything() {
         let mut read = |query: &str, body: &[u8]| {
             connection.request("GET", &format!("{path}{query}"), &[("authorization", &login)], body)
         };
-        for name in rejected_names().difference(&names_of(&OPENAPI["paths"][route]["get"], "query")) {
+        let mut accepted = names_of(&OPENAPI["paths"][route]["get"], "query");
+        if dibs_http::Port::Public.serves(route) {
+            accepted.insert("_");
+        }
+        for name in rejected_names().difference(&accepted) {
             assert_eq!(
                 read(&format!("?{name}=1"), b"").expect_problem(422, "invalid_request")["field"],
                 *name
@@ -402,6 +406,25 @@ fn the_rejection_of_a_name_says_what_to_send_instead() {
     api.post("/v1/campaigns/c/claims", &claim).expect_status(201);
     api.post("/v1/campaigns/c/claims/kim/cancel", &json!({"user": "kim"})).expect_status(200);
     api.post("/v1/campaigns/c/claims/kim/cancel", &json!({"user": "lee"})).expect_status(422);
+}
+
+#[test]
+fn only_public_reads_ignore_the_cache_buster_of_jquery() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    let campaign = json!({"id": "c", "stock": 2, "choices": {"store": ["north"], "item": ["mug"]}});
+    api.post("/v1/campaigns", &campaign).expect_status(201);
+    let claim = json!({"user": "kim", "choice": {"store": "north", "item": "mug"}});
+    api.post("/v1/campaigns/c/claims?_=123", &claim).expect_status(422);
+    api.post("/v1/campaigns/c/claims", &claim).expect_status(201);
+
+    for path in ["campaigns/c/status", "campaigns/c/choices", "campaigns/c/claims/kim", "users/kim/coupons"] {
+        api.get(&format!("/v1/{path}?_=123")).expect_status(200);
+        api.get(&format!("/v1/{path}?_=123&_a=1")).expect_status(422);
+    }
+    let choices = |query: &str| api.get(&format!("/v1/campaigns/c/choices?{query}")).expect_status(200);
+    assert_eq!(choices("store=north&_=123"), choices("store=north"));
+    api.get("/v1/campaigns?_=123").expect_status(422);
 }
 
 #[test]

@@ -12,7 +12,7 @@ use axum::{
     routing::{any, get},
 };
 use bytes::Bytes;
-use hyper::header;
+use hyper::{Method, header};
 
 use crate::{
     RouteState,
@@ -99,6 +99,10 @@ async fn enter(State(entrance): State<Arc<Entrance>>, mut request: Request, next
     let path = entrance.route.path;
     let method = request.method().clone();
 
+    if method == Method::GET && Port::Public.serves(path) {
+        drop_cache_buster(request.uri_mut());
+    }
+
     let answer = async {
         let admitted = match entrance.route.kind {
             // `authorize` can wait for the end of a shared log. A batch skips that, because only its refused
@@ -125,6 +129,17 @@ async fn enter(State(entrance): State<Arc<Entrance>>, mut request: Request, next
     };
 
     with_time(request_id::identify(method, path, answer).await)
+}
+
+/// Removes the parameter `_`, which jQuery adds to defeat caches. It means nothing, and a page cannot always
+/// turn it off.
+fn drop_cache_buster(uri: &mut Uri) {
+    let is_buster = |pair: &str| pair.split('=').next() == Some("_");
+    let pairs = uri.query().unwrap_or_default().split('&');
+    if pairs.clone().any(is_buster) {
+        let others = Vec::from_iter(pairs.filter(|pair| !is_buster(pair))).join("&");
+        *uri = format!("{}?{others}", uri.path()).parse().expect("a part of a URI is a URI");
+    }
 }
 
 /// Adds the time by which event pages set their clocks. A response that a cache may keep has none, because it
