@@ -3,7 +3,7 @@
 use dibs_cluster::{
     Database, Tables,
     storage::{
-        BlockId, LogState, LogStorage, NewBlock,
+        BlockId, LogState, LogStorage, NewBlock, Place,
         Placement::{Behind, NextTo},
         Places,
     },
@@ -89,7 +89,8 @@ async fn check_head(log: &mut dyn LogStorage) {
 async fn check_places(log: &mut dyn LogStorage) {
     let first = log.find_places().await.unwrap();
     assert_eq!(first.stored, None);
-    for place in [i64::MIN, first.current, first.current] {
+    let other = Place { hash: i64::MIN, server_id: first.current.server_id.map(|id| id + 1) };
+    for place in [other, first.current, first.current] {
         log.store_place(place).await.unwrap();
         assert_eq!(log.find_places().await.unwrap(), Places { stored: Some(place), ..first });
     }

@@ -3,6 +3,9 @@
 //! A log *waits* for the operator while it is sealed, or while it is in another place than its head
 //! remembers. A directory then gives the database the records that it lacks, reports that, and appends
 //! nothing of its own. So the order in which nodes start loses no win.
+//!
+//! No directory ends the wait. Another node may have sold while it was idle, and a restored database has no
+//! trace of that.
 
 use dibs_log::Store;
 
@@ -10,7 +13,7 @@ use super::{
     copy::{LocalCopy, load_position, save_position},
     repair::{Seal, exchange_records},
     storage::{Head, LogState, LogStorage, Places, read_head},
-    witness::{Returned, Witness, nodes_seen},
+    witness::{Returned, Witness},
 };
 use crate::ClusterError;
 
@@ -46,19 +49,16 @@ impl<'a> Admission<'a> {
     /// that the log does not take.
     pub(super) async fn admit(mut self, node: i64, name: &str) -> Result<LocalCopy, ClusterError> {
         let waits = self.waits();
-        let may_vouch = waits && self.may_vouch().await?;
         let own = self.describe(name, self.witness.place.is_some())?;
         if waits {
             self.remember(&own)?;
         }
 
         match LocalCopy::of_node(self.storage, self.store).await {
-            Ok(copy) if !waits || may_vouch && copy.position.records() == own.records => {
-                self.join(node).await.map(|()| copy)
-            }
+            Ok(copy) if !waits => self.join(node).await.map(|()| copy),
             Ok(_) => self.report(own).await.and(Err(ClusterError::Waits)),
             // Any other directory may be that of a test, which must not change production.
-            Err(ClusterError::LostCommits) if waits || self.witness.place == Some(self.places.current) => {
+            Err(ClusterError::LostCommits) if waits || self.has_seen_place() => {
                 self.write_back(own).await.and(Err(ClusterError::Waits))
             }
             Err(ClusterError::LostCommits) => Err(ClusterError::Forked),
@@ -94,18 +94,8 @@ impl<'a> Admission<'a> {
         self.head.waits_in(self.places)
     }
 
-    /// Whether the directory would know of any record that the log has lost on its way to this place.
-    async fn may_vouch(&mut self) -> Result<bool, ClusterError> {
-        let Witness { node, started_ms, place, returned } = &self.witness;
-        let has_known_place = self.head.state.ensure_open().is_ok() && *place == self.places.stored;
-        if !has_known_place || returned.is_some() || nodes_seen(self.store) > 1 {
-            return Ok(false);
-        }
-
-        // A node that has started later may have appended what is lost.
-        let leases = self.storage.members().await?;
-        let mut of_nodes = leases.iter().filter(|lease| Returned::in_lease(lease).is_none());
-        Ok(!of_nodes.any(|lease| lease.node != *node && lease.joined_ms > *started_ms))
+    fn has_seen_place(&self) -> bool {
+        self.witness.place.is_some_and(|seen| self.places.current.matches(seen))
     }
 
     /// What the directory had when it first found the log waiting.
@@ -138,7 +128,7 @@ impl<'a> Admission<'a> {
         if self.places.stored != Some(place) {
             self.storage.store_place(place).await?;
         }
-        Witness { node, started_ms: self.head.now_ms, place: Some(place), returned: None }.save(self.store)
+        Witness { node, place: Some(place), returned: None }.save(self.store)
     }
 
     /// The replica as it is, at the start of its own stream.

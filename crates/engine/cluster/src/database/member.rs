@@ -13,7 +13,7 @@ use dibs_presses::{SharedPresses, gap_batch, now_us};
 use tokio::time::{Instant, sleep_until};
 
 use super::{
-    storage::{LEASE_MS, Lease, LogStorage},
+    storage::{LEASE_MS, Lease, LogStorage, Place},
     vitals::{SharedVitals, WORKED, last_worked_ms},
     witness::{Witness, nodes_seen},
 };
@@ -55,7 +55,7 @@ pub(super) struct Member {
     /// When the place was last read. `None` if a failover may have changed it since.
     place_read_at: Option<Instant>,
     /// A place that the head or the data directory does not have yet.
-    new_place: Option<i64>,
+    new_place: Option<Place>,
 }
 
 impl Member {

@@ -62,7 +62,7 @@ impl RestoredLog {
             let places = storage.find_places().await?;
             let leases = storage.members().await?;
             let mut returned = Vec::from_iter(leases.iter().filter_map(Returned::in_lease));
-            returned.retain(|directory| directory.place == places.current);
+            returned.retain(|directory| places.current.matches(directory.place));
             returned.sort_by(|left, right| left.name.cmp(&right.name));
 
             let mut copy = LocalCopy::open(store, head)?;

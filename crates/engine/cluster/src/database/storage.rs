@@ -38,7 +38,7 @@ pub trait LogStorage: Send {
     fn find_places(&mut self) -> StorageFuture<'_, Places>;
 
     /// Lets the head remember a place.
-    fn store_place(&mut self, place: i64) -> StorageFuture<'_, ()>;
+    fn store_place(&mut self, place: Place) -> StorageFuture<'_, ()>;
 
     /// Seals or opens the log. Returns false if its state is not `from`.
     fn change_state(&mut self, from: LogState, to: LogState) -> StorageFuture<'_, bool>;
@@ -81,20 +81,55 @@ impl Head {
     }
 }
 
-/// A *place* is a hash of what identifies the server and the log's table in it. A dump, a new server or a
-/// recovery to a point in time changes it, and no write does.
+/// A *place* identifies the server and the log's table in it. A dump, a new server or a recovery to a point
+/// in time changes it, and no write does.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "SavedPlace")]
+pub struct Place {
+    /// Its formula is a stored format.
+    pub hash: i64,
+    /// `@@server_id` of MySQL and MariaDB. A replica or a snapshot of MariaDB can have the hash of its
+    /// original. `None` for PostgreSQL, and in a place that release 0.8.0 has stored.
+    pub server_id: Option<i64>,
+}
+
+/// A place in the file or the report of a data directory. Release 0.8.0 has saved only the hash.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum SavedPlace {
+    Hash(i64),
+    Whole { hash: i64, server_id: Option<i64> },
+}
+
+impl From<SavedPlace> for Place {
+    fn from(saved: SavedPlace) -> Place {
+        match saved {
+            SavedPlace::Hash(hash) => Place { hash, server_id: None },
+            SavedPlace::Whole { hash, server_id } => Place { hash, server_id },
+        }
+    }
+}
+
+impl Place {
+    /// Whether this is a place that was stored earlier. One without a server id fits every server.
+    pub fn matches(self, stored: Place) -> bool {
+        self.hash == stored.hash && stored.server_id.is_none_or(|id| Some(id) == self.server_id)
+    }
+}
+
+/// Where a log is, and where its head remembers it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Places {
     /// Where the log is.
-    pub current: i64,
+    pub current: Place,
     /// Where it was when somebody last vouched for it. `None` for a new log, or one of an earlier release.
-    pub stored: Option<i64>,
+    pub stored: Option<Place>,
 }
 
 impl Places {
     /// Whether the log may have lost records on its way here.
     pub fn has_changed(self) -> bool {
-        self.stored.is_some_and(|stored| stored != self.current)
+        self.stored.is_some_and(|stored| !self.current.matches(stored))
     }
 }
 
@@ -232,4 +267,19 @@ pub(super) async fn read_head(storage: &mut dyn LogStorage) -> Result<Head, Clus
 /// A random id for a row.
 pub(super) fn random_id() -> i64 {
     (getrandom::u64().expect("the operating system has random bytes") >> 1).cast_signed()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_place_that_was_saved_without_a_server_id_matches_every_server() {
+        let here = Place { hash: 7, server_id: Some(2) };
+        let saved = |json: &str| serde_json::from_str::<Place>(json).unwrap();
+        assert_eq!(saved(&serde_json::to_string(&here).unwrap()), here);
+        assert!(here.matches(saved("7")));
+        assert!(!here.matches(saved("8")));
+        assert!(!here.matches(Place { server_id: Some(1), ..here }));
+    }
 }

@@ -20,8 +20,11 @@ use super::{
 use crate::ClusterError;
 
 pub(super) const PRESSES_STREAM: i64 = 0;
-/// No stream. Its row has the place that the head remembers, so that the tables need no new column.
+/// No stream. Its row has the hash of the place that the head remembers, so that the tables need no new
+/// column.
 const PLACE_ROW: i64 = -1;
+/// Likewise, for the server id of that place.
+const SERVER_ID_ROW: i64 = -2;
 /// The stream of a log before its first erasure. Later ones have higher numbers.
 const FIRST_LOG_STREAM: i64 = 1;
 /// Blocks that one statement deletes.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     block::Layout,
-    storage::{Head, Lease, LogStorage},
+    storage::{Head, Lease, LogStorage, Place},
     vitals::WORKED,
 };
 use crate::ClusterError;
@@ -22,12 +22,9 @@ const RETURNED: &str = " returned:";
 pub(super) struct Witness {
     /// The id of the node that has last used the directory.
     pub(super) node: i64,
-    /// When that node started, by the clock of the database.
-    pub(super) started_ms: i64,
     /// Where that node has last seen the log. `None` for a new directory, and for a copy of one.
-    pub(super) place: Option<i64>,
-    /// What the directory had when it found the log waiting. It has read more since, so it vouches for
-    /// nothing until a node has used it again.
+    pub(super) place: Option<Place>,
+    /// What the directory had when it found the log waiting. It has read more since.
     pub(super) returned: Option<Returned>,
 }
 
@@ -60,7 +57,7 @@ pub struct Returned {
     /// Whether it has records that the log cannot take, because it has others in their place.
     pub has_diverged: bool,
     /// The place of the log at its return. A dump can have the reports of an earlier restore.
-    pub(super) place: i64,
+    pub(super) place: Place,
 }
 
 impl Returned {
@@ -86,7 +83,7 @@ impl Returned {
             is_witness: is_used && records > 0,
             nodes: nodes_seen(store),
             has_diverged: false,
-            place: 0,
+            place: Place::default(),
         })
     }
 

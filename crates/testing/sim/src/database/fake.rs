@@ -9,8 +9,8 @@ use std::{
 use dibs_cluster::{
     ClusterError,
     storage::{
-        Block, BlockId, Head, LEASE_MS, Lease, LogState, LogStorage, NewBlock, Page, Placement, Places,
-        StorageFuture,
+        Block, BlockId, Head, LEASE_MS, Lease, LogState, LogStorage, NewBlock, Page, Place, Placement,
+        Places, StorageFuture,
     },
 };
 use dibs_sql::{SqlError, TransientCause};
@@ -64,7 +64,7 @@ pub(super) struct Dump {
     state: LogState,
     blocks: Vec<Block>,
     leases: BTreeMap<i64, Lease>,
-    stored_place: Option<i64>,
+    stored_place: Option<Place>,
 }
 
 impl FakeDatabase {
@@ -83,7 +83,7 @@ impl FakeDatabase {
             blocks: vec![Block { id: BlockId { number: 0, tag: 0 }, written_ms: BEGIN, content: Vec::new() }],
             turn: Arc::default(),
             leases: BTreeMap::new(),
-            places: Places { current: 1, stored: None },
+            places: Places { current: Place { hash: 1, server_id: None }, stored: None },
         })))
     }
 
@@ -137,7 +137,7 @@ impl Server {
     /// Fails over to a replica that has only the first blocks.
     pub(super) fn fail_over(&mut self, kept: usize) {
         self.roll_back(kept);
-        self.places.current += i64::from(self.mutation != Mutation::PlaceIgnored);
+        self.places.current.hash += i64::from(self.mutation != Mutation::PlaceIgnored);
     }
 
     pub(super) fn dump(&self) -> Dump {
@@ -252,7 +252,7 @@ impl LogStorage for Connection {
         self.send(Kind::Read, |server, _| server.places)
     }
 
-    fn store_place(&mut self, place: i64) -> StorageFuture<'_, ()> {
+    fn store_place(&mut self, place: Place) -> StorageFuture<'_, ()> {
         self.send(Kind::OtherWrite, move |server, _| server.places.stored = Some(place))
     }
 

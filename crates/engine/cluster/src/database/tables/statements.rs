@@ -2,15 +2,15 @@
 
 use dibs_sql::{Sql, SqlError, Value};
 
-use super::{PLACE_ROW, Tables, decode_state, encode_state};
+use super::{PLACE_ROW, SERVER_ID_ROW, Tables, decode_state, encode_state};
 use crate::{
     ClusterError,
     database::{
         schema::{self, BLOCKS, FORMAT, HEAD, NODES, STREAMS},
         session::{Row, numbers},
         storage::{
-            Block, BlockId, Head, LEASE_MS, Lease, LogState, LogStorage, NewBlock, Page, Placement, Places,
-            StorageFuture,
+            Block, BlockId, Head, LEASE_MS, Lease, LogState, LogStorage, NewBlock, Page, Place, Placement,
+            Places, StorageFuture,
         },
     },
 };
@@ -101,27 +101,43 @@ impl LogStorage for Tables {
     }
 
     fn find_places(&mut self) -> StorageFuture<'_, Places> {
-        let stored =
-            format!("(SELECT last_number FROM {} WHERE stream = {PLACE_ROW})", self.session.table(STREAMS));
+        let table = self.session.table(STREAMS);
+        let stored = [PLACE_ROW, SERVER_ID_ROW]
+            .map(|row| format!("(SELECT last_number FROM {table} WHERE stream = {row})"))
+            .join(", ");
         let sql = if self.session.is_postgres() {
             self.place_in_postgres(&stored)
         } else {
             self.place_in_mysql(&stored)
         };
+
         Box::pin(async move {
+            // The columns are the hash and the server id of the current place, and then of the stored one.
             let row = self.session.query(&sql).await?.pop().unwrap_or_default();
-            let [current] = numbers(&row)?;
-            Ok(Places { current, stored: numbers(&row[1..]).ok().map(|[stored]| stored) })
+            let [hash] = numbers(&row)?;
+            let nullable = |column: usize| numbers(&row[column..]).ok().map(|[number]| number);
+            Ok(Places {
+                current: Place { hash, server_id: nullable(1) },
+                stored: nullable(2).map(|hash| Place { hash, server_id: nullable(3) }),
+            })
         })
     }
 
-    fn store_place(&mut self, place: i64) -> StorageFuture<'_, ()> {
-        let upsert = match self.session.is_postgres() {
-            true => format!("WHERE {} ON CONFLICT (stream) DO UPDATE SET", self.session.durably()),
-            false => "ON DUPLICATE KEY UPDATE".to_owned(),
+    fn store_place(&mut self, Place { hash, server_id }: Place) -> StorageFuture<'_, ()> {
+        let table = self.session.table(STREAMS);
+        let sql = if self.session.is_postgres() {
+            format!(
+                "INSERT INTO {table} SELECT {PLACE_ROW}, {hash} WHERE {} ON CONFLICT (stream) DO UPDATE SET last_number = {hash}",
+                self.session.durably()
+            )
+        } else {
+            let id = server_id.unwrap_or_default();
+            format!(
+                "INSERT INTO {table} VALUES ({PLACE_ROW}, {hash}), ({SERVER_ID_ROW}, {id}) \
+                 ON DUPLICATE KEY UPDATE last_number = IF(stream = {PLACE_ROW}, {hash}, {id})"
+            )
         };
-        let sql = Sql::new(format!("INSERT INTO {} SELECT {PLACE_ROW}, ", self.session.table(STREAMS)));
-        self.write(sql.param(place).text(&format!(" {upsert} last_number = ")).param(place))
+        self.write(Sql::new(sql))
     }
 
     fn change_state(&mut self, from: LogState, to: LogState) -> StorageFuture<'_, bool> {
@@ -192,15 +208,15 @@ impl Tables {
              (SELECT oid FROM pg_database WHERE datname = current_database()), pg_relation_filenode(to_regclass("
         ))
         .param(self.session.table(BLOCKS))
-        .text(&format!("))), 0), {stored}"))
+        .text(&format!("))), 0), NULL::BIGINT, {stored}"))
     }
 
     /// MariaDB has no `server_uuid`, and skips this comment. Its `create_time` is that of the table's file,
     /// and follows the session's zone, which is always UTC.
     fn place_in_mysql(&self, stored: &str) -> Sql<'static> {
         Sql::new(format!(
-            "SELECT CAST(CRC32(CONCAT_WS(' ', create_time /*!80000 , @@server_uuid */)) AS SIGNED), {stored} \
-             FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = "
+            "SELECT CAST(CRC32(CONCAT_WS(' ', create_time /*!80000 , @@server_uuid */)) AS SIGNED), \
+             CAST(@@global.server_id AS SIGNED), {stored} FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = "
         ))
         .param(self.session.url().own_table(BLOCKS).name)
     }
