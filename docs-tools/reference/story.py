@@ -167,6 +167,8 @@ def take_over(server: Server, win: Json) -> None:
     # `record` moves the clock, which a server refuses while wins may be missing.
     server.examples.append(server.send_until_served("GET", "/v1/take-over"))
     server.examples.append(server.send_until_served("POST", "/v1/take-over/receipts", {"receipts": [win["receipt"]]}))
+    server.examples.append(server.send_until_served("POST", "/v1/take-over/finish"))
+    server.examples.append(server.send_until_served("POST", "/v1/take-over/acknowledge"))
 
 
 def erase_user(server: Server) -> None:

@@ -168,17 +168,9 @@ pub(crate) fn adopt_shared(flow: &Flow, config: &ServerConfig) -> anyhow::Result
     check_coupon_table(config).context(InvalidConfig)
 }
 
-/// Records the shared files in the log. A failure is only logged, because the next start repeats this.
-pub(crate) fn share(flow: &Flow) {
-    for name in SHARED_FILES {
-        if let Err(error) = share_file(flow, name) {
-            tracing::warn!(%error, "the log does not remember {name}");
-        }
-    }
-}
-
-fn share_file(flow: &Flow, name: &str) -> anyhow::Result<()> {
-    let bytes = flow.store().get(name)?;
+/// Records in the log whether the folder has a coupon table.
+pub(crate) fn share_coupon_table(flow: &Flow) -> anyhow::Result<()> {
+    let bytes = flow.store().get(COUPON_TABLE_FILE)?;
     let text = bytes.as_deref().map(String::from_utf8_lossy);
-    Ok(flow.settings().set_shared_value(name, text.as_deref())?)
+    Ok(flow.settings().set_shared_value(COUPON_TABLE_FILE, text.as_deref())?)
 }

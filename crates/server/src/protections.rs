@@ -58,7 +58,7 @@ struct Protection {
     is_replaced: fn(&str, &Setup<'_>) -> bool,
 }
 
-const PROTECTIONS: [Protection; 18] = [
+const PROTECTIONS: [Protection; 17] = [
     Protection {
         name: "tls",
         effect: "without --tls-cert, keys, tokens and codes travel unencrypted",
@@ -155,12 +155,6 @@ const PROTECTIONS: [Protection; 18] = [
         is_replaced: |_, setup| setup.settings.coupon_table.is_none(),
     },
     Protection {
-        name: "issue_rate",
-        effect: "without --issue-rate, a rush can write more to the database than its owner expects",
-        read: |setup| line_if(setup.settings.issue_rate.as_deref().is_some_and(|rate| rate != "unlimited")),
-        is_replaced: never,
-    },
-    Protection {
         name: "ledger_tls",
         effect: "the URL of --ledger demands less of TLS",
         read: |setup| {
@@ -252,7 +246,7 @@ impl Protection {
 }
 
 /// The content of [`PROTECTIONS_FILE`].
-fn describe(setup: &Setup<'_>) -> String {
+pub(crate) fn describe(setup: &Setup<'_>) -> String {
     let lines = PROTECTIONS.iter().flat_map(|protection| protection.lines(setup));
     lines.map(|line| line + "\n").collect()
 }
@@ -323,12 +317,44 @@ pub(crate) fn record(store: &Store, setup: &Setup<'_>) {
     }
 }
 
+/// Lets the log remember the protections of a start. It forgets one that the setup lacks only with
+/// `--drop-protections`.
+pub(crate) fn share_at_start(flow: &Flow, setup: &Setup<'_>) {
+    let shared = flow.settings().shared_value(PROTECTIONS_FILE).unwrap_or_default();
+    let mut list = describe(setup);
+    if !setup.settings.drop_protections {
+        let lacking = PROTECTIONS.iter().flat_map(|protection| protection.find_lost(setup, &shared));
+        list.extend(lacking.flat_map(|line| [line, "\n"]));
+    }
+    share(flow, &list);
+}
+
+/// Adds the protections that a reload has brought to the list of the log. `before` [describes](describe) the
+/// earlier setup. Other nodes may have added or dropped protections since, and that stays.
+pub(crate) fn share_added(flow: &Flow, setup: &Setup<'_>, before: &str) {
+    let mut list = flow.settings().shared_value(PROTECTIONS_FILE).unwrap_or_default();
+    for line in describe(setup).lines() {
+        if !before.lines().chain(list.lines()).any(|known| known == line) {
+            list.extend([line, "\n"]);
+        }
+    }
+    share(flow, &list);
+}
+
+/// A failure is only logged, because the next start repeats this.
+fn share(flow: &Flow, list: &str) {
+    let list = Some(list).filter(|list| !list.is_empty());
+    if let Err(error) = flow.settings().set_shared_value(PROTECTIONS_FILE, list) {
+        tracing::warn!(%error, "the log does not remember the protections");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     /// For each protection: settings that have it, settings that lose it, and other settings that keep it.
-    const CASES: [(&str, &str, &str, &str); 18] = [
+    const CASES: [(&str, &str, &str, &str); 17] = [
         ("tls", "tls_cert = 'a.pem'", "public_tls_cert = 'a.pem'", "tls_cert = 'b.pem'"),
         ("public_tls", "public_tls_cert = 'a.pem'", "", "tls_cert = 'a.pem'"),
         ("admin_key", "admin_key = 'SECRET-1'", "", "admin_key = 'SECRET-2'"),
@@ -353,7 +379,6 @@ mod tests {
         ("signed_webhook", "events = 'https://a/SECRET'", "events = 'topic'", "events = 'https://b'"),
         ("erase_after_days", "erase_after_days = 30", "erase_after_days = 31", "erase_after_days = 7"),
         ("coupon_table", "coupon_table = 'a.toml'", "coupon_table = 'off'", "coupon_table = 'b.toml'"),
-        ("issue_rate", "issue_rate = '500/s'", "issue_rate = 'unlimited'", "issue_rate = '900/s'"),
         (
             "ledger_tls",
             "ledger = 'postgres://u:SECRET@h/d?sslmode=verify-full&sslrootcert=../engine/cluster/testdata/ca.pem'",
@@ -392,6 +417,6 @@ mod tests {
 
     #[test]
     fn a_remembered_name_that_is_no_protection_is_not_lost() {
-        with_setup("", |setup| check(setup, "strict 2\n")).unwrap();
+        with_setup("", |setup| check(setup, "strict 2\nissue_rate\n")).unwrap();
     }
 }

@@ -73,7 +73,7 @@ impl ConfigReloader {
         protections::check(&self.setup(), &remembered)
     }
 
-    /// Lets the data directory and the log remember the protections that are in effect.
+    /// Lets the data directory and the log remember the protections of the first start.
     pub(crate) fn record_protections(&self, flow: &Flow) {
         if let Err(error) = protections::record_whether_customers_could_claim(flow) {
             // The next start needs the old list to try again.
@@ -81,24 +81,21 @@ impl ConfigReloader {
             return;
         }
         protections::record(flow.store(), &self.setup());
-        memory::share(flow);
+        protections::share_at_start(flow, &self.setup());
+        // The next start repeats this.
+        if let Err(error) = memory::share_coupon_table(flow) {
+            tracing::warn!(%error, "the log does not remember the coupon table");
+        }
     }
 
-    /// Applies the reloadable settings, and logs which changes need a restart. An invalid configuration
-    /// changes nothing.
-    pub(crate) fn reload(&mut self, app: &App, flow: &Flow) {
-        let loaded = self.source.load().and_then(|config| {
-            protections::check_against_folder(&config)?;
-            protections::check_issuer_users(&config.settings, flow)?;
-            Ok(config)
-        });
-        let Config { settings, validated: config, .. } = match loaded {
-            Ok(loaded) => loaded,
-            Err(error) => {
-                tracing::error!("the configuration was not reloaded, the old one stays in use: {error:#}");
-                return;
-            }
-        };
+    /// Applies the reloadable settings, and logs which changes need a restart. An error changes nothing.
+    pub(crate) fn reload(&mut self, app: &App, flow: &Flow) -> anyhow::Result<()> {
+        let loaded = self.source.load()?;
+        protections::check_against_folder(&loaded)?;
+        protections::check_issuer_users(&loaded.settings, flow)?;
+
+        let Config { settings, validated: config, .. } = loaded;
+        let protections_before = protections::describe(&self.setup());
         let changed = settings.differences(&self.in_effect);
 
         let mut reloadable = BTreeSet::from(RELOADABLE.map(str::to_owned));
@@ -124,7 +121,8 @@ impl ConfigReloader {
             in_effect.jwt_require = settings.jwt_require;
             reloadable.extend(RELOADABLE_WITH_JWT.map(str::to_owned));
         }
-        self.record_protections(flow);
+        protections::record(flow.store(), &self.setup());
+        protections::share_added(flow, &self.setup(), &protections_before);
 
         let applied: Vec<&str> = changed.intersection(&reloadable).map(String::as_str).collect();
         let applied = if applied.is_empty() { "no change".to_owned() } else { applied.join(", ") };
@@ -136,6 +134,7 @@ impl ConfigReloader {
             let names = need_restart.into_iter().collect::<Vec<_>>().join(", ");
             tracing::warn!("these changed settings take effect after a restart: {names}");
         }
+        Ok(())
     }
 
     /// Returns the names of the Kafka settings that differ from those at the start.

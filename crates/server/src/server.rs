@@ -7,7 +7,7 @@ use dibs_broker::Broker;
 use dibs_cluster::ClusterError;
 use dibs_health::TaskKind;
 use dibs_http::{Endpoint, Tls};
-use dibs_routes::{Metrics, router};
+use dibs_routes::{Metrics, RouteState, router};
 use futures_util::future::join_all;
 use rustix::process::{Resource, getrlimit};
 use tokio::{
@@ -91,6 +91,7 @@ impl Server {
             listeners: Vec::new(),
             is_first: true,
             wait: None,
+            reload_failure: None,
         };
 
         let runtime = Runtime::new()?;
@@ -175,8 +176,6 @@ impl Server {
             tls.report();
         }
         tracing::info!(%address, data = %folder.display(), "listening");
-        tracing::info!("the console is at {url}/console/");
-        tracing::info!("create an event there, or with `dibs campaign create`. Ctrl-C stops the server");
 
         // A restored log may still wait. If the server is stopped meanwhile, nothing has started.
         let running = match running {
@@ -184,6 +183,8 @@ impl Server {
             None => runtime.block_on(lasting.wait_for_start())?,
         };
         let Some(mut running) = running else { return Ok(()) };
+        tracing::info!("the console is at {url}/console/");
+        tracing::info!("create an event there, or with `dibs campaign create`. Ctrl-C stops the server");
 
         // An erasure replaces the log, so the services stop for it and start again. The ports stay open.
         while let Some((pause, config)) = runtime.block_on(lasting.serve(running))? {
@@ -230,8 +231,10 @@ struct Lasting {
     /// Whether this is the first start of the services. A later one may come in the middle of a rolling
     /// change.
     is_first: bool,
-    /// What callers are told while the server waits after a restore, and what it has last logged.
+    /// What callers are told while the server waits after a restore, and the latest reason.
     wait: Option<(&'static str, String)>,
+    /// Why the latest reload has changed nothing.
+    reload_failure: Option<String>,
 }
 
 impl Lasting {
@@ -255,8 +258,8 @@ impl Lasting {
 
         if self.is_first {
             reloader.check_protections(&services.flow, is_log_in_database).context(InvalidConfig)?;
+            reloader.record_protections(&services.flow);
         }
-        reloader.record_protections(&services.flow);
 
         services.flow.health().add(TaskKind::Erasure, "", &self.erasures.health);
         if let Some(verifier) = reloader.jwt_verifier.clone() {
@@ -266,7 +269,7 @@ impl Lasting {
         Ok(Running { services, reloader, stop })
     }
 
-    /// Returns `None` if the server must wait after a restore. Logs each new reason.
+    /// Returns `None` if the server must wait after a restore. Logs a change of the reason.
     async fn try_start(&mut self, config: ServerConfig) -> anyhow::Result<Option<Running>> {
         let error = match self.start(config).await {
             Ok(running) => return Ok(Some(running)),
@@ -282,7 +285,7 @@ impl Lasting {
         };
 
         let text = message(&error);
-        if self.wait.replace((reason, text.clone())).is_none_or(|(_, logged)| logged != text) {
+        if self.wait.replace((reason, text.clone())).is_some_and(|(_, earlier)| earlier != text) {
             tracing::error!("{text}");
         }
         Ok(None)
@@ -290,7 +293,10 @@ impl Lasting {
 
     /// Starts the services as soon as the wait ends. Returns `None` after a stop.
     async fn wait_for_start(&mut self) -> anyhow::Result<Option<Running>> {
-        let answering = self.answer_in_pause(self.wait.as_ref().expect("the server waits").0)?;
+        let (response, reason) = self.wait.as_ref().expect("the server waits");
+        // It comes after the messages of the start, so that the output ends with it.
+        tracing::error!("{reason}");
+        let answering = self.answer_in_pause(response)?;
         loop {
             tokio::select! {
                 () = tokio::time::sleep(RETRY) => {}
@@ -321,6 +327,7 @@ impl Lasting {
         let Running { services, mut reloader, stop } = running;
         let Services { flow, ledger, app, route_state, .. } = &services;
 
+        self.show_reload_failure(route_state);
         let mut http_servers = Vec::new();
         for (endpoint, listener) in &self.listeners {
             http_servers.push(dibs_http::serve(
@@ -342,7 +349,11 @@ impl Lasting {
                 }
                 () = self.control.reload.notified() => {
                     self.listeners.iter().filter_map(|(endpoint, _)| endpoint.tls.as_ref()).for_each(Tls::reload);
-                    reloader.reload(app, flow);
+                    self.reload_failure = reloader.reload(app, flow).err().map(|error| format!("{error:#}"));
+                    self.show_reload_failure(route_state);
+                    if let Some(why) = &self.reload_failure {
+                        tracing::error!("the configuration was not reloaded, the old one stays in use: {why}");
+                    }
                 }
                 (pause, config) = self.erasures.next(flow, ledger, app, &next_config) => break Some((Some(pause), config)),
                 // An erasure in the cluster has replaced the shared log, so this node must renew its replica.
@@ -378,6 +389,10 @@ impl Lasting {
         let is_final = restart.is_none();
         services.close(is_final).await?;
         Ok(restart)
+    }
+
+    fn show_reload_failure(&self, route_state: &RouteState) {
+        route_state.reload_failure.lock().expect("no panic while locked").clone_from(&self.reload_failure);
     }
 
     fn listen(&mut self, addresses: Vec<(SocketAddr, Endpoint)>) -> anyhow::Result<()> {

@@ -15,7 +15,7 @@ use clap::Subcommand;
 use dibs_api::operations::{LostReceipts, ReceiptOutcomes, Recovery, TakeOver, UnsettledCampaign};
 use serde_json::json;
 
-use self::database::NodeSettings;
+use self::database::{NodeSettings, block_on};
 use super::{api_client::ApiClient, local_time::local_time, outcome::Outcome, table::format_table};
 
 /// Receipts in one request. The longest ones still fit its 64 KiB.
@@ -36,7 +36,7 @@ pub(crate) enum TakeOverCommand {
         #[arg(long)]
         restock: bool,
     },
-    /// Resume all campaigns that a restore has paused
+    /// Resume all campaigns that a restore has paused, and let new ones open again
     Resume(resume::ResumeAll),
     /// Open a log that waits after a restore, or declare a restore that Dibs cannot see. It needs no ready
     /// node
@@ -53,10 +53,20 @@ pub(crate) fn run(command: &TakeOverCommand, api: &ApiClient) -> anyhow::Result<
         }
         TakeOverCommand::Receipts { file, restock } => return send_receipts(api, file, *restock),
         TakeOverCommand::Resume(command) => return resume::run(command, api),
-        TakeOverCommand::Acknowledge(node) => node.acknowledge()?,
+        TakeOverCommand::Acknowledge(node) => acknowledge(node, api)?,
         TakeOverCommand::Declare(command) => declare::run(command)?,
     }
     Ok(Outcome::Success)
+}
+
+/// A log in a database needs neither a node nor an API key for this.
+fn acknowledge(node: &NodeSettings, api: &ApiClient) -> anyhow::Result<()> {
+    match node.database()? {
+        Some(database) => block_on(dibs_cluster::acknowledge_loss(&database))??,
+        None => drop(api.post("/v1/take-over/acknowledge", None, &json!({}))?.into_body()?),
+    }
+    println!("`dibs status` no longer reports the commits that were lost so far");
+    Ok(())
 }
 
 /// Explains to the operator what the log may have lost in its restores, and which campaigns are still paused.
@@ -87,6 +97,11 @@ fn describe(restore: &TakeOver) -> String {
     text += "If a single server was replaced but kept running, it may have given out later wins too. Their receipts are in the file copy.receipts of its data directory\n";
     text += "Unassigned imported codes are blocked, because a lost win may have one\n";
     text += "A campaign that had ended is not listed here. Before staff grant its coupons, resume it with --missing-wins N\n";
+
+    if restore.awaits_count {
+        text += "Whole campaigns may be lost too, so a new one is paused if it could have been open. Create the lost ones again, \
+                 and then end this with `dibs take-over resume --missing-wins N`\n";
+    }
 
     if restore.campaigns.is_empty() {
         return text + "No campaign is paused by the restore\n";
@@ -124,15 +139,16 @@ A win with the quantity 3 counts as 3.
 If `dibs take-over declare` has said that no win is missing, N is 0, and you can skip steps 1 and 2.
 
 The steps (docs/disaster-recovery.md):
-1. Repeat lost payments, redemptions and cancellations. Each cancellation raises the worst case.
+1. Create lost campaigns again. Repeat lost payments, redemptions and cancellations. Each cancellation raises the worst case.
    Also repeat lost revocations of API keys and links, and lost erasures.
 2. Recover the wins that have a receipt: dibs take-over receipts FILE
 3. A campaign with a partner's codes needs new ones, because a lost winner may have any unassigned code.
    Only if no win is missing, release the old ones with `dibs campaign remove-codes CAMPAIGN FILE`, and import them again.
 4. Resume each campaign, and keep N units unsold for the wins that are still missing:
    dibs campaign resume CAMPAIGN --missing-wins N
-   Or all of them, each with the same N: dibs take-over resume --missing-wins N
-   This protects the total stock, but not the limit of a choice or a round.
+   This protects the stock and the limits of choices and rounds, but not a limit per person.
+5. End the recovery. This resumes the campaigns that are still paused, each with the same N:
+   dibs take-over resume --missing-wins N
 ";
 
 /// Sends the receipts in a file, one on each line, so that the server recovers the wins that a restore has

@@ -102,8 +102,6 @@ fn every_command_of_the_help_succeeds() {
         (listed, running.into_iter().filter_map(|scenario| scenario.join().err()).count())
     });
     let mut missing = listed.clone();
-    // It needs a database server, so `servers/database_operations.rs` runs it.
-    missing.remove("take-over acknowledge");
     for line in shells.iter().flat_map(Shell::succeeded) {
         // Of `relay` and `relay skip`, the longer one is the later one.
         let command = listed.iter().rfind(|command| format!("{line} ").starts_with(&format!("{command} ")));

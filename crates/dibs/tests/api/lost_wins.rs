@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::support::{
+    broker::expect_exit,
     checks::{Kind, check, create_campaign},
     commands::back_up,
     contract::Api,
@@ -41,8 +42,9 @@ fn the_receipt_of_a_reservation_says_that_it_restores_no_payment() {
     api.post("/v1/campaigns/c/claims/kim/confirm", &json!({"order": "A-1"})).expect_status(200);
     back_up(&first, &copy);
     let request = json!({ "receipts": [paid, copied, receipt("park")] });
-    let second = Server::start_in(&copy, &["--test-clock", "--missing-wins", "1"]);
+    let second = Server::start_in(&copy, &["--test-clock"]);
     let api = Api::new(&second.address);
+    api.post("/v1/campaigns/c/resume", &json!({"missing_wins": 1})).expect_status(200);
     for (seconds, query, advice) in
         [(1, "?dry_run=true", "confirm it"), (1, "", "confirm it"), (61, "", "has expired")]
     {
@@ -121,7 +123,7 @@ fn the_flag_for_missing_wins_keeps_no_units_of_a_campaign_whose_first_win_is_sti
 }
 
 #[test]
-fn resume_with_missing_wins_warns_of_lost_payments_and_of_limits() {
+fn resume_with_missing_wins_warns_of_lost_payments_and_of_second_wins() {
     let (first, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
     let copy = folder.path().join("copy");
     create_campaign(&first);
@@ -132,7 +134,7 @@ fn resume_with_missing_wins_warns_of_lost_payments_and_of_limits() {
     let warning = String::from_utf8_lossy(&resumed.stderr);
     assert!(resumed.status.success(), "{warning}");
     assert!(
-        warning.contains("confirm the paid ones") && warning.contains("only the total stock"),
+        warning.contains("confirm the paid ones") && warning.contains("can otherwise win again"),
         "{warning}"
     );
 }
@@ -218,4 +220,59 @@ fn commands_say_what_a_restore_means_for_an_ended_campaign() {
     assert!(!resumed.contains("paused"), "{resumed}");
     expect(&["take-over", "receipts", &receipts], "1 wins recovered");
     expect(&["campaign", "winners", "old"], "CODE-1");
+}
+
+#[test]
+fn a_campaign_that_the_backup_lacks_waits_until_the_recovery_ends() {
+    for flags in [&[][..], &["--missing-wins", "1"]] {
+        let (first, folder) = (Server::start(&["--partitions", "2"]), tempfile::tempdir().unwrap());
+        let copy = folder.path().join("copy");
+        back_up(&first, &copy);
+        Server::start_in(&copy, flags).stop();
+        let second = Server::start_in(&copy, &[]);
+        second.wait_for_ledger();
+        let api = Api::new(&second.address);
+        let run = |line: &str| {
+            let line = format!("{line} --url {}", second.url());
+            expect_exit(&run_dibs(&Vec::from_iter(line.split(' '))), 0).0
+        };
+        let create =
+            |definition: Value| api.post("/v1/campaigns", &definition).expect_status(201)["state"].take();
+        assert!(run("take-over show").contains("Whole campaigns may be lost"));
+
+        assert_eq!(create(json!({"id": "a", "stock": 2})), "paused");
+        run("campaign resume a --missing-wins 1");
+        let rounds = json!({"every_seconds": 3_600, "count": 2});
+        let limits = json!([{"per": ["round"], "max": 2}]);
+        assert_eq!(create(json!({"id": "b", "rounds": rounds, "limits": limits})), "paused");
+        create(json!({"id": "d", "stock": 2, "draft": true}));
+        run("campaign publish d");
+        assert_eq!(api.claim("d", "kim").json()["verdict"], "paused");
+
+        run("take-over resume --missing-wins 1");
+        for id in ["a", "b", "d"] {
+            assert_eq!(["kim", "lee"].map(|user| api.claim(id, user).status), [201, 409], "{id}");
+        }
+        for id in ["e", "f", "g"] {
+            assert_eq!(create(json!({"id": id, "stock": 2})), "open");
+        }
+    }
+}
+
+#[test]
+fn the_flag_for_missing_wins_resumes_no_campaign_whose_payments_may_be_lost() {
+    let first = Server::start(&[]);
+    let api = Api::new(&first.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 5, "hold_seconds": 600})).expect_status(201);
+    api.claim("c", "kim").expect_status(201);
+
+    for (missing_wins, state) in [("1", "paused"), ("0", "open")] {
+        let folder = tempfile::tempdir().unwrap();
+        let copy = folder.path().join("copy");
+        back_up(&first, &copy);
+        let second = Server::start_in(&copy, &["--missing-wins", missing_wins]);
+        let api = Api::new(&second.address);
+        assert_eq!(api.get("/v1/campaigns/c").json()["state"], state);
+        assert_eq!(api.post("/v1/campaigns", &json!({"id": "new", "stock": 1})).json()["state"], state);
+    }
 }

@@ -11,6 +11,7 @@ mod findings;
 mod grants;
 mod histories;
 mod keys;
+mod lost_commits;
 mod missing_rows;
 mod refunds;
 mod repairs;

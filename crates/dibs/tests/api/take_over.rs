@@ -229,6 +229,7 @@ fn files_that_were_copied_wait_for_the_operator() {
     let start_waiting = |folder: &Path| {
         let server = Server::start_in(folder, &[]);
         server.wait_for_log("were copied");
+        assert!(server.log().lines().last().unwrap().contains("were copied"), "{}", server.log());
         Api::new(&server.address).claim("c", "lee").expect_status(503);
         server
     };
@@ -288,6 +289,7 @@ fn units_that_are_added_during_a_recovery_count_as_missing() {
 
     campaign(&resume);
     assert_eq!(remaining(), 7);
+    run(&["take-over", "resume", "--missing-wins", "0", "--url", &server.url()]);
     assert_eq!(create(json!({"id": "new", "stock": 3})), "open");
 }
 

@@ -246,13 +246,25 @@ fn nodes_behind_pgbouncer_hold_a_draw_and_reject_an_intake_topic() {
 #[test]
 fn a_node_needs_the_protections_of_the_others() {
     let cluster = Installation::new("DIBS_TEST_MARIADB");
-    let first = cluster.start("first", &["--issue-rate", "100/s"]);
-    create(&first, &json!({"id": "c", "stock": 1}));
+    let lagging = cluster.start("lagging", &[]);
+    let _first = cluster.start("first", &["--erase-after-days", "30"]);
+    lagging.send_sighup();
+    lagging.wait_for_log("the configuration was reloaded");
     // Twice, as a service manager does.
     for _ in 0..2 {
-        assert!(cluster.refuse_settings("second").contains("issue_rate"));
+        assert!(cluster.refuse_settings("second").contains("erase_after_days"));
     }
     cluster.start("second", &["--drop-protections"]);
+}
+
+#[test]
+fn a_reload_brings_back_no_protection_that_another_node_has_dropped() {
+    let cluster = Installation::new("DIBS_TEST_MARIADB");
+    let lagging = cluster.start("lagging", &["--erase-after-days", "30"]);
+    assert!(cluster.start("second", &["--drop-protections"]).stop().success());
+    lagging.send_sighup();
+    lagging.wait_for_log("the configuration was reloaded");
+    cluster.start("second", &[]);
 }
 
 #[test]
@@ -320,8 +332,8 @@ fn an_installation_moves_into_a_database_and_back() {
     let cluster = Installation::new("DIBS_TEST_MARIADB");
     let (old, back) = (cluster.path("old"), cluster.path("back"));
     let single = ["--secret", SECRET, "--ledger", &cluster.log, "--partitions", "2"];
-    let rate = ["--issue-rate", "100/s"];
-    let mut server = Server::start_in(old.as_ref(), &[&single[..], &rate].concat());
+    let protection = ["--erase-after-days", "30"];
+    let mut server = Server::start_in(old.as_ref(), &[&single[..], &protection].concat());
     create(&server, &json!({"id": "c", "stock": 4}));
     let first = claim(&server, "c", "first");
     assert!(cluster.migrate(&old, &cluster.log, 0).contains("still running"));
@@ -330,8 +342,9 @@ fn an_installation_moves_into_a_database_and_back() {
     assert!(server.stop().success());
     cluster.migrate(&old, &cluster.log, 0);
     let refuses_single = |folder: &str| {
-        let alone =
-            run_dibs(&[&["serve", "--listen", "127.0.0.1:0", "--data", folder], &single[..], &rate].concat());
+        let alone = run_dibs(
+            &[&["serve", "--listen", "127.0.0.1:0", "--data", folder], &single[..], &protection].concat(),
+        );
         assert!(expect_exit(&alone, 2).1.contains("only a replica"), "{folder}");
     };
     refuses_single(&old);
@@ -342,8 +355,8 @@ fn an_installation_moves_into_a_database_and_back() {
         assert_eq!(claim(server, "c", user)["rank"], rank);
         wait_for_exact_ledger(server);
     };
-    assert!(cluster.refuse_settings("node").contains("issue_rate"));
-    let mut node = cluster.start("node", &rate);
+    assert!(cluster.refuse_settings("node").contains("erase_after_days"));
+    let mut node = cluster.start("node", &protection);
     let stray = run_dibs(
         &[&["serve", "--listen", "127.0.0.1:0", "--data", &cluster.path("stray")], &single[..]].concat(),
     );
@@ -364,7 +377,7 @@ fn an_installation_moves_into_a_database_and_back() {
     assert!(cluster.migrate(&cluster.log, &back, 2).contains("--move seals it"));
     assert!(copy_back("--move").contains("has moved"));
     assert!(cluster.fail_to_start("node", SECRET).contains("moved back"));
-    let server = Server::start_in(back.as_ref(), &[&single[..], &rate].concat());
+    let server = Server::start_in(back.as_ref(), &[&single[..], &protection].concat());
     check(&server, "fourth", 4);
 }
 

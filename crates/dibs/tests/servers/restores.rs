@@ -9,7 +9,8 @@ use crate::{
     database_operations::OwnServer,
     nodes::{claim, erase, ready, wait_for_exact_ledger},
     support::{
-        broker::expect_exit,
+        broker::{Kafka, expect_exit},
+        checks::{Kind, see},
         server::{Server, run_dibs, wait_until},
     },
 };
@@ -191,12 +192,13 @@ fn a_running_node_vouches_for_a_table_that_is_rebuilt() {
 }
 
 #[test]
-fn a_complete_dump_needs_the_directory_of_the_only_node_or_the_word_of_the_operator() {
+fn a_complete_dump_needs_the_word_of_the_operator() {
     let cluster = Installation::new("DIBS_TEST_POSTGRES");
     assert!(open_sale(&cluster, "only").stop().success());
     cluster.dump();
     cluster.load_dump();
-    let mut node = cluster.start("only", &[]);
+    let mut node = cluster.start_waiting("only");
+    cluster.declare(&["--moved"], 0);
     let won = claim(&node, "c", "second");
     assert!(node.stop().success());
 
@@ -214,6 +216,38 @@ fn a_complete_dump_needs_the_directory_of_the_only_node_or_the_word_of_the_opera
     cluster.declare(&["--moved"], 0);
     sell_the_last_coupon(&node, &won);
     assert_eq!(claim(&node, "c", "last")["rank"], 3, "no rank is set aside");
+}
+
+#[test]
+fn an_idle_directory_does_not_vouch_for_a_dump() {
+    let cluster = Installation::new("DIBS_TEST_POSTGRES");
+    assert!(open_sale(&cluster, "blue").stop().success());
+    cluster.dump();
+    let lost = win_and_crash(cluster.start("green", &[]));
+    cluster.load_dump();
+
+    let node = cluster.start_waiting("blue");
+    cluster.declare(&["--missing-wins", "1"], 0);
+    sell_the_last_coupon(&node, &lost);
+}
+
+#[test]
+fn a_table_with_the_same_time_of_creation_on_another_server_waits() {
+    let server = OwnServer::start_with("mariadb", &[]);
+    let cluster = Installation::at(&server.url);
+    assert!(open_sale(&cluster, "first").stop().success());
+    let hash = cluster.stored_place();
+
+    // Release 0.8.0 has stored no id.
+    cluster.sql("DELETE FROM @log_streams WHERE stream = -2");
+    cluster.sql("SET GLOBAL server_id = 7");
+    assert!(cluster.start("first", &[]).stop().success());
+
+    cluster.sql("SET GLOBAL server_id = 4294967295");
+    let node = cluster.start_waiting("first");
+    cluster.declare(&["--moved"], 0);
+    assert_eq!(claim(&node, "c", "second")["rank"], 2);
+    assert_eq!(cluster.stored_place(), hash);
 }
 
 #[test]
@@ -273,4 +307,44 @@ fn a_dump_from_before_an_erasure_brings_no_user_back() {
         assert_eq!(claim(&node, "c", "lost")["code"], lost["code"]);
         sell_the_last_coupon(&empty, &lost);
     }
+}
+
+#[test]
+fn a_node_with_an_empty_directory_reports_a_restored_ledger_beside_kafka() {
+    let shop = Installation::new("DIBS_TEST_POSTGRES");
+    let (_, schema) = shop.log.split_once("?schema=").unwrap();
+    shop.sql(&format!("CREATE SCHEMA {schema}"));
+    shop.sql("CREATE TABLE @wallet (code TEXT PRIMARY KEY, state TEXT)");
+    let mapping = format!(
+        "table = '{schema}.wallet'\nkey = ['code']\ncheckout_updates_conditionally = true\n[columns]\ncode = 'code'\n\
+         state = {{ issued = 'ISSUED', used = 'USED', cancelled = 'GONE' }}"
+    );
+    let table = shop.path("table.toml");
+    fs::write(&table, mapping).unwrap();
+
+    let kafka = Kafka::start_with(&["group.initial.rebalance.delay.ms=0"]);
+    let log = format!("kafka://{}", kafka.bootstrap);
+    let start = || {
+        let args = ["--log", &log, "--secret", SECRET, "--ledger", &shop.log, "--partitions", "1"];
+        let node = Server::start(&[&args[..], &["--coupon-table", &table]].concat());
+        ready(&node);
+        node
+    };
+    let committed = || kafka.run_json(&["group", "describe", "--group", "dibs-issuer"]).to_string();
+
+    let mut node = start();
+    create(&node, &json!({"id": "c", "stock": 3}));
+    claim(&node, "c", "kept");
+    wait_for_exact_ledger(&node);
+    shop.dump();
+    claim(&node, "c", "lost");
+    wait_for_exact_ledger(&node);
+    wait_until("the group has the position", || committed().contains(r#""lag":0"#).then_some(()));
+    assert!(node.stop().success());
+    shop.load_dump();
+
+    let node = start();
+    let seen = see(&node, Kind::LostCommits);
+    expect_exit(&run_dibs(&["take-over", "acknowledge", "--log", &log, "--url", &node.url()]), 0);
+    seen.ends(&node);
 }

@@ -65,7 +65,7 @@ pub struct Flow {
     codes: Arc<Codes>,
     /// Hashes the facts that identify a person.
     pub(crate) secret: Secret,
-    settings: Settings,
+    settings: Arc<Settings>,
     receipt_signer: Arc<ReceiptSigner>,
     throttle: Arc<Throttle>,
     store: Arc<Store>,
@@ -178,7 +178,7 @@ impl Flow {
             health,
             partitions,
             secret: secret.clone(),
-            settings,
+            settings: Arc::new(settings),
             receipt_signer: Arc::new(ReceiptSigner::new(secret)),
             throttle: Arc::new(
                 Throttle::new(config.issue_rate, config.ledger_latency).with_delay(config.issue_delay),
@@ -339,6 +339,8 @@ impl Flow {
                 stores_events: self.stores_events,
                 known_end: None,
                 earlier_rows_end: 0,
+                last_position: 0,
+                settings: self.settings.clone(),
                 task: Task::default(),
                 shared_ledger: self.shared_ledger.clone(),
             },

@@ -16,6 +16,7 @@ mod commit;
 mod decisions;
 mod error;
 mod events;
+mod lost_commits;
 mod other_node;
 mod rebuild;
 mod reminders;
@@ -47,6 +48,7 @@ use tokio::{sync::watch, time::Instant};
 
 use self::{
     decisions::Decisions,
+    lost_commits::PositionFile,
     run_mode::{is_running, stop_requested},
     rush::RushWatch,
     storage::OpenStorage,
@@ -102,6 +104,8 @@ pub struct Issuer<L> {
     storage: Option<OpenStorage>,
     /// `None` unless a standby shares the ledger.
     tail_writer: Option<TailWriter>,
+    /// `None` unless the shop's table owns the use of its coupons.
+    position_file: Option<PositionFile>,
     task: Task,
 }
 
@@ -235,6 +239,11 @@ impl<L: Ledger> Issuer<L> {
         self.commit(&mut batch, partition).await?;
         self.lease.next_offset = end;
         self.backlog.apply(&batch);
+        if !new_coupons.is_empty()
+            && let Some(file) = &self.position_file
+        {
+            file.write(end);
+        }
 
         if !batch.fills_outbox && !events.is_empty() {
             self.publish(events, &batch.traces).await?;

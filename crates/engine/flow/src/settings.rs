@@ -188,10 +188,15 @@ impl Settings {
         self.current().installation.as_ref().map_or(0, |installation| installation.webhook_salt)
     }
 
-    /// When the database of the log was last found to have lost commits. `None` after an operator has
+    /// When a database was last found to have lost commits. `None` after an operator has
     /// acknowledged that.
     pub fn commits_lost_at(&self) -> Option<Timestamp> {
         self.current().commits_lost_at
+    }
+
+    /// Sets or clears [`Settings::commits_lost_at`]. Blocks for a write.
+    pub fn set_commits_lost_at(&self, at: Option<Timestamp>) -> Result<(), SettingsError> {
+        self.write(LOST_COMMITS, at.map(|at| at.0).as_ref())
     }
 
     /// Records by how many ms the test clock is ahead. Blocks for a disk write.

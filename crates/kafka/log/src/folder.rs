@@ -140,6 +140,11 @@ pub fn is_transit_file(name: &str) -> bool {
     name.starts_with("events-") && name.ends_with(".transit")
 }
 
+/// An offset that the ledger has reached. If the ledger is behind it, its database has lost commits.
+pub fn position_file(partition: u32) -> String {
+    format!("issuer-{partition}.position")
+}
+
 /// The offset before which every event is published.
 pub fn published_file(partition: u32) -> String {
     format!("events-{partition}.published")

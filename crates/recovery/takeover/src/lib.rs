@@ -7,7 +7,7 @@
 //! 3. [`take_back_receipts`] adds the lost wins that customers prove. [`take_back_ledger`] does that for a
 //!    ledger without records.
 //! 4. A person, [`settle_all`] or [`record_settlements`] says how many wins are still missing. The campaigns
-//!    then continue.
+//!    then continue. New ones wait too, until [`record_count`] or until no win is missing.
 //!
 //! Each step can be repeated after a crash.
 
@@ -32,7 +32,7 @@ pub use self::{
     receipts::{CheckedReceipt, ReceiptOutcome, sign_current_wins, sign_unissued_wins, take_back_receipts},
     records::{Fit, LedgerTail},
     restore::{
-        Obstacle, Settlement, Unsettled, may_repeat_lost_campaign, ranks_of_lost_grants, record_restore,
+        Obstacle, Settlement, Unsettled, awaits_count, ranks_of_lost_grants, record_count, record_restore,
         record_settlements, settle_all, unsettled,
     },
 };

@@ -9,7 +9,7 @@ use dibs_flow::{
     partition_of, places,
 };
 use dibs_log::{Store, batch::Header};
-use dibs_model::{CampaignId, CampaignSpec, CodeSource, Command, LostRanks, Rank, Timestamp};
+use dibs_model::{CampaignId, CodeSource, Command, LostRanks, Rank, Timestamp};
 
 use crate::{TakeOverError, commands::ACTOR};
 
@@ -75,7 +75,7 @@ pub fn record_restore(
         // The log's time never goes back.
         let since = since.map_or(state.now(), |since| since.max(state.now()));
         let now = now.max(state.now());
-        let mut commands = vec![(String::new(), Command::Restore { since })];
+        let mut commands = vec![(String::new(), Command::Restore { since, awaits_count: true })];
 
         // Each campaign that may lack wins stops selling until it is settled. That includes a sold-out one,
         // because a cancellation or a return could oversell it. Example: 100 of 100 units are sold. In the
@@ -107,29 +107,73 @@ pub fn record_settlements(
     let mut settlements = Vec::new();
     for place in places(store) {
         let state = latest_state(store, place, now)?;
-        let mut commands = Vec::new();
-        for Unsettled { id, missing_codes, .. } in unsettled_in(&state, now).filter(|campaign| campaign.waits)
-        {
-            let campaign = state.campaign(id.as_str()).expect("it is listed");
-            let units = missing_wins.map(|units| units_to_withhold(&state, id.as_str(), units));
-            let obstacle = match units {
-                None => Some(Obstacle::Uncounted),
-                Some(_) if missing_codes > 0 => Some(Obstacle::Codes(missing_codes)),
-                // Payments may be lost with the wins, and their reservations would then expire.
-                Some(1..) if campaign.pending_units() > 0 => Some(Obstacle::Payments),
-                Some(units) => {
-                    commands.push((id.to_string(), Command::Settle { units }));
-                    campaign.is_paused_by_staff(now).then_some(Obstacle::Staff)
-                }
-            };
-            let withheld = units.unwrap_or(0).min(campaign.uncertain_units());
-            settlements.push(Settlement { id, obstacle, withheld });
-        }
+        let (of_partition, commands) = plan_settlements(&state, missing_wins, now);
+        settlements.extend(of_partition);
         append(store, place, commands, now.max(state.now()))?;
     }
 
     settlements.sort_by(|left, right| left.id.cmp(&right.id));
     Ok(settlements)
+}
+
+/// Does the same as [`record_settlements`] in a server that runs.
+pub async fn settle_all(flow: &Flow, missing_wins: u64) -> Result<(), CommandError> {
+    flow.replayed().await;
+    for partition in flow.partitions() {
+        let (_, commands) = plan_settlements(&partition.state(), Some(missing_wins), flow.clock().now());
+        for (id, command) in commands {
+            partition.command(&id, &command, ACTOR).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Decides which waiting campaigns of a partition go on, and returns the commands for that.
+fn plan_settlements(
+    state: &State,
+    missing_wins: Option<u64>,
+    now: Timestamp,
+) -> (Vec<Settlement>, Vec<(String, Command<'static>)>) {
+    let mut settlements = Vec::new();
+    let mut commands = Vec::new();
+    for Unsettled { id, missing_codes, .. } in unsettled_in(state, now).filter(|campaign| campaign.waits) {
+        let campaign = state.campaign(id.as_str()).expect("it is listed");
+        let units = missing_wins.map(|units| units_to_withhold(state, campaign, units));
+        let obstacle = match units {
+            None => Some(Obstacle::Uncounted),
+            // Its winners would get no code, or that of a lost win which is recovered later.
+            Some(_) if missing_codes > 0 => Some(Obstacle::Codes(missing_codes)),
+            // Payments may be lost with the wins, and their reservations would then expire.
+            Some(1..) if campaign.pending_units() > 0 => Some(Obstacle::Payments),
+            Some(units) => {
+                commands.push((id.to_string(), Command::Settle { units, covers_limits: true }));
+                campaign.is_paused_by_staff(now).then_some(Obstacle::Staff)
+            }
+        };
+        let withheld = units.unwrap_or(0).min(campaign.uncertain_units());
+        settlements.push(Settlement { id, obstacle, withheld });
+    }
+
+    // If any win is missing, its whole campaign may be missing too.
+    if missing_wins == Some(0) && state.awaits_count() {
+        commands.push((String::new(), Command::Counted));
+    }
+    (settlements, commands)
+}
+
+/// Whether new campaigns wait, because nobody has counted what a restore has lost.
+pub fn awaits_count(flow: &Flow) -> bool {
+    flow.partitions().iter().any(|partition| partition.state().awaits_count())
+}
+
+/// Ends [`awaits_count`]. Campaigns that wait already go on waiting.
+pub async fn record_count(flow: &Flow, actor: &str) -> Result<(), CommandError> {
+    for partition in flow.partitions() {
+        if partition.state().awaits_count() {
+            partition.command("", &Command::Counted, actor).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Commits commands, each for the campaign with this id.
@@ -188,20 +232,6 @@ pub fn ranks_of_lost_grants(state: &State, id: &str) -> Option<LostRanks> {
     campaign.may_reuse_lost_rank(restore.timeline).then_some(LostRanks { to, wait: true })
 }
 
-/// Whether a new campaign must wait like the others, because the lost records may have created and sold it
-/// too. That holds until the last campaign has resumed.
-pub fn may_repeat_lost_campaign(flow: &Flow, id: &str, spec: &CampaignSpec) -> bool {
-    let restored_at = {
-        let state = flow.partition(id).state();
-        if state.listing(id).is_some() {
-            return false;
-        }
-        state.restores().next_back().map(|restore| restore.at)
-    };
-    restored_at.is_some_and(|at| is_winnable_by(spec, at))
-        && unsettled(flow).iter().any(|campaign| campaign.waits)
-}
-
 /// Highest rank that the lost records can have used. New wins start above it, so that they never get the code
 /// of a lost win.
 ///
@@ -248,31 +278,11 @@ fn missing_codes(campaign: &Campaign) -> u64 {
     }
 }
 
-/// Whether the schedule in the backup lets claims win by this time.
-fn is_winnable_by(spec: &CampaignSpec, time: Timestamp) -> bool {
-    spec.has_begun(time) && spec.draw_end(1).is_none_or(|first_draw| first_draw <= time)
-}
-
-/// A campaign withholds nothing if no claim could win before the restore.
-fn units_to_withhold(state: &State, id: &str, units: u64) -> u64 {
+/// A campaign withholds nothing if, by its schedule in the backup, no claim could win before the restore.
+fn units_to_withhold(state: &State, campaign: &Campaign, units: u64) -> u64 {
     let restored_at = state.restores().next_back().map_or(state.now(), |restore| restore.at);
-    let may_lack_wins =
-        state.listing(id).is_some_and(|campaign| is_winnable_by(campaign.spec(), restored_at));
-    if may_lack_wins { units } else { 0 }
-}
-
-/// Settles every waiting campaign. Each withholds `units` for missing wins.
-///
-/// A campaign that lacks imported codes keeps waiting. Its winners would get no code, or that of a lost win
-/// which is recovered later.
-pub async fn settle_all(flow: &Flow, units: u64) -> Result<(), CommandError> {
-    flow.replayed().await;
-    let can_continue = |campaign: &Unsettled| campaign.waits && campaign.missing_codes == 0;
-    for Unsettled { id, .. } in unsettled(flow).into_iter().filter(can_continue) {
-        let id = id.as_str();
-        let partition = flow.partition(id);
-        let units = units_to_withhold(&partition.state(), id, units);
-        partition.command(id, &Command::Settle { units }, ACTOR).await?;
-    }
-    Ok(())
+    let was_winnable = !campaign.spec().draft && campaign.spec().is_winnable_by(restored_at);
+    // One that the backup lacks waits only if it could have been open.
+    let is_repeated = campaign.timeline() == state.timeline();
+    if was_winnable || is_repeated { units } else { 0 }
 }

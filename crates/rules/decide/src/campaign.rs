@@ -353,8 +353,11 @@ impl Campaign {
             Command::DeleteDraft => self.delete_draft(context, emit),
             Command::SetAside(ranks) => self.set_aside(context, *ranks, emit),
             Command::Recover(win) => self.recover(context, win, emit),
-            Command::Settle { units } => self.settle(context, *units, emit),
-            Command::Restore { .. } | Command::Checkout { .. } | Command::Outage { .. } => {
+            Command::Settle { units, covers_limits } => self.settle(context, *units, *covers_limits, emit),
+            Command::Restore { .. }
+            | Command::Counted
+            | Command::Checkout { .. }
+            | Command::Outage { .. } => {
                 unreachable!("the state applies it")
             }
         }

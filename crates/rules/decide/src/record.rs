@@ -38,6 +38,8 @@ pub(crate) struct Context<'a> {
     pub(crate) is_checkout_in_shop: bool,
     /// See [`crate::State::timeline`].
     pub(crate) timeline: u32,
+    /// The time of the latest restore.
+    pub(crate) restored_at: Option<Timestamp>,
     /// Whether the waitlist is served to the winners of a draw. Their wins do not count as offers.
     pub(crate) is_draw: bool,
 }

@@ -19,13 +19,22 @@ pub struct Restore {
     /// It is 0 before the first restore. It derives from the time in seconds, so two restores of the same
     /// backup differ too.
     pub timeline: u32,
+    /// Whether nobody has counted yet what was lost. A new campaign then waits, if the lost end can have had
+    /// it.
+    pub awaits_count: bool,
 }
 
-encode_fields!(Restore { offset, at, since, timeline });
+encode_fields!(Restore { offset, at, since, timeline, awaits_count });
 
 impl Restore {
-    pub(crate) fn after(timeline: u32, offset: Offset, at: Timestamp, since: Timestamp) -> Restore {
+    pub(crate) fn after(
+        timeline: u32,
+        offset: Offset,
+        at: Timestamp,
+        since: Timestamp,
+        awaits_count: bool,
+    ) -> Restore {
         let by_time = u32::try_from(at.0 / 1_000).unwrap_or(u32::MAX);
-        Restore { offset, at, since, timeline: by_time.max(timeline.saturating_add(1)) }
+        Restore { offset, at, since, timeline: by_time.max(timeline.saturating_add(1)), awaits_count }
     }
 }

@@ -10,7 +10,7 @@ use core::ops::Bound;
 
 use dibs_model::{
     CampaignId, CampaignSpec, Command, Offset, Round, Timestamp, Verdict,
-    limits::{EARLY_REMOVALS, MIN_OUTAGE_MS},
+    limits::{EARLY_REMOVALS, MAX_CLOCK_SKEW_MS, MIN_OUTAGE_MS},
 };
 use hashbrown::HashMap;
 
@@ -112,6 +112,7 @@ impl State {
 
         let context = Context {
             timeline: self.timeline(),
+            restored_at: self.restores.back().map(|restore| restore.at),
             offset: record.offset,
             now: self.now,
             actor: record.actor,
@@ -121,9 +122,17 @@ impl State {
         };
 
         match (self.names.get(campaign), command) {
-            // These three commands concern the whole partition.
-            (_, Command::Restore { since }) => {
-                self.restores.push_back(Restore::after(self.timeline(), context.offset, context.now, since));
+            // These four commands concern the whole partition.
+            (_, Command::Restore { since, awaits_count }) => {
+                let restore =
+                    Restore::after(self.timeline(), context.offset, context.now, since, awaits_count);
+                self.restores.push_back(restore);
+                Verdict::Done
+            }
+            (_, Command::Counted) => {
+                for restore in &mut self.restores {
+                    restore.awaits_count = false;
+                }
                 Verdict::Done
             }
             (_, Command::Checkout { is_in_shop }) => {
@@ -235,7 +244,11 @@ impl State {
         events: &mut Vec<(CampaignIndex, Event)>,
     ) -> Verdict {
         let removed_codes = self.early_removals.remove(&id).unwrap_or_default();
-        let campaign = Campaign::create(context, id, spec, removed_codes, self.timeline(), self.seed);
+        let must_wait = self.may_repeat_lost_campaign(&spec);
+        let mut campaign = Campaign::create(context, id, spec, removed_codes, self.timeline(), self.seed);
+        if must_wait {
+            campaign.wait_for_settlement(context);
+        }
         events.push((self.add(campaign), Event::Campaign));
         Verdict::Created
     }
@@ -387,6 +400,20 @@ impl State {
     /// The restores of the log, oldest first.
     pub fn restores(&self) -> impl DoubleEndedIterator<Item = &Restore> {
         self.restores.iter()
+    }
+
+    /// Whether a restore [awaits its count](Restore::awaits_count).
+    pub fn awaits_count(&self) -> bool {
+        self.restores.back().is_some_and(|restore| restore.awaits_count)
+    }
+
+    /// Whether a new campaign must wait, because the lost records may have created and sold it too. They may
+    /// also have published a draft.
+    ///
+    /// The time of the restore would be too early here. If rounds begin at once, their `opens_at` is the time
+    /// of the creation, by the clock of its node.
+    fn may_repeat_lost_campaign(&self, spec: &CampaignSpec) -> bool {
+        self.awaits_count() && spec.is_winnable_by(Timestamp(self.now.0.saturating_add(MAX_CLOCK_SKEW_MS)))
     }
 
     /// The [timeline](Restore::timeline) of the last applied record.

@@ -261,7 +261,13 @@ pub enum Command<'a> {
     Restore {
         /// Time up to which the copy was complete.
         since: Timestamp,
+        /// Whether a new campaign waits until `counted`, if the lost end can have had it. The record says so
+        /// with its rules version.
+        awaits_count: bool,
     },
+    /// Records that an operator has counted what the restores have lost, so that new campaigns no longer
+    /// wait. It concerns the partition, and ignores the record key.
+    Counted,
     /// Keeps new wins from the ranks and codes that the lost end of the log can have used.
     SetAside(LostRanks),
     /// Takes back a win of the lost end of the log.
@@ -270,6 +276,9 @@ pub enum Command<'a> {
     Settle {
         /// Units that stay unsold, for wins that nobody has proved yet.
         units: u64,
+        /// Whether they also stay unsold in each shared counter that the lost end can have used. The record
+        /// says so with its rules version.
+        covers_limits: bool,
     },
 }
 
@@ -293,6 +302,9 @@ impl<'a> Command<'a> {
             Command::Change { change, .. } if !change.written().is_empty() => Some(RULES_13),
             Command::Change { change, .. } => change.upgrades().then_some(RULES_12),
             Command::Dequeue { counts_from_admission } => counts_from_admission.then_some(RULES_13),
+            Command::Restore { awaits_count: true, .. }
+            | Command::Counted
+            | Command::Settle { covers_limits: true, .. } => Some(RULES_13),
             Command::Grant { grant, .. } if grant.adds_on_top => Some(RULES_13),
             Command::Recover(win) if win.coupon_expiry.is_some() => Some(RULES_13),
             Command::Grant { grant, .. } => grant.counts_from_opening.then_some(RULES_12),
@@ -454,4 +466,5 @@ command_kinds! {
     Grant = "grant",
     DeleteDraft = "delete_draft",
     Outage = "outage",
+    Counted = "counted",
 }

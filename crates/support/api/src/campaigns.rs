@@ -383,7 +383,7 @@ pub struct Resume {
 impl Resume {
     /// What an operator must know before a campaign continues after a restore.
     pub const WARNING: &str = "If the campaign has reservations, first confirm the paid ones again, or they expire after the \
-        resume. If it has limits per choice or round, first import the receipts, because withheld units protect only the total stock";
+        resume. First import the receipts too, because a lost winner can otherwise win again";
 }
 
 /// Has `signature`, `seed` or both.

@@ -283,6 +283,8 @@ const ACTIONS: &[&str] = &[
     "pause_topic",
     "resume_topic",
     "advance_clock",
+    "finish_recovery",
+    "acknowledge_loss",
     "grant",
     "delete_draft",
     "download_winners",

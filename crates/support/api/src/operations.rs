@@ -160,6 +160,10 @@ pub struct TakeOver {
     /// The intake topics whose positions were not restored with the log. Requests that were read during a gap
     /// are not read again. Absent if there are none.
     pub intake_topics: Option<Vec<String>>,
+    /// True while a new campaign waits too, if it could have been open before the restore. `POST
+    /// /v1/take-over/finish` ends that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_count: bool,
     /// The campaigns that may lack wins, ordered by ID.
     pub campaigns: Vec<UnsettledCampaign>,
     /// Use as `after` for the next page. Absent on the last page.
@@ -192,6 +196,13 @@ pub struct UnsettledCampaign {
     /// Imported codes that its free coupons lack.
     #[serde(default)]
     pub missing_codes: u64,
+}
+
+/// The result of a step that ends a part of a recovery.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct RecoveryStep {
+    /// False if there was nothing to end.
+    pub changed: bool,
 }
 
 /// Receipts of wins that the log lacks.

@@ -194,6 +194,7 @@ fn weight(kind: CommandKind) -> usize {
         | CommandKind::Keep
         | CommandKind::Restore
         | CommandKind::Outage
+        | CommandKind::Counted
         | CommandKind::DeleteDraft
         | CommandKind::SetAside
         | CommandKind::Close => 1,
@@ -279,10 +280,11 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
             Command::Draw { seed: format!("{:016x}", random.u32(..3)).into(), signature: "".into() }
         }
         CommandKind::Close => Command::Close { key },
-        CommandKind::Restore => Command::Restore { since: Timestamp(BEGIN) },
+        CommandKind::Restore => Command::Restore { since: Timestamp(BEGIN), awaits_count: true },
+        CommandKind::Counted => Command::Counted,
         CommandKind::SetAside => Command::SetAside(LostRanks { to: rank, wait: random.bool() }),
         CommandKind::Recover => Command::Recover(Box::new(lost_win(random, rank))),
-        CommandKind::Settle => Command::Settle { units: pick(random, &[0, 0, 1]) },
+        CommandKind::Settle => Command::Settle { units: pick(random, &[0, 0, 1]), covers_limits: true },
     })
 }
 

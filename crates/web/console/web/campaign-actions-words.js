@@ -99,7 +99,7 @@ const ko = {
     effects: (c, { units }) => [
       `백업에 없는 당첨이 최대 ${count(c.may_be_missing)}건 있을 수 있습니다.`,
       `그 고객을 위해 ${count(Math.min(units, c.may_be_missing))}장은 발급하지 않고 남겨 둡니다.`,
-      '남겨 둔 수량은 선택지별, 회차별 한도에는 반영되지 않습니다.',
+      '복원 때 열려 있던 선택지와 회차의 한도에서도 같은 수량을 남겨 둡니다.',
       ...(c.hold_seconds ? ['유실된 결제를 먼저 다시 확정해 주세요. 확정하지 않으면 다른 고객에게 넘어갑니다.'] : []),
     ],
   },
@@ -207,7 +207,7 @@ const en = {
     effects: (c, { units }) => [
       `Up to ${count(c.may_be_missing)} wins may be missing from the backup.`,
       `Coupons that stay unsold for these customers: ${count(Math.min(units, c.may_be_missing))}.`,
-      'They count in no limit of a choice or a round.',
+      'Each choice and round that was open at the restore keeps as many unsold.',
       ...(c.hold_seconds ? ['Confirm lost payments again first. Otherwise their coupons go to other customers.'] : []),
     ],
   },

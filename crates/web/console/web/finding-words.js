@@ -50,6 +50,7 @@ const ko = {
   clock: ['서버 시계가 맞지 않아 정해진 시각에 열리지 않을 수 있습니다.'],
   vital_task: [task],
   task: [task],
+  reload_failed: ['설정을 다시 읽지 못했습니다. 이대로 재시작하면 서버가 뜨지 않을 수 있습니다.'],
   certificate_invalid: ['HTTPS 인증서가 유효하지 않아 고객이 페이지를 열 수 없습니다.'],
   certificate: ['HTTPS 인증서가 일주일 안에 만료됩니다.'],
   login: ['고객이 로그인할 수 없습니다.'],

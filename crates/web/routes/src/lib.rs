@@ -85,6 +85,8 @@ pub struct RouteState {
     link_bytes: Arc<Semaphore>,
     /// Only one rehearsal runs at a time.
     rehearsing: Mutex<()>,
+    /// Why the latest reload of the configuration has changed nothing.
+    pub reload_failure: std::sync::Mutex<Option<String>>,
 }
 
 impl RouteState {
@@ -109,6 +111,7 @@ impl RouteState {
             proofs: Proofs::default(),
             audits: Audits::default(),
             turns: Turns::default(),
+            reload_failure: std::sync::Mutex::default(),
             uploads: Uploads::new(SMALL_FILE_BYTES, IMPORT_BYTES),
             table_reader: TableReader::default(),
             reading_codes: Arc::default(),

@@ -1,4 +1,4 @@
-//! The commands of `dibs take-over` that write to a log in a database. They need no running node.
+//! How commands of `dibs take-over` reach a log in a database. They need no running node.
 
 use anyhow::Context;
 use dibs_cluster::Database;
@@ -45,14 +45,6 @@ impl NodeSettings {
     pub(super) fn open_ledger(&self, database: &Database) -> anyhow::Result<AnyLedger> {
         let options = ServerOptions { password: self.login.password()?, ..ServerOptions::default() };
         open_ledger(self.ledger.as_ref().unwrap_or(&database.url), &options, None)
-    }
-
-    pub(super) fn acknowledge(&self) -> anyhow::Result<()> {
-        let database =
-            self.database()?.context("--log must name the database of the nodes").context(InvalidConfig)?;
-        block_on(dibs_cluster::acknowledge_loss(&database))??;
-        println!("`dibs status` no longer reports the commits that were lost so far");
-        Ok(())
     }
 }
 

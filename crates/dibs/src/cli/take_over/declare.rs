@@ -109,6 +109,11 @@ impl Declare {
         let ledger = self.node.open_ledger(database)?;
         let settlements = restore.declare(&ledger, self.missing_wins).await.context("the log still waits")?;
         print!("\n{}", describe_settlements(&settlements));
+        if self.missing_wins != Some(0) {
+            println!(
+                "Whole campaigns may be lost too. A new one is paused if it could have been open, until `dibs take-over resume`."
+            );
+        }
         Ok(())
     }
 }

@@ -22,10 +22,10 @@ pub(crate) struct ResumeAll {
     confirm: Confirm,
 }
 
-/// Resumes all campaigns that a restore has paused. One that cannot resume does not hold up the others, but
-/// makes the outcome a failure.
+/// Resumes all campaigns that a restore has paused, and ends the wait of new ones. One that cannot resume does
+/// not hold up the others, but makes the outcome a failure.
 pub(super) fn run(command: &ResumeAll, api: &ApiClient) -> anyhow::Result<Outcome> {
-    let campaigns = api.get("/v1/take-over")?.read::<TakeOver>()?.typed.campaigns;
+    let TakeOver { campaigns, awaits_count, .. } = api.get("/v1/take-over")?.read::<TakeOver>()?.typed;
     let mut resumable = Vec::new();
     let mut paused = Vec::new();
     for campaign in campaigns.iter().filter(|campaign| campaign.waits) {
@@ -41,7 +41,14 @@ pub(super) fn run(command: &ResumeAll, api: &ApiClient) -> anyhow::Result<Outcom
         }
     }
 
-    if !resumable.is_empty() {
+    if awaits_count {
+        eprintln!(
+            "Create lost campaigns again first. After this command, a new campaign sells its whole stock."
+        );
+    }
+    if resumable.is_empty() && awaits_count {
+        command.confirm.ask(|| Ok("End the recovery?".into()))?;
+    } else if !resumable.is_empty() {
         eprintln!("{}.", Resume::WARNING);
         command.confirm.ask(|| Ok(format!("Resume {}?", resumable.join(", "))))?;
     }
@@ -67,6 +74,10 @@ pub(super) fn run(command: &ResumeAll, api: &ApiClient) -> anyhow::Result<Outcom
             }
             Err(error) => return Err(error),
         }
+    }
+
+    if awaits_count {
+        api.post("/v1/take-over/finish", None, &json!({}))?.into_body()?;
     }
 
     print_body(api, &json!({"resumed": resumed, "paused": paused}), |_| {

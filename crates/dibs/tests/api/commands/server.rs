@@ -155,6 +155,7 @@ pub(super) fn take_over(shell: &Shell) {
     shell.run(&format!("campaign create summer --stock 3 --url {url}"));
     shell.expect(&format!("take-over show --url {url}"), "never restored");
     shell.expect(&format!("take-over resume --missing-wins 0 --url {url}"), "0 campaigns resumed");
+    shell.expect(&format!("take-over acknowledge --url {url}"), "no longer reports");
     assert!(shell.retry(&format!("status --url {url}")).contains("Nothing needs attention"));
     shell.run("backup --data first --to second/");
     let win = shell.json(&format!("claim summer kim --url {url}"));

@@ -110,6 +110,7 @@ impl World {
         server.wait_for_ledger();
         let world = World { server, receipt, args: args.into_iter().map(str::to_owned).collect(), folder };
         world.post("/v1/campaigns/lost/resume", &json!({"missing_wins": 1}));
+        world.post("/v1/take-over/finish", &Value::Null);
         world
     }
 
@@ -337,7 +338,9 @@ impl World {
                 Sample::new(format!("/v1/refused-events/{}", refused_event()), &Value::Null)
             }
             ("POST", "/v1/session") => at(json!({"key": ADMIN_KEY})),
-            (_, "/v1/session" | "/v1/audit") => at(Value::Null),
+            (_, "/v1/session" | "/v1/audit" | "/v1/take-over/finish" | "/v1/take-over/acknowledge") => {
+                at(Value::Null)
+            }
             (_, "/v1/clock/advance") => at(json!({"seconds": 60})).or(json!({"seconds": 61})),
             (_, "/v1/erasures") => at(json!({"user": USER}))
                 .seen_in(format!("/v1/users/{USER}/coupons"))

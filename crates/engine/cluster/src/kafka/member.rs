@@ -44,7 +44,7 @@ pub(crate) async fn take_part(cluster: &Cluster, flow: &Arc<Flow>, mut stop: wat
 
     while !*stop.borrow() {
         let joined = tokio::select! {
-            joined = task.track(member.join(&topics)) => joined,
+            joined = task.track(join(cluster, flow, &mut member, &topics)) => joined,
             _ = stop.wait_for(|stop| *stop) => break,
         };
 
@@ -67,6 +67,25 @@ pub(crate) async fn take_part(cluster: &Cluster, flow: &Arc<Flow>, mut stop: wat
     if let Err(error) = member.leave().await {
         tracing::debug!(%error, "the consumer group was not left");
     }
+}
+
+/// Joins the group, and returns this node's partitions. Their committed offsets tell even a node with an empty
+/// directory whether the ledger has lost commits.
+async fn join(
+    cluster: &Cluster,
+    flow: &Flow,
+    member: &mut GroupMember,
+    topics: &[String],
+) -> Result<Vec<TopicPartition>, ClientError> {
+    let assigned = member.join(topics).await?;
+    let names = Vec::from_iter(flow.partitions().iter().map(|partition| claims(partition.number)));
+    let committed = cluster.committed(GROUP, Some(&names)).await?;
+    for (partition, name) in flow.partitions().iter().zip(&names) {
+        if let Some(found) = committed.get(name) {
+            partition.issuance.note_reported(found.offset as Offset);
+        }
+    }
+    Ok(assigned)
 }
 
 /// Commits the ledger's position in this node's partitions at intervals, until the member has to join again

@@ -3,7 +3,7 @@
 use dibs_ledger::{LedgerError, Position};
 use dibs_log::records::RecordError;
 
-use crate::continuity::identity::Mismatch;
+use crate::{continuity::identity::Mismatch, settings::SettingsError};
 
 /// Why an issuer ends. Except after [`IssueError::Mismatch`], a new one can continue.
 #[derive(Debug, thiserror::Error)]
@@ -32,6 +32,9 @@ pub enum IssueError {
     /// The dead-letter topic cannot be written until a restart.
     #[error("{0}")]
     DeadLetter(String),
+    /// The log does not take the report that the ledger has lost commits. No row is written before it does.
+    #[error("the ledger has lost commits, and that cannot be recorded: {0}")]
+    LossReport(#[source] SettingsError),
     /// The file that names the events in transit cannot be read or removed.
     #[error("a file events-N.transit in the data directory cannot be used: {0}")]
     TransitFile(#[source] std::io::Error),

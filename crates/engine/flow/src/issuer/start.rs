@@ -19,6 +19,7 @@ use super::{
     IssueError, Issuer, IssuerStorage,
     backoff::Backoff,
     empty_batch,
+    lost_commits::report_lost_commits,
     rebuild::{end_of_earlier_rows, end_of_rebuild, note_earlier_rows},
     storage::OpenStorage,
     throttle::Throttle,
@@ -56,6 +57,11 @@ impl<L: Ledger> Issuer<L> {
         let known_end = end_of_rebuild(&*ledger, lease, known_end).await.map_err(IssueError::Ledger)?;
         let earlier_rows_end =
             end_of_earlier_rows(&*ledger, place.number).await.map_err(IssueError::Ledger)?;
+
+        let position_file = match &storage {
+            Some(storage) => report_lost_commits(&*ledger, storage, lease, earlier_rows_end)?,
+            None => None,
+        };
 
         let is_in_cluster = storage.as_ref().is_some_and(|storage| storage.cluster.is_some());
         let task = storage.as_ref().map(|storage| storage.task.clone()).unwrap_or_default();
@@ -99,6 +105,7 @@ impl<L: Ledger> Issuer<L> {
             cancelled_ahead: BTreeSet::new(),
             storage,
             tail_writer: None,
+            position_file,
             task,
         };
 

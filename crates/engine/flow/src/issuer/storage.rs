@@ -20,6 +20,7 @@ use crate::{
     clock::Clock,
     code_import::CodeImport,
     partition::Partition,
+    settings::Settings,
     storage::{
         archive::{Archiver, new_archive},
         batch_writer::WriteError,
@@ -51,6 +52,10 @@ pub struct IssuerStorage {
     pub(crate) known_end: Option<Offset>,
     /// The [`earlier_rows_end`](dibs_ledger::LedgerBatch::earlier_rows_end) of a new ledger.
     pub(crate) earlier_rows_end: Offset,
+    /// See [`Issuance::last_position`](crate::partition::issuance::Issuance::last_position).
+    pub(crate) last_position: Offset,
+    /// Gets the report of a ledger that has lost commits.
+    pub(crate) settings: Arc<Settings>,
     pub(crate) shared_ledger: Option<Arc<SharedLedger>>,
     pub(crate) task: Task,
 }

@@ -236,7 +236,8 @@ impl<L: Ledger> Supervisor<L> {
 
         let Supervisor { ledger, codes, throttle, storage, failed: _ } = self.clone();
         let earlier_rows_end = partition.end_of_earlier_rows(ledger.table_settings().is_some());
-        let storage = IssuerStorage { known_end, earlier_rows_end, task, ..storage };
+        let last_position = partition.issuance.last_position();
+        let storage = IssuerStorage { known_end, earlier_rows_end, last_position, task, ..storage };
         let place = partition.place;
         let log = partition.log.clone();
         async move {

@@ -27,6 +27,8 @@ type Refusals = BTreeMap<Arc<str>, BTreeMap<Rank, Arc<str>>>;
 pub struct Issuance {
     /// Everything below this offset is in the ledger, apart from `refused`.
     next: AtomicU64,
+    /// The position that an earlier issuer has reported to the cluster.
+    reported: AtomicU64,
     /// Coupons that were written recently, and the seconds that it took. Older ones count less.
     recent: Mutex<(f64, f64)>,
     by_campaign: Mutex<HashMap<CampaignId, Issued>>,
@@ -50,6 +52,17 @@ impl Issuance {
     /// Everything below this offset is in the ledger.
     pub fn next_offset(&self) -> Offset {
         self.next.load(Ordering::Acquire)
+    }
+
+    /// Notes the position that an earlier issuer has reported to the cluster. Call it before the partition is
+    /// assigned.
+    pub fn note_reported(&self, position: Offset) {
+        self.reported.store(position, Ordering::Release);
+    }
+
+    /// The position that the ledger is known to have reached. It has lost commits if it is behind that.
+    pub(crate) fn last_position(&self) -> Offset {
+        self.next_offset().max(self.reported.load(Ordering::Acquire))
     }
 
     /// Estimates the time until the ledger has a record, in ms. At least `coupons` are due until then.

@@ -23,8 +23,8 @@ pub(crate) fn is_claim(entry: &Entry<'_>) -> bool {
 }
 
 /// How the values begin that concern every partition.
-const OF_PARTITION: [&[u8]; 3] =
-    [br#"{"type":"restore","#, br#"{"type":"checkout","#, br#"{"type":"outage","#];
+const OF_PARTITION: [&[u8]; 4] =
+    [br#"{"type":"restore","#, br#"{"type":"counted","#, br#"{"type":"checkout","#, br#"{"type":"outage","#];
 
 /// Fields of JSON objects that name a user.
 pub const USER_MEMBERS: [&str; 3] = ["user", "userId", "user_id"];
@@ -74,9 +74,8 @@ impl Place {
         // Claims skip the partition check for speed. In the wrong partition, their campaign is unknown
         // anyway.
         let value = entry.value.filter(|v| {
-            is_claim(entry)
-                || self.has(entry.key) && !is_reserved(entry)
-                || OF_PARTITION.iter().any(|start| v.starts_with(start))
+            let is_of_partition = || OF_PARTITION.iter().any(|start| v.starts_with(start));
+            is_claim(entry) || (self.has(entry.key) || is_of_partition()) && !is_reserved(entry)
         });
         let Entry { offset, timestamp, key, .. } = *entry;
         state.apply_record(

@@ -78,6 +78,7 @@ impl Campaign {
             let mut special = limit.named_periods();
             special.extend(self.quantities.periods(index));
             special.insert(limit.period(self.last_round_with_wins()));
+            special.extend(self.rounds_with_lost_wins().map(|round| limit.period(round)));
 
             let edges = special.into_iter().flat_map(|period| [period, period + 1]);
             turning.extend(edges.filter_map(|period| limit.first_round(period)));

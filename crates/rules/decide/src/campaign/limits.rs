@@ -144,7 +144,10 @@ impl Campaign {
         let period = limit.period(round);
         let tally = &self.counters.tallies[usize::from(index)];
         let capacity = self.capacity_of((index, limit), round);
-        capacity.saturating_sub(if period == tally.period { tally.total } else { 0 })
+        let used = if period == tally.period { tally.total } else { 0 };
+        // With axes, the withheld units would need a pass over all counters. The result is an upper bound then.
+        let withheld = if limit.axes().next().is_none() { self.withheld_in((index, period, 0)) } else { 0 };
+        capacity.saturating_sub(used + withheld)
     }
 
     /// The first round, from `round` on, by which all full limits have reset. `None` if the stock or a limit
@@ -220,7 +223,7 @@ impl Campaign {
 
     /// Remaining units of a counter that all users share.
     pub(super) fn left_in(&self, counter: CounterId) -> u64 {
-        self.max_of(counter).saturating_sub(self.used_in(counter))
+        self.max_of(counter).saturating_sub(self.used_in(counter) + self.withheld_in(counter))
     }
 
     pub(super) fn used_in(&self, (index, period, combination): CounterId) -> u64 {
@@ -251,8 +254,9 @@ impl Campaign {
     /// That win exceeds the limit, even if 40 units of the stock are free.
     pub(super) fn exceeds_limit(&self, terms: &Terms, now: Timestamp) -> bool {
         self.round_and_combination(terms, self.spec().round_at(now)).is_some_and(|(round, combination)| {
-            self.shared_counters(round, combination, terms.quantity)
-                .any(|touched| touched.limit.is_some() && touched.is_full())
+            // The withheld units are there for this win.
+            self.fixed_counters(round, combination, u32::MAX)
+                .any(|(_, counter)| self.used_in(counter) + u64::from(terms.quantity) > self.max_of(counter))
         })
     }
 
@@ -360,10 +364,9 @@ impl Campaign {
         };
 
         let of_limits = self.shared_limits().map(move |(index, limit)| {
-            let period = limit.period(round);
-            let combination = limit.combination(combination);
-            let max = self.max_of((index, period, combination));
-            let used = self.counters.tallies[usize::from(index)].used(period, (combination, NOBODY)).into();
+            let counter = (index, limit.period(round), limit.combination(combination));
+            let max = self.max_of(counter);
+            let used = self.used_in(counter) + self.withheld_in(counter);
             Touched { counter: Counter::Limit(index), limit: Some(limit), max, used, needed }
         });
         of_limits.chain([stock])

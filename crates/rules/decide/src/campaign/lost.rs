@@ -4,7 +4,8 @@
 //!
 //! 1. `set_aside` skips the ranks after 60, so that no new win gets the code of a lost one. It can also hold
 //!    back all sales.
-//! 2. `settle` declares that 10 units are missing. They are *withheld*, and the other 30 go on sale.
+//! 2. `settle` declares that 10 units are missing. They are *withheld*, and the other 30 go on sale. Each
+//!    shared limit withholds 10 too.
 //! 3. `recover` adds a lost win that a ledger row or a receipt proves. It gets one of the 10 withheld units.
 
 mod codes;
@@ -12,10 +13,12 @@ mod units;
 
 use alloc::collections::BTreeMap;
 
-use dibs_model::{CodeSource, LostRanks, LostWin, Offset, Rank, Rule, Timestamp, Verdict};
+use dibs_model::{
+    CodeSource, LostRanks, LostWin, Offset, Rank, Rule, Timestamp, Verdict, allotment::CounterId,
+};
 
 use self::{codes::LostCodes, units::MissingUnits};
-use super::{Campaign, history::ChangeKind};
+use super::{Campaign, history::ChangeKind, serving::Parking};
 use crate::{
     encoding::encode_fields,
     event::{Event, Redemption},
@@ -99,6 +102,27 @@ impl Campaign {
         self.lost.missing.withheld()
     }
 
+    /// Units of a shared counter that stay unsold. Nobody knows what the lost wins have chosen, so each
+    /// counter that was open by the time of a restore keeps all its missing units.
+    ///
+    /// Example: stores A and B have 3 units a day, and 2 wins are missing. Each store sells at most 1 more
+    /// today, and 3 tomorrow.
+    pub(super) fn withheld_in(&self, (index, period, combination): CounterId) -> u64 {
+        let spec = self.spec();
+        let was_open = |restored_at: Timestamp| {
+            let limit = &spec.allotment.limits()[usize::from(index)];
+            let axes = limit.axes().map(|axis| 1 << axis).sum();
+            limit.period(spec.round_at(restored_at)) == period
+                && spec.allotment.times_with(combination, axes).opens_at <= restored_at
+        };
+        self.lost.missing.in_limits().filter(|(at, _)| was_open(*at)).map(|(_, units)| units).sum()
+    }
+
+    /// The rounds whose counters withhold units.
+    pub(super) fn rounds_with_lost_wins(&self) -> impl Iterator<Item = u32> {
+        self.lost.missing.in_limits().map(|(restored_at, _)| self.spec().round_at(restored_at))
+    }
+
     /// Whether a lost win can have this rank, and none has been recovered for it.
     pub fn is_set_aside(&self, rank: Rank) -> bool {
         (1..=self.winners.last_used()).contains(&rank) && self.winners.get(rank).is_none()
@@ -145,17 +169,27 @@ impl Campaign {
         self.skip_in_round(context.now, skipped_ranks);
 
         if wait && !self.lost.waits {
-            self.lost.waits = true;
-            self.lost.stock_at_restore = self.stock;
-            // A repeated `set_aside` in the same timeline belongs to the same restore.
-            if self.spec().has(Rule::KeptUnitsStay) && self.lost.waited_in != context.timeline {
-                self.lost.missing.begin_restore(last_rank);
-                self.lost.waited_in = context.timeline;
-            }
-            self.record_change(context, ChangeKind::SetAside);
+            self.begin_wait(context, last_rank);
             emit(Event::Campaign);
         }
         Verdict::Done
+    }
+
+    /// Lets a new campaign sell nothing until `settle`. Its codes depend on its timeline, so it skips no rank.
+    pub(crate) fn wait_for_settlement(&mut self, context: Context<'_>) {
+        self.begin_wait(context, 0);
+    }
+
+    /// `last_rank` is the highest rank before those that the lost records can have used.
+    fn begin_wait(&mut self, context: Context<'_>, last_rank: Rank) {
+        self.lost.waits = true;
+        self.lost.stock_at_restore = self.stock;
+        // A repeated `set_aside` in the same timeline belongs to the same restore.
+        if self.spec().has(Rule::KeptUnitsStay) && self.lost.waited_in != context.timeline {
+            self.lost.missing.begin_restore(last_rank);
+            self.lost.waited_in = context.timeline;
+        }
+        self.record_change(context, ChangeKind::SetAside);
     }
 
     /// Records which imported codes the ranks after `last` would get.
@@ -183,8 +217,16 @@ impl Campaign {
         &mut self,
         context: Context<'_>,
         units: u64,
+        covers_limits: bool,
         emit: &mut impl FnMut(Event),
     ) -> Verdict {
+        if covers_limits && let Some(restored_at) = context.restored_at {
+            // A campaign that was created again can begin its rounds anew.
+            let is_repeated = self.timeline() == context.timeline;
+            let at = if is_repeated { restored_at.max(self.spec().opens_at) } else { restored_at };
+            self.lost.missing.cover_limits(at);
+        }
+
         let units = self.with_added_units(units);
         self.lost.assumes_worst = self.is_upgraded() && units > 0 && units >= self.uncertain_units();
 
@@ -245,6 +287,8 @@ impl Campaign {
             self.lost.missing.withhold_from_coupon(rank, quantity);
         } else if self.lost_offset(rank).is_some() {
             self.lost.missing.withhold_from_reservation(rank, quantity, self.uncertain_units());
+            // That can move units between restores, and so free counters that this win has not touched.
+            self.parking = Parking::default();
         }
     }
 

@@ -60,6 +60,7 @@ fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
         | Command::Release { .. }
         | Command::Keep { .. }
         | Command::Restore { .. }
+        | Command::Counted
         | Command::Outage { .. }
         | Command::DeleteDraft
         | Command::SetAside(_)
@@ -246,7 +247,7 @@ fn the_unit_that_was_kept_for_a_reservation_goes_to_the_waitlist() {
     let commands = [
         Command::Create(Box::new(CampaignSpec { stock: Some(2), waitlist: 1, ..timing })),
         claim("first"),
-        Command::Settle { units: 1 },
+        Command::Settle { units: 1, covers_limits: true },
         claim("second"),
     ];
     for (offset, command) in (0..).zip(commands) {
@@ -378,7 +379,7 @@ proptest! {
         for (step, lag) in steps[1..].iter().zip(lags) {
             let Some(campaign) = state.campaign("c") else { break };
             let (revision, before) = (campaign.revision(), revised(&state, &step.command));
-            let is_checked = campaign.is_retry(&step.command).is_none() && !matches!(step.command, Command::Restore { .. } | Command::Checkout { .. } | Command::Outage { .. });
+            let is_checked = campaign.is_retry(&step.command).is_none() && !matches!(step.command, Command::Restore { .. } | Command::Counted | Command::Checkout { .. } | Command::Outage { .. });
             let (json, mut events) = (step.command.to_json(), Vec::new());
             let record = Record { revision: Some(revision - lag), ..record(step.offset, step.time, &json) };
             let verdict = state.apply_record(record, &mut events);

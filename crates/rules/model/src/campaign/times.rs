@@ -19,6 +19,11 @@ impl CampaignSpec {
         !self.draft && now >= self.opens_at
     }
 
+    /// Whether the schedule lets a claim win by this time, if the campaign is published.
+    pub fn is_winnable_by(&self, time: Timestamp) -> bool {
+        self.opens_at <= time && self.draw_end(1).is_none_or(|first_draw| first_draw <= time)
+    }
+
     /// First time at which no claim can win any more: `closes_at`, or the end of the last round.
     pub fn ends_at(&self) -> Timestamp {
         let last_end = self.allotment.rounds().map(|rounds| rounds.end(self.opens_at, rounds.count()));

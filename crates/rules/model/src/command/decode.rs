@@ -201,7 +201,6 @@ impl<'a> RawCommand<'a> {
             },
             CommandKind::Codes => Command::Codes { imported: self.imported()? },
             CommandKind::Upgrade if self.rules == Some(RULES_12) => Command::Upgrade,
-            CommandKind::Upgrade => return Err(missing("rules")),
             CommandKind::RemoveCodes => self.remove_codes()?,
             // The new definition as a whole is checked when the command is applied.
             CommandKind::Change => Command::Change { change: self.change(settings, json)?, key: self.key()? },
@@ -218,12 +217,20 @@ impl<'a> RawCommand<'a> {
             }
             CommandKind::Close => Command::Close { key: self.key_or_empty() },
             CommandKind::Create => Command::Create(Box::new(self.create(settings, json)?)),
-            CommandKind::Restore => Command::Restore { since: Timestamp(read_again::<Since>(json)?.since) },
+            CommandKind::Restore => Command::Restore {
+                since: Timestamp(read_again::<Since>(json)?.since),
+                awaits_count: self.rules == Some(RULES_13),
+            },
+            CommandKind::Counted if self.rules == Some(RULES_13) => Command::Counted,
             CommandKind::Outage => Command::Outage { since: Timestamp(read_again::<Since>(json)?.since) },
             CommandKind::DeleteDraft => Command::DeleteDraft,
             CommandKind::SetAside => Command::SetAside(read_again(json)?),
             CommandKind::Recover => Command::Recover(Box::new(self.lost_win(json)?)),
-            CommandKind::Settle => Command::Settle { units: self.units.ok_or_else(|| missing("units"))? },
+            CommandKind::Settle => Command::Settle {
+                units: self.units.ok_or_else(|| missing("units"))?,
+                covers_limits: self.rules == Some(RULES_13),
+            },
+            CommandKind::Upgrade | CommandKind::Counted => return Err(missing("rules")),
         })
     }
 

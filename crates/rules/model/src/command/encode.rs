@@ -69,6 +69,7 @@ impl Command<'_> {
             Command::Brake { brake, key } => object.fields_of(brake).key(key),
             Command::Open
             | Command::Upgrade
+            | Command::Counted
             | Command::End
             | Command::Remind
             | Command::Sweep
@@ -78,10 +79,10 @@ impl Command<'_> {
             Command::Draw { seed, signature } => {
                 object.text("seed", seed).text("beacon_signature", signature)
             }
-            Command::Restore { since } | Command::Outage { since } => object.number("since", since.0),
+            Command::Restore { since, .. } | Command::Outage { since } => object.number("since", since.0),
             Command::SetAside(ranks) => object.fields_of(ranks),
             Command::Recover(win) => object.fields_of(win),
-            Command::Settle { units } => object.number("units", units),
+            Command::Settle { units, .. } => object.number("units", units),
         };
 
         object.end();

@@ -79,7 +79,7 @@ fn command_json_equals_the_stored_samples() {
         Command::End,
         Command::Remind,
         Command::Draw { seed: "0123456789abcdef".into(), signature: "b446".into() },
-        Command::Restore { since: opens_at },
+        Command::Restore { since: opens_at, awaits_count: false },
         Command::SetAside(LostRanks { to: 101_000, wait: true }),
         Command::Recover(Box::new(LostWin {
             terms: None,
@@ -95,7 +95,7 @@ fn command_json_equals_the_stored_samples() {
             by: Some("till 7".into()),
             redeemed_at: Some(opens_at.0 + 1),
         })),
-        Command::Settle { units: 3 },
+        Command::Settle { units: 3, covers_limits: false },
         Command::RedeemFor { rank: 3, by: "web".into(), order: "A-1".into(), sender: None },
         Command::UnredeemFor {
             rank: 3,
@@ -138,6 +138,22 @@ fn the_json_of_commands_that_respect_orders_is_a_format() {
     }
     let unmarked = br#"{"type":"cancel","user":"u","cancel_order":7}"#;
     assert_eq!(Command::decode(unmarked), Ok(Command::cancel("u", None, "")));
+}
+
+#[test]
+fn the_json_of_commands_that_count_a_restore_is_a_format() {
+    for (line, command) in [
+        (
+            r#"{"type":"restore","rules":13,"since":5}"#,
+            Command::Restore { since: Timestamp(5), awaits_count: true },
+        ),
+        (r#"{"type":"counted","rules":13}"#, Command::Counted),
+        (r#"{"type":"settle","rules":13,"units":3}"#, Command::Settle { units: 3, covers_limits: true }),
+    ] {
+        assert_eq!(command.to_json(), line.as_bytes());
+        assert_eq!(Command::decode(line.as_bytes()), Ok(command));
+    }
+    assert!(Command::decode(br#"{"type":"counted"}"#).is_err());
 }
 
 #[test]

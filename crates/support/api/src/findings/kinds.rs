@@ -94,6 +94,9 @@ kinds! {
         Task("task", Warning)
             "A background task is failing."
             "Remove the cause. The task retries by itself."
+        ReloadFailed("reload_failed", Critical)
+            "The configuration was not reloaded, and a restart with it can fail too."
+            "Correct it, and reload again. The old one stays in use."
         CertificateInvalid("certificate_invalid", Critical)
             "The TLS certificate is not valid, so browsers reject the server."
             "Replace the files of --tls-cert and --tls-key."

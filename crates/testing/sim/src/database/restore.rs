@@ -1,4 +1,5 @@
-//! An operator restores a dump. The nodes come back in any order, with kept, stale and empty directories.
+//! An operator restores a dump. The nodes come back in any order, with kept, stale, idle and empty directories.
+//! The dump can lack a whole campaign, which the application then creates again.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -8,6 +9,7 @@ use dibs_log::{MemoryStorage, Store, StoreConfig};
 use dibs_model::{CampaignId, CampaignSpec, CodeSource, Command, Verdict};
 
 use super::{
+    fake::Dump,
     fleet::{Fleet, TICK_MS},
     incidents::claim,
 };
@@ -15,7 +17,9 @@ use crate::clients::Request;
 
 const GENERATED: &str = "generated";
 const IMPORTED: &str = "imported";
-const CAMPAIGNS: [&str; 2] = [GENERATED, IMPORTED];
+/// It is created after the dump.
+const LATE: &str = "late";
+const CAMPAIGNS: [&str; 3] = [GENERATED, IMPORTED, LATE];
 const STOCK: u64 = 14;
 
 /// No code gets two owners, whatever the operator says. Nothing is oversold, unless that number is too low.
@@ -23,7 +27,12 @@ const STOCK: u64 = 14;
 pub(super) fn restore_a_dump(fleet: &mut Fleet) -> Result<(), String> {
     create_campaigns(fleet)?;
     sell_while_nodes_stop(fleet)?;
-    let dump = fleet.database.server().dump();
+    let has_idle_directory = fleet.random.u32(..4) == 0;
+    let dump =
+        if has_idle_directory { dump_and_replace_only_node(fleet)? } else { fleet.database.server().dump() };
+    if fleet.random.u32(..4) > 0 {
+        apply_late_campaign(fleet)?;
+    }
     sell_while_nodes_stop(fleet)?;
 
     let mut known = BTreeMap::new();
@@ -40,7 +49,7 @@ pub(super) fn restore_a_dump(fleet: &mut Fleet) -> Result<(), String> {
     fleet.database.server().load(dump);
     fleet.ledger.fail_over(usize::MAX);
 
-    let mut expected = [0; 2];
+    let mut expected = [0; 3];
     for _ in 0..fleet.random.u32(..7) {
         let node = fleet.random_node();
         expected = expected.max(known.get(&node).copied().flatten().unwrap_or_default());
@@ -50,26 +59,36 @@ pub(super) fn restore_a_dump(fleet: &mut Fleet) -> Result<(), String> {
     }
 
     let missing_wins = fleet.random.u64(..6);
-    let is_complete =
-        declare(fleet, missing_wins).map_err(|error| format!("no restore is declared: {error}"))?;
+    let declared = fleet.random.bool().then_some(missing_wins);
+    let is_complete = declare(fleet, declared).map_err(|error| format!("no restore is declared: {error}"))?;
     start_all(fleet)?;
 
     let kept = fleet.flows().map(sold).next().expect("the nodes run");
-    let lost = [0, 1].map(|index| told[index].saturating_sub(kept[index]));
-    if (0..2).any(|index| kept[index] < expected[index]) {
+    let lost = [0, 1, 2].map(|index| told[index].saturating_sub(kept[index]));
+    if (0..3).any(|index| kept[index] < expected[index]) {
         return Err(format!("a directory has come back with {expected:?} wins, and the log has {kept:?}"));
     }
-    if is_complete && lost != [0, 0] {
+    // No directory knows of a node that has run while it was idle.
+    if is_complete && !has_idle_directory && lost != [0; 3] {
         return Err(format!("the directories prove that nothing is missing, and {lost:?} wins are"));
     }
 
+    // The application repeats its `apply` at each start, and customers do not wait for the operator.
+    for _ in 0..fleet.random.u32(1..3) {
+        apply_late_campaign(fleet)?;
+        sell_out(fleet)?;
+    }
+    resume_all(fleet, missing_wins)?;
+    apply_late_campaign(fleet)?;
     sell_out(fleet)?;
-    for (campaign, (lost, kept)) in CAMPAIGNS.into_iter().zip(lost.into_iter().zip(kept)) {
+
+    for (index, campaign) in CAMPAIGNS.into_iter().enumerate() {
+        let (told, kept, lost) = (told[index], kept[index], lost[index]);
         let winners = winners(fleet, campaign);
         if missing_wins >= lost && winners > STOCK {
             return Err(format!("{campaign} is oversold after a restore: {winners} wins"));
         }
-        if campaign == GENERATED && winners + missing_wins + kept.saturating_sub(told[0]) < STOCK {
+        if campaign != IMPORTED && winners + missing_wins + kept.saturating_sub(told) < STOCK {
             return Err(format!("{campaign} does not go on after a restore: {winners} wins"));
         }
     }
@@ -90,6 +109,44 @@ fn create_campaigns(fleet: &mut Fleet) -> Result<(), String> {
         flow.import_codes(&id, codes.iter().map(String::as_str)).map_err(|error| error.to_string())?;
     fleet.send_to(0, Request::command(IMPORTED.into(), Command::Codes { imported }));
     fleet.pass_time(2_000)
+}
+
+/// Node 0 runs alone, and stops after the dump. Node 1 takes its place, and leaves no trace in that dump.
+fn dump_and_replace_only_node(fleet: &mut Fleet) -> Result<Dump, String> {
+    fleet.nodes().for_each(|node| fleet.discard(node));
+    start_alone(fleet, 0)?;
+    fleet.kill(0);
+    // Its last statements arrive.
+    fleet.pass_time(3_000)?;
+    let dump = fleet.database.server().dump();
+    start_alone(fleet, 1).map(|()| dump)
+}
+
+fn start_alone(fleet: &mut Fleet, node: usize) -> Result<(), String> {
+    fleet.start(node)?;
+    fleet.run_until("a new node does not become ready", |fleet| fleet.flows().all(Flow::is_ready))
+}
+
+fn apply_late_campaign(fleet: &mut Fleet) -> Result<(), String> {
+    send(fleet, LATE, Command::Create(Box::new(CampaignSpec::new(LATE, STOCK))));
+    fleet.pass_time(5 * TICK_MS)
+}
+
+/// Does what `dibs take-over resume` does.
+fn resume_all(fleet: &mut Fleet, units: u64) -> Result<(), String> {
+    fleet.log_step(&format!("the operator resumes with {units} missing wins"));
+    let unsettled = dibs_takeover::unsettled(fleet.flows().next().expect("the nodes run"));
+    for campaign in unsettled.iter().filter(|campaign| campaign.waits && campaign.missing_codes == 0) {
+        send(fleet, campaign.id.as_str(), Command::Settle { units, covers_limits: true });
+    }
+    // It reaches the partition of this campaign.
+    send(fleet, LATE, Command::Counted);
+    fleet.pass_time(5 * TICK_MS)
+}
+
+fn send(fleet: &mut Fleet, campaign: &str, command: Command<'static>) {
+    let node = fleet.nodes().find(|node| fleet.flow_of(*node).is_some());
+    fleet.send_to(node.unwrap_or(0), Request::command(campaign.into(), command));
 }
 
 /// The directory of a node that stops here is stale.
@@ -113,8 +170,8 @@ fn sell_once(fleet: &mut Fleet) -> Result<(), String> {
 }
 
 /// Does what `dibs take-over declare` does. Returns whether the directories prove that nothing is missing.
-fn declare(fleet: &mut Fleet, missing_wins: u64) -> Result<bool, Box<dyn std::error::Error>> {
-    fleet.log_step(&format!("the operator declares {missing_wins} missing wins"));
+fn declare(fleet: &mut Fleet, missing_wins: Option<u64>) -> Result<bool, Box<dyn std::error::Error>> {
+    fleet.log_step(&format!("the operator declares {missing_wins:?} missing wins"));
     let store = Arc::new(Store::open(Arc::new(MemoryStorage::new(0)), StoreConfig::default())?);
     let mut log = fleet.runtime.block_on(RestoredLog::read(fleet.database.connect(usize::MAX), &store))?;
     let is_complete = log.find_doubt().is_none();
@@ -122,7 +179,7 @@ fn declare(fleet: &mut Fleet, missing_wins: u64) -> Result<bool, Box<dyn std::er
     fleet.runtime.block_on(log.seal())?;
     dibs_takeover::record_restore(&store, None, log.time())?;
     fleet.runtime.block_on(log.record_outage())?;
-    dibs_takeover::record_settlements(&store, Some(missing_wins), log.time())?;
+    dibs_takeover::record_settlements(&store, missing_wins, log.time())?;
     fleet.runtime.block_on(log.open())?;
     Ok(is_complete)
 }
@@ -161,7 +218,7 @@ fn sell_out(fleet: &mut Fleet) -> Result<(), String> {
 }
 
 /// The wins of each campaign that a node has.
-fn sold(flow: &Flow) -> [u64; 2] {
+fn sold(flow: &Flow) -> [u64; 3] {
     CAMPAIGNS.map(|id| flow.partition(id).state().campaign(id).map_or(0, |campaign| campaign.live()))
 }
 

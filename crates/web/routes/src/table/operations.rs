@@ -10,7 +10,7 @@ use dibs_api::{
     keys::{ApiKey, ApiKeys, CreateApiKey, Keys, RevokedApiKey, Session, SignIn},
     operations::{
         AdvanceClock, Audit, Clock, Erasure, LedgerState, LostReceipts, MovedClock, ReceiptOutcomes,
-        StartErasure, TakeOver,
+        RecoveryStep, StartErasure, TakeOver,
     },
     sagas::{Saga, SagaCommand, SagaPage, SagaSelection},
 };
@@ -189,6 +189,21 @@ fn data() -> Vec<Route> {
             .body::<LostReceipts>()
             .answers::<ReceiptOutcomes>()
             .appends_command(),
+        write(Key(OPERATE), POST, "/v1/take-over/finish", take_over::finish)
+            .named(
+                "operations",
+                "finishRecovery",
+                "Say that the lost campaigns are created again, so that new ones no longer wait after a restore",
+            )
+            .answers::<RecoveryStep>()
+            .appends_command(),
+        write(Key(OPERATE), POST, "/v1/take-over/acknowledge", take_over::acknowledge)
+            .named(
+                "operations",
+                "acknowledgeLoss",
+                "End the finding lost_commits, after you have repaired your own tables",
+            )
+            .answers::<RecoveryStep>(),
         route(Question, Key(OPERATE), POST, "/v1/audit", audit::audit)
             .named(
                 "operations",

@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeMap;
 
-use dibs_model::Rank;
+use dibs_model::{Rank, Timestamp};
 
 use crate::encoding::encode_fields;
 
@@ -27,9 +27,13 @@ pub(super) struct MissingUnits {
     /// Example: in the lost records, Kim won and cancelled, and Lee won that unit. One unit is missing, and
     /// Kim's receipt takes it. When Kim cancels again, the unit must stay withheld for Lee.
     taken: BTreeMap<Rank, u64>,
+    /// The time of the latest restore, if the limits withhold its units too.
+    restored_at: Option<Timestamp>,
+    /// The same for each entry of `earlier`.
+    earlier_restored_at: BTreeMap<Rank, Timestamp>,
 }
 
-encode_fields!(MissingUnits { withheld, owed, earlier, taken });
+encode_fields!(MissingUnits { withheld, owed, earlier, taken, restored_at, earlier_restored_at });
 
 impl MissingUnits {
     pub(super) fn withheld(&self) -> u64 {
@@ -40,6 +44,20 @@ impl MissingUnits {
     pub(super) fn begin_restore(&mut self, last: Rank) {
         let latest = self.of_latest();
         *self.earlier.entry(last).or_default() += latest;
+        if let Some(at) = self.restored_at.take() {
+            self.earlier_restored_at.insert(last, at);
+        }
+    }
+
+    /// Makes the limits withhold the units of the latest restore too.
+    pub(super) fn cover_limits(&mut self, restored_at: Timestamp) {
+        self.restored_at = Some(restored_at);
+    }
+
+    /// The time and the missing units of each restore that the limits withhold units for.
+    pub(super) fn in_limits(&self) -> impl Iterator<Item = (Timestamp, u64)> {
+        let earlier = self.earlier_restored_at.iter().map(|(last, at)| (*at, self.earlier[last]));
+        earlier.chain(self.restored_at.map(|at| (at, self.of_latest()))).filter(|(_, units)| *units > 0)
     }
 
     /// Sets the missing units of the latest restore, and returns whether anything changed.

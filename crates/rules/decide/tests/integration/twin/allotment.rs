@@ -1,6 +1,7 @@
 //! Rounds, choices, limits and quantities under random schedules.
 
 mod outlook;
+mod restores;
 mod twin;
 
 use std::collections::BTreeSet;

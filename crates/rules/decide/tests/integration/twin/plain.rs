@@ -376,10 +376,11 @@ impl Twin {
                 self.must_skip_ranks = true;
                 Verdict::Done
             }
+            Command::Counted => Verdict::Done,
             Command::SetAside(ranks) => self.set_aside(&spec, *ranks),
             Command::Recover(lost) => self.recover(&spec, lost),
             Command::Settle { .. } if self.is_result_fixed() && !self.waits => Verdict::DrawPending,
-            Command::Settle { units } => self.settle(*units),
+            Command::Settle { units, .. } => self.settle(*units),
             Command::Draw { seed, .. } => self.draw(&spec, seed),
             Command::Close { .. } if self.is_result_fixed() => Verdict::DrawPending,
             Command::Close { key } => self.set_phase("close", key, Twin::close),

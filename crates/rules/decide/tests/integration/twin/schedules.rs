@@ -302,7 +302,10 @@ fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
                 .boxed(),
         ),
         CommandKind::Close => (1, key().prop_map(|key| Command::Close { key }).boxed()),
-        CommandKind::Restore => (1, Just(Command::Restore { since: Timestamp(0) }).boxed()),
+        CommandKind::Restore => {
+            (1, Just(Command::Restore { since: Timestamp(0), awaits_count: false }).boxed())
+        }
+        CommandKind::Counted => (1, Just(Command::Counted).boxed()),
         CommandKind::SetAside => (
             4,
             (1u32..10, any::<bool>())
@@ -310,9 +313,12 @@ fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
                 .boxed(),
         ),
         CommandKind::Recover => (16, lost_win().prop_map(|win| Command::Recover(Box::new(win))).boxed()),
-        CommandKind::Settle => {
-            (8, select(&[0, 0, 0, 1, 9][..]).prop_map(|units| Command::Settle { units }).boxed())
-        }
+        CommandKind::Settle => (
+            8,
+            select(&[0, 0, 0, 1, 9][..])
+                .prop_map(|units| Command::Settle { units, covers_limits: true })
+                .boxed(),
+        ),
     }
 }
 

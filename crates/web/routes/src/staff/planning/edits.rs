@@ -8,7 +8,7 @@ use dibs_definition::{
 };
 use dibs_flow::{Work, now};
 use dibs_http::App;
-use dibs_model::{CampaignId, CampaignSpec, CodeSource, Command, LostRanks, Setting, Verdict};
+use dibs_model::{CampaignId, CampaignSpec, CodeSource, Command, Setting, Verdict};
 use hyper::StatusCode;
 use serde_json::Value;
 
@@ -111,19 +111,7 @@ fn spec_of(app: &RouteState, id: &str) -> Option<CampaignSpec> {
 }
 
 pub(super) async fn send_create(write: &Write, id: &CampaignId, spec: CampaignSpec) -> Result<(), Problem> {
-    let must_wait = dibs_takeover::may_repeat_lost_campaign(&write.app.flow, id.as_str(), &spec);
-    let (create, wait) =
-        (dibs_flow::salted_create(spec.clone()), Command::SetAside(LostRanks { to: 0, wait: true }));
-    let pause = async {
-        if must_wait {
-            write.app.flow.partition(id.as_str()).command(id.as_str(), &wait, &write.caller.key).await?;
-        }
-        Ok(())
-    };
-    // Both are appended before either has its verdict, so that no claim wins between them.
-    let (refusal, ()) = tokio::try_join!(biased; write.send(id.as_str(), &create), pause)?;
-
-    match refusal {
+    match write.send(id.as_str(), &dibs_flow::salted_create(spec.clone())).await? {
         None if spec.codes == CodeSource::Imported => {
             Ok(write.app.flow.announce_codes(id, &write.caller.key).await?)
         }

@@ -117,7 +117,7 @@ async fn settlement(
     })?;
 
     let mut commands = Vec::from_iter(lost_ranks.map(Command::SetAside));
-    commands.push(Command::Settle { units });
+    commands.push(Command::Settle { units, covers_limits: true });
     Ok(commands)
 }
 
@@ -155,7 +155,7 @@ fn switch(
 
     // After a restore, the journal also gets the number of wins that staff have declared missing.
     work.count = commands.iter().find_map(|command| match command {
-        Command::Settle { units } => Some(*units),
+        Command::Settle { units, .. } => Some(*units),
         _ => None,
     });
     Ok(PreparedWrite::of_commands(write, work, commands, Problem::verdict))

@@ -6,12 +6,16 @@ use axum::{Json, extract::State};
 use dibs_api::{
     Page, Time,
     campaigns::Resume,
-    operations::{self as api, LostReceipts, ReceiptOutcomes, Recovery, TakeOver, UnsettledCampaign},
+    operations::{
+        self as api, LostReceipts, ReceiptOutcomes, Recovery, RecoveryStep, TakeOver, UnsettledCampaign,
+    },
 };
 use dibs_decide::Status;
 use dibs_flow::Partition;
 use dibs_model::Timestamp;
-use dibs_takeover::{CheckedReceipt, ReceiptOutcome, Unsettled, take_back_receipts, unsettled};
+use dibs_takeover::{
+    CheckedReceipt, ReceiptOutcome, Unsettled, awaits_count, record_count, take_back_receipts, unsettled,
+};
 use tokio::time::timeout;
 
 use crate::{
@@ -58,6 +62,7 @@ pub(crate) async fn show(
         ledger_compared: latest
             .is_some()
             .then(|| restored.iter().all(|partition| partition.issuance.has_started())),
+        awaits_count: awaits_count(&app.flow),
         campaigns,
         next,
     }))
@@ -115,6 +120,25 @@ pub(crate) async fn check_ledger_is_compared(app: &RouteState, id: &str, units: 
              the server with --missing-wins N",
         )
     })
+}
+
+/// `POST /v1/take-over/finish`: lets new campaigns open without a number of missing wins.
+pub(crate) async fn finish(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
+    let response = Done::new(RecoveryStep { changed: awaits_count(&write.app.flow) });
+    Ok(PreparedWrite::checked(work("finish_recovery", None), response.clone(), async move {
+        record_count(&write.app.flow, &write.caller.key).await?;
+        Ok(response)
+    }))
+}
+
+/// `POST /v1/take-over/acknowledge`: ends the finding `lost_commits`.
+pub(crate) async fn acknowledge(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
+    write.app.flow.refresh_settings().await?;
+    let response = Done::new(RecoveryStep { changed: write.app.flow.settings().commits_lost_at().is_some() });
+    Ok(PreparedWrite::checked(work("acknowledge_loss", None), response.clone(), async move {
+        write.app.with_settings(|settings| settings.set_commits_lost_at(None)).await?;
+        Ok(response)
+    }))
 }
 
 /// `POST /v1/take-over/receipts`

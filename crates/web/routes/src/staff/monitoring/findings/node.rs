@@ -92,6 +92,10 @@ fn find_in_machine(app: &RouteState) -> Vec<Finding> {
         Ok(_) => {}
     }
 
+    if let Some(why) = &*app.reload_failure.lock().expect("no panic while locked") {
+        found.push(Kind::ReloadFailed.with(why));
+    }
+
     // After a jump, the server keeps its own time. If the clock is right, campaigns open late.
     if dibs_clock::jump_ms() > 0 {
         found.push(Kind::Clock.with(format!("it has jumped ahead by {} s", dibs_clock::jump_ms() / 1_000)));
