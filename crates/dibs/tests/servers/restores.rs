@@ -237,13 +237,17 @@ fn a_table_with_the_same_time_of_creation_on_another_server_waits() {
     let cluster = Installation::at(&server.url);
     assert!(open_sale(&cluster, "first").stop().success());
     let hash = cluster.stored_place();
+    let set_server_id = |id: u32| {
+        let statement = format!("--execute=SET GLOBAL server_id = {id}");
+        expect_exit(&cluster.mysql_client("mariadb").arg(statement).output().unwrap(), 0);
+    };
 
     // Release 0.8.0 has stored no id.
     cluster.sql("DELETE FROM @log_streams WHERE stream = -2");
-    cluster.sql("SET GLOBAL server_id = 7");
+    set_server_id(7);
     assert!(cluster.start("first", &[]).stop().success());
 
-    cluster.sql("SET GLOBAL server_id = 4294967295");
+    set_server_id(u32::MAX);
     let node = cluster.start_waiting("first");
     cluster.declare(&["--moved"], 0);
     assert_eq!(claim(&node, "c", "second")["rank"], 2);
