@@ -181,6 +181,8 @@ fn weight(kind: CommandKind) -> usize {
         CommandKind::Expire | CommandKind::RemoveCodes => 3,
         // Each start of a node appends it for the campaigns that lack it, so a run has both rules.
         CommandKind::Upgrade => 0,
+        // It follows only a real restore, as in `database/restore.rs`.
+        CommandKind::Counted => 0,
         CommandKind::Create
         | CommandKind::Claim
         | CommandKind::Leave
@@ -194,7 +196,6 @@ fn weight(kind: CommandKind) -> usize {
         | CommandKind::Keep
         | CommandKind::Restore
         | CommandKind::Outage
-        | CommandKind::Counted
         | CommandKind::DeleteDraft
         | CommandKind::SetAside
         | CommandKind::Close => 1,
@@ -280,7 +281,7 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
             Command::Draw { seed: format!("{:016x}", random.u32(..3)).into(), signature: "".into() }
         }
         CommandKind::Close => Command::Close { key },
-        CommandKind::Restore => Command::Restore { since: Timestamp(BEGIN), awaits_count: true },
+        CommandKind::Restore => Command::Restore { since: Timestamp(BEGIN), awaits_count: false },
         CommandKind::Counted => Command::Counted,
         CommandKind::SetAside => Command::SetAside(LostRanks { to: rank, wait: random.bool() }),
         CommandKind::Recover => Command::Recover(Box::new(lost_win(random, rank))),
