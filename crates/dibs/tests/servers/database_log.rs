@@ -334,7 +334,7 @@ fn an_installation_moves_into_a_database_and_back() {
     let single = ["--secret", SECRET, "--ledger", &cluster.log, "--partitions", "2"];
     let protection = ["--erase-after-days", "30"];
     let mut server = Server::start_in(old.as_ref(), &[&single[..], &protection].concat());
-    create(&server, &json!({"id": "c", "stock": 4}));
+    create(&server, &json!({"id": "c", "stock": 4, "accept": ["never_erased"]}));
     let first = claim(&server, "c", "first");
     assert!(cluster.migrate(&old, &cluster.log, 0).contains("still running"));
     assert!(cluster.fail_to_start("early", SECRET).contains("not finished"));
