@@ -22,8 +22,8 @@ pub(crate) struct ResumeAll {
     confirm: Confirm,
 }
 
-/// Resumes all campaigns that a restore has paused, and ends the wait of new ones. One that cannot resume does
-/// not hold up the others, but makes the outcome a failure.
+/// Resumes all campaigns that a restore has paused, and ends the wait of new ones. One that cannot resume
+/// does not hold up the others, but makes the outcome a failure.
 pub(super) fn run(command: &ResumeAll, api: &ApiClient) -> anyhow::Result<Outcome> {
     let TakeOver { campaigns, awaits_count, .. } = api.get("/v1/take-over")?.read::<TakeOver>()?.typed;
     let mut resumable = Vec::new();

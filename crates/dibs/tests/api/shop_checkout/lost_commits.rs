@@ -1,4 +1,5 @@
-//! The shop's database is restored, and the log is not. Dibs writes used coupons again as unused, and says so.
+//! The shop's database is restored, and the log is not. Dibs writes used coupons again as unused, and says
+//! so.
 
 use serde_json::json;
 

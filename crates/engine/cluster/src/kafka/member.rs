@@ -69,8 +69,8 @@ pub(crate) async fn take_part(cluster: &Cluster, flow: &Arc<Flow>, mut stop: wat
     }
 }
 
-/// Joins the group, and returns this node's partitions. Their committed offsets tell even a node with an empty
-/// directory whether the ledger has lost commits.
+/// Joins the group, and returns this node's partitions. Their committed offsets tell even a node with an
+/// empty directory whether the ledger has lost commits.
 async fn join(
     cluster: &Cluster,
     flow: &Flow,

@@ -145,7 +145,7 @@ impl Campaign {
         let tally = &self.counters.tallies[usize::from(index)];
         let capacity = self.capacity_of((index, limit), round);
         let used = if period == tally.period { tally.total } else { 0 };
-        // With axes, the withheld units would need a pass over all counters. The result is an upper bound then.
+        // With axes, the withheld units would need a pass over all counters. This is an upper bound then.
         let withheld = if limit.axes().next().is_none() { self.withheld_in((index, period, 0)) } else { 0 };
         capacity.saturating_sub(used + withheld)
     }

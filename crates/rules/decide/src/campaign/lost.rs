@@ -175,7 +175,7 @@ impl Campaign {
         Verdict::Done
     }
 
-    /// Lets a new campaign sell nothing until `settle`. Its codes depend on its timeline, so it skips no rank.
+    /// Lets a new campaign sell nothing until `settle`. It skips no rank, because its codes are new.
     pub(crate) fn wait_for_settlement(&mut self, context: Context<'_>) {
         self.begin_wait(context, 0);
     }

@@ -1,5 +1,5 @@
-//! An operator restores a dump. The nodes come back in any order, with kept, stale, idle and empty directories.
-//! The dump can lack a whole campaign, which the application then creates again.
+//! An operator restores a dump. The nodes come back in any order, with kept, stale, idle and empty
+//! directories. The dump can lack a whole campaign, which the application then creates again.
 
 use std::{collections::BTreeMap, sync::Arc};
 
