@@ -181,6 +181,8 @@ fn weight(kind: CommandKind) -> usize {
         CommandKind::Expire | CommandKind::RemoveCodes => 3,
         // Each start of a node appends it for the campaigns that lack it, so a run has both rules.
         CommandKind::Upgrade => 0,
+        // It follows only a real restore, as in `database/restore.rs`.
+        CommandKind::Counted => 0,
         CommandKind::Create
         | CommandKind::Claim
         | CommandKind::Leave
@@ -279,10 +281,11 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
             Command::Draw { seed: format!("{:016x}", random.u32(..3)).into(), signature: "".into() }
         }
         CommandKind::Close => Command::Close { key },
-        CommandKind::Restore => Command::Restore { since: Timestamp(BEGIN) },
+        CommandKind::Restore => Command::Restore { since: Timestamp(BEGIN), awaits_count: false },
+        CommandKind::Counted => Command::Counted,
         CommandKind::SetAside => Command::SetAside(LostRanks { to: rank, wait: random.bool() }),
         CommandKind::Recover => Command::Recover(Box::new(lost_win(random, rank))),
-        CommandKind::Settle => Command::Settle { units: pick(random, &[0, 0, 1]) },
+        CommandKind::Settle => Command::Settle { units: pick(random, &[0, 0, 1]), covers_limits: true },
     })
 }
 
