@@ -657,4 +657,8 @@ fn check_pending_withdrawals(coverage: &Coverage) {
     refuses("kim", &kim, 503, "cancellation_pending");
     api.post("/v1/campaigns/c/recall", &json!({ "recall_reason": "Sorry" })).expect_status(200);
     refuses("lee", &lee, 410, "recalled");
+
+    // The order is known now, so the event of the cancellation asks for its refund.
+    api.post("/v1/campaigns/c/claims/lee/confirm", &json!({ "order": "A-1" }))
+        .expect_problem(503, "cancellation_pending");
 }

@@ -178,10 +178,13 @@ fn nodes_without_tickets_are_found_out() {
 #[test]
 fn nodes_that_answer_from_an_old_copy_are_found_out() {
     let mut missing = vec!["is not found", "is unknown", "its retry is told"];
-    find_violation(CLUSTER, Mutation::EndIgnored, |what| {
-        missing.retain(|fault| !what.contains(fault));
-        missing.is_empty()
+    worlds(CLUSTER, CLUSTER.usual_seeds(), Mutation::EndIgnored, |result| {
+        if let Err(violation) = result {
+            missing.retain(|fault| !violation.what.contains(fault));
+        }
+        !missing.is_empty()
     });
+    assert_eq!(missing, [""; 0], "the worlds with old copies did not show these faults");
 }
 
 /// The simulation must detect this: under rules 1 a late retry changes something.

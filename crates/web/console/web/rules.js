@@ -172,7 +172,7 @@ function furtherParts(campaign, page, t) {
 }
 
 function clauses(campaign, page, t = phrases()) {
-  const [first, ...supply] = supplyClauses(campaign, page, t);
+  const [first = [], ...supply] = supplyClauses(campaign, page, t);
   return [
     [...openingParts(campaign, t), ...first],
     ...supply,

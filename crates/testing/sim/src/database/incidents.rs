@@ -9,7 +9,11 @@ use super::{
     fake::Condition,
     fleet::{Fleet, TICK_MS},
 };
-use crate::{clients::Request, ledger::Fault};
+use crate::{
+    clients::Request,
+    commands::{BEGIN, DAY_MS},
+    ledger::Fault,
+};
 
 /// A campaign whose wins are coupons at once.
 pub(super) const SALE: &str = "sale";
@@ -19,7 +23,10 @@ const HOLD_MS: u64 = 8_000;
 
 pub(super) fn create_campaigns(fleet: &mut Fleet) -> Result<(), String> {
     for (id, hold_ms) in [(SALE, 0), (SEATS, HOLD_MS)] {
-        let spec = CampaignSpec { hold_seconds: hold_ms as u32 / 1_000, ..CampaignSpec::new(id, 1_000) };
+        let mut spec = CampaignSpec { hold_seconds: hold_ms as u32 / 1_000, ..CampaignSpec::new(id, 1_000) };
+        // The clock of a database never jumps, so other coupons hardly reach their reminders.
+        spec.validity.until = Timestamp(BEGIN + DAY_MS + 60_000);
+        spec.validity.remind_days = 1;
         fleet.send_to(0, Request::command(id.into(), Command::Create(Box::new(spec))));
     }
     fleet.pass_time(TICK_MS)

@@ -138,6 +138,12 @@ pub async fn confirm(
 
     let command = Command::Confirm { user: user.into(), rank, key: key.into(), order: order.as_str().into() };
     let command = name_target(&app, &id, &command)?;
+    if let Command::Confirm { rank: Some(rank), .. } = &command
+        && awaits_recall(&app, &id, *rank, &order)
+    {
+        return Err(Problem::new(ProblemType::CancellationPending));
+    }
+
     let (verdict, _) = app.send(&id, &command, &caller.key, None).await?;
     if let Command::Confirm { user, rank: Some(rank), .. } = &command {
         check_order_is_open(&app, &caller, &id, (user, *rank), &order)?;
@@ -156,8 +162,17 @@ pub async fn confirm(
     }
 }
 
+/// Whether this order has paid for a coupon that a recall has yet to cancel. The shop must not refund it now,
+/// because the event `cancelled` will ask for that.
+fn awaits_recall(app: &App, id: &str, rank: Rank, order: &str) -> bool {
+    let state = app.flow.partition(id).state();
+    let Some(campaign) = state.campaign(id) else { return false };
+    let has_paid = campaign.confirming_order(rank) == Some(order) && !campaign.is_refunded(rank, order);
+    has_paid && campaign.win_by_rank(rank).is_some_and(|win| campaign.is_recalled(&win))
+}
+
 /// Rejects a payment that the shop must neither deliver nor refund: it is refunded already, or it has paid
-/// for a coupon that staff are recalling or have replaced.
+/// for a coupon that staff have replaced.
 fn check_order_is_open(
     app: &App,
     caller: &Caller,
@@ -168,17 +183,13 @@ fn check_order_is_open(
     let has_paid = {
         let state = app.flow.partition(id).state();
         let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
-        let Some(win) = campaign.win_by_rank(rank).filter(|win| win.user == user) else { return Ok(()) };
+        if campaign.win_by_rank(rank).is_none_or(|win| win.user != user) {
+            return Ok(());
+        }
         if campaign.is_refunded(rank, order) {
             return Err(Problem::new(ProblemType::Refunded));
         }
-
-        let has_paid = campaign.confirming_order(rank) == Some(order);
-        // The recall has yet to reach the coupon. Its event `cancelled` will ask for the refund.
-        if has_paid && campaign.is_recalled(&win) {
-            return Err(Problem::new(ProblemType::CancellationPending));
-        }
-        has_paid
+        campaign.confirming_order(rank) == Some(order)
     };
     if has_paid { check_not_replaced(app, caller, id, rank) } else { Ok(()) }
 }
