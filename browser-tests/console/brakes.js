@@ -244,11 +244,11 @@ await test('a copy made abroad, across a change of the clocks, keeps hours, zone
   await saveDraft(page);
   const copy = await stored(new URLSearchParams(new URL(page.url()).hash.slice(1)).get('campaign'));
   equal(
-    [copy.rounds.zone, copy.rounds.at[0], copy.closes_at, copy.valid_from, copy.valid_zone, copy.require],
+    [copy.rounds.zone, copy.rounds.at[0], copy.ends_at, copy.valid_from, copy.valid_zone, copy.require],
     [
       rounds.zone,
       '2099-03-09T14:00:00.000Z',
-      '2099-03-12T14:00:00.000Z',
+      '2099-03-12T04:00:00.000Z',
       '2099-03-09T16:00:00.000Z',
       'America/Chicago',
       require,

@@ -376,6 +376,19 @@ await test('old events are counted, and found by name', async () => {
   await page.finish();
 });
 
+await test('a login opens no event, until staff open it on Share', async () => {
+  await create(server, { id: 'shut', stock: 1, customers_claim: false }, { url: `${server.url}/e/shut` });
+  const claim = () =>
+    fetch(`${server.url}/v1/campaigns/shut/claims`, { method: 'POST', headers: { 'X-User-Id': 'kim' } });
+  const page = await open(`${server.url}/console/campaigns#campaign=shut&published`);
+  await press(page, '이벤트 페이지 열기');
+  equal([await page.locator('#link').count(), (await claim()).status], [0, 403]);
+  await press(page.getByRole('dialog'), '이벤트 페이지 열기');
+  await page.locator('#link').waitFor();
+  equal((await claim()).status, 201);
+  await page.finish();
+});
+
 await server.stop();
 rmSync(folder, { recursive: true });
 
@@ -404,19 +417,6 @@ await test('a viewer sees only failed checks, in plain words, and changes nothin
   equal(await page.getByText('EIO').count(), 0);
   await page.finish();
   await guarded.stop();
-});
-
-await test('a login opens no event, until staff open it on Share', async () => {
-  await create(server, { id: 'shut', stock: 1, customers_claim: false }, { url: `${server.url}/e/shut` });
-  const claim = () =>
-    fetch(`${server.url}/v1/campaigns/shut/claims`, { method: 'POST', headers: { 'X-User-Id': 'kim' } });
-  const page = await open(`${server.url}/console/campaigns#campaign=shut&published`);
-  await press(page, '이벤트 페이지 열기');
-  equal([await page.locator('#link').count(), (await claim()).status], [0, 403]);
-  await press(page.getByRole('dialog'), '이벤트 페이지 열기');
-  await page.locator('#link').waitFor();
-  equal((await claim()).status, 201);
-  await page.finish();
 });
 
 await test('a server without a login offers no common link, and its checks ask for none', async () => {

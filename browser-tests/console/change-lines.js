@@ -41,6 +41,7 @@ await test('every setting and every field of the page has a name and its values,
     choice_times: { store: { a: { valid_from: day(10) } } },
     limits: [{ per: ['user'], max: 2 }],
     rounds: { every_seconds: 60 },
+    zone: 'Asia/Seoul',
     valid_zone: 'Asia/Seoul',
     unused_coupons: 'return',
     language: 'en',
@@ -48,7 +49,7 @@ await test('every setting and every field of the page has a name and its values,
   const byType = { integer: 7, boolean: true, array: ['a'], object: { a: 'b' } };
   const changesOf = ({ properties }) =>
     Object.entries(properties)
-      .filter(([field]) => !['trial', 'accept'].includes(field))
+      .filter(([field]) => !['trial', 'accept', 'unset'].includes(field))
       .map(([field, { type }]) => ({ field, from: null, to: samples[field] ?? byType[[type].flat()[0]] ?? day(10) }));
   const described = await page.evaluate(
     async ([settings, texts]) => {
@@ -82,7 +83,6 @@ await test('the history repeats the confirmation, also after later changes', asy
   await fill(page, { '매장 1 수량': 3, 종료일: '2099-08-07', '고객이 받는 것': '라테' });
   const lines = await confirmation();
   equal(lines, [
-    '종료 시각: 2099년 8월 6일(목) 오전 10시 → 2099년 8월 8일(토) 오전 10시',
     '진행 일수: 3 → 5',
     '2099년 8월 6일(목) ~ 2099년 8월 7일(금) 오픈: 없음 → 오전 10시',
     '성수점: 하루 2장 → 3장, 2099년 8월 4일(화)부터',
@@ -136,7 +136,7 @@ await test('the confirmation has the numbers of a setting that is too large for 
   await fill(page, { 종료일: '2100-08-01' });
   const lines = await confirmation();
   equal((await history('large')).at(-1), '회차: 변경됨 (내용이 길어 값은 기록하지 않음)');
-  equal(lines.slice(1), ['진행 일수: 365 → 364', '2100년 8월 2일(월) 오픈: 오전 10시 → 없음']);
+  equal(lines, ['진행 일수: 365 → 364', '2100년 8월 2일(월) 오픈: 오전 10시 → 없음']);
 });
 
 await page.finish();
