@@ -99,8 +99,8 @@ pub(crate) fn read_coupons(flow: Arc<Flow>) -> ReadCoupons {
 
 fn state_of(flow: &Flow, coupon: &Coupon) -> CouponState {
     let state = flow.partition(&coupon.campaign).state();
-    let Some(campaign) = state.campaign(&coupon.campaign) else { return CouponState::NotCancelled };
-    let Some(win) = find_win(campaign, coupon) else { return CouponState::NotCancelled };
+    let Some(campaign) = state.campaign(&coupon.campaign) else { return CouponState::Foreign };
+    let Some(win) = find_win(campaign, coupon) else { return CouponState::Foreign };
 
     let current = campaign.win_by_rank(campaign.last_replacement(win.rank)).unwrap_or(win);
     match current.status {

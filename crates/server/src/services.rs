@@ -118,7 +118,8 @@ impl Services {
         let (broker, kafka, anonymous) = start_broker(store, cluster.as_ref(), &config).await?;
         let own_topics = own_topics.unwrap_or_else(|| OwnTopics::BesideLog(Box::new(kafka.clone())));
         let definitions = std::mem::take(&mut config.sagas);
-        let sagas = start_sagas(definitions, &own_topics, &flow, stopped.clone()).await?;
+        let event_topics = config.events.as_ref().map(|events| events.topics()).unwrap_or_default();
+        let sagas = start_sagas(definitions, event_topics, &own_topics, &flow, stopped.clone()).await?;
         let log_in_database = cluster.as_ref().and_then(SharedLog::database);
         let source = log_in_database.map(|log| event_source(log.id()));
         let relaying = publish_events(&flow, &config, source, own_topics, stopped.clone())?;
@@ -428,6 +429,7 @@ type RunningSagas = (Vec<String>, Sagas, JoinHandle<()>);
 /// Starts the sagas. `None` without definitions.
 async fn start_sagas(
     definitions: Vec<Definition>,
+    event_topics: Vec<String>,
     topics: &OwnTopics,
     flow: &Arc<Flow>,
     stopped: watch::Receiver<bool>,
@@ -439,6 +441,7 @@ async fn start_sagas(
     let config = SagaConfig {
         connect: topics.connector(),
         definitions,
+        event_topics,
         is_earlier_event: is_earlier_event(flow),
         cancel_coupon: cancel_coupon(flow.clone()),
         read_coupons: read_coupons(flow.clone()),

@@ -254,6 +254,25 @@ fn brokers_reject_another_installation_but_take_its_events() {
 }
 
 #[test]
+fn the_winners_of_staging_start_no_saga_of_production() {
+    let shop = Shop::open("DIBS_TEST_POSTGRES");
+    let production = shop.start("production");
+    let staging = Installation::new("DIBS_TEST_POSTGRES");
+    let events = format!("kafka://{}/coupons", shop.kafka.bootstrap);
+    let node = Server::start(&["--log", &staging.log, "--secret", &"cd".repeat(32), "--events", &events]);
+    ready(&node);
+    for node in [&production, &node] {
+        create(node, &json!({"id": "c", "stock": 10}));
+    }
+
+    claim(&node, "c", "tester");
+    shop.services.wait_for("coupons-dlt", "tester");
+    claim(&production, "c", "kim");
+    shop.services.wait_for("payments", "kim");
+    assert_eq!(shop.services.users("payments"), ["kim"]);
+}
+
+#[test]
 fn a_restore_stops_the_sagas_of_lost_wins_and_does_not_rewind_intake() {
     let shop = Shop::open("DIBS_TEST_POSTGRES");
     let Shop { database, services, .. } = &shop;

@@ -70,6 +70,11 @@ impl EventsConfig {
         matches!(Destination::of(&self.to), Destination::OwnTopic(_)).then_some(&self.to)
     }
 
+    /// The topics that get the events.
+    pub(crate) fn topics(&self) -> Vec<String> {
+        Destination::of(&self.to).topics()
+    }
+
     /// Prepares the target of the relay. `own` reaches the topics beside the log.
     pub(crate) fn target(&self, own: ClientConfig) -> anyhow::Result<Target> {
         if let Some(target) = self.external_target()? {

@@ -83,8 +83,10 @@ fn check(start: &StartEvent, events: Destination<'_>, beside_log: Option<&str>) 
         });
     }
     if !has_events {
+        let other = event_topics.first().map(|name| format!(". Or set its start's topic to {name}"));
+        let other = other.unwrap_or_default();
         return Some(Obstacle::Doubt(format!(
-            "Dibs publishes none to {topic}, which needs --events {topic}"
+            "Dibs publishes none to {topic}, which needs --events {topic}{other}"
         )));
     }
     match (events, beside_log) {

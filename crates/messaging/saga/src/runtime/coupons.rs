@@ -52,8 +52,10 @@ pub type ReadCoupons = Arc<dyn Fn(Vec<Coupon>) -> BoxFuture<Result<Vec<CouponSta
 /// What has happened to a coupon since it was issued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CouponState {
-    /// Its user has it, or it does not belong to this installation.
+    /// Its user has it.
     NotCancelled,
+    /// It does not belong to this installation.
+    Foreign,
     /// It was cancelled, or its last replacement was.
     Cancelled,
     /// It was not confirmed in time, or has returned unused.

@@ -116,6 +116,7 @@ pub(crate) async fn take_part(
             let rules = StartRules {
                 definitions: config.definitions.clone(),
                 read_coupons: config.read_coupons.clone(),
+                event_topics: config.event_topics.clone(),
                 is_earlier_event: config.is_earlier_event.clone(),
             };
             starting.spawn(start_sagas(node.clone(), rules, event_offsets, positions.clone()));

@@ -75,6 +75,8 @@ pub struct SagaConfig {
     pub cancel_coupon: CancelCoupon,
     /// Tells which coupons are cancelled, before a saga starts and before each of its steps.
     pub read_coupons: ReadCoupons,
+    /// The topics to which this installation publishes its coupon events.
+    pub event_topics: Vec<String>,
     /// Tells by its id whether an event had its sagas on other brokers, before a migration.
     pub is_earlier_event: IsEarlierEvent,
     /// Tells whether coupons can be read now. Otherwise commands cannot leave, so none of them times out.

@@ -25,6 +25,7 @@ const RETRY: Duration = Duration::from_millis(500);
 
 /// Causes of dead-lettered events that only an operator can turn into sagas.
 const REPLACED_COUPON: &str = "dibs.ReplacedCoupon";
+const FOREIGN_COUPON: &str = "dibs.ForeignCoupon";
 const REUSED_EVENT_ID: &str = "dibs.ReusedEventId";
 
 /// Takes the id of an event.
@@ -32,12 +33,13 @@ pub type IsEarlierEvent = Arc<dyn Fn(&str) -> bool + Send + Sync>;
 
 /// Whether a replay would dead-letter an event with this cause again. Its message says what to do instead.
 pub fn is_start_failure(cause: &str) -> bool {
-    [REPLACED_COUPON, REUSED_EVENT_ID].contains(&cause)
+    [REPLACED_COUPON, FOREIGN_COUPON, REUSED_EVENT_ID].contains(&cause)
 }
 
 pub(crate) struct StartRules {
     pub(crate) definitions: Vec<Definition>,
     pub(crate) read_coupons: ReadCoupons,
+    pub(crate) event_topics: Vec<String>,
     pub(crate) is_earlier_event: IsEarlierEvent,
 }
 
@@ -96,8 +98,15 @@ impl StartRules {
 
             let id = saga_id(name, partition, event);
             match coupon {
+                Some(CouponState::Foreign) if self.is_from_intruder(partition, event) => {
+                    let message = format!(
+                        "this log has no such win, so the saga {name} did not start. Another installation, such as \
+                         staging, publishes to this topic. Give it a topic of its own, and drop this record"
+                    );
+                    failure = Some((FOREIGN_COUPON, message));
+                }
                 // The saga of a lost win stops before its first command, where an operator sees it.
-                None | Some(CouponState::NotCancelled | CouponState::Lost) => {
+                None | Some(CouponState::NotCancelled | CouponState::Foreign | CouponState::Lost) => {
                     starts.records.push((event.offset, start_record(name, &id, event)))
                 }
                 // The coupon was replaced, and this saga does not start for replacements. So neither the old
@@ -119,6 +128,13 @@ impl StartRules {
         if let Some((class, message)) = failure {
             starts.add_dead_letter(partition, event, class, &message);
         }
+    }
+
+    /// Whether a Dibs has published the event of a foreign coupon among the events of this installation. A
+    /// saga may well read the topic of another one on purpose.
+    fn is_from_intruder(&self, partition: &TopicPartition, event: &Record<'_>) -> bool {
+        let is_from_dibs = header(event, "ce_source").is_some_and(|source| source.starts_with("dibs/"));
+        is_from_dibs && self.event_topics.iter().any(|topic| **topic == *partition.topic)
     }
 
     /// Name and start of the sagas that read an event's topic and type.

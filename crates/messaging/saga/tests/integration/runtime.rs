@@ -120,6 +120,7 @@ fn config(client: &ClientConfig, cancelled: &Arc<Mutex<Vec<Coupon>>>) -> SagaCon
     SagaConfig {
         health: dibs_health::Health::default(),
         connect: Arc::new(move || Cluster::connect(client.clone())),
+        event_topics: Vec::new(),
         is_earlier_event: Arc::new(|_| false),
         can_read_coupons: Arc::new(|| true),
         definitions: parse_definitions(DEFINITIONS).unwrap(),

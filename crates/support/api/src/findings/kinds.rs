@@ -147,7 +147,7 @@ kinds! {
             "Publish them with --events or `dibs relay`, or set --discard-events and empty the table."
         DeadLetters("dead_letters", Warning)
             "A topic has dead-lettered records."
-            "Replay or drop them in the console, or with `dibs dead-letter`."
+            "Replay or drop them in the console, or with `dibs dead-letter`, whose `--bootstrap-server` names your brokers."
         SagaTimeouts("saga_timeouts", Critical)
             "Commands of a saga get no reply in time."
             "Check the service that reads the topic. `dibs saga pause TOPIC` saves their retries meanwhile."
