@@ -162,7 +162,7 @@ enum Command {
     Schema(schema::SchemaCommand),
     /// Find the rows that differ between two tables. They can be in different databases
     Reconcile(Box<reconcile::ReconcileCommand>),
-    /// Publish the outbox table of any service to Kafka or to a webhook
+    /// Publish the outbox table of any service to Kafka or to a webhook, at least once
     Relay(Box<relay::RelayCommand>),
     /// Verify receipts without a server
     #[command(subcommand_required = true, arg_required_else_help = true)]

@@ -151,9 +151,14 @@ impl KafkaTarget {
         })
     }
 
+    /// The topic, if its name depends on the type of the aggregate.
+    pub(crate) fn topic_pattern(&self) -> Option<&str> {
+        self.topic.contains(AGGREGATE_TYPE).then_some(&self.topic)
+    }
+
     /// Creates the topic if it has a fixed name, so that consumers can wait for the first event.
     pub(crate) async fn create_topic(&mut self) -> Result<(), ClientError> {
-        if self.topic.contains(AGGREGATE_TYPE) {
+        if self.topic_pattern().is_some() {
             return Ok(());
         }
         let topic = self.topic.clone();

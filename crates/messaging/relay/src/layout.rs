@@ -21,6 +21,8 @@ pub(crate) struct Layout {
     pub(crate) dialect: Dialect,
     /// Name of the table, quoted.
     pub(crate) table: String,
+    /// Names of all its columns.
+    pub(crate) column_names: Vec<String>,
     pub(crate) id: Column,
     /// Column with the aggregate.
     pub(crate) aggregate: Column,
@@ -89,6 +91,7 @@ impl Layout {
 
         Ok(Layout {
             needs_zone: has_local_times || compares_local_times(dialect, outbox, &table_columns),
+            column_names: table_columns.into_iter().map(|column| column.name).collect(),
             dialect,
             select: select(dialect, &columns, version.as_deref().unwrap_or("NULL"), &payload, &size),
             version,
@@ -249,7 +252,8 @@ async fn warn_of_missing_transactions(db: &mut Connection, outbox: &Outbox) -> R
     if !db.query(&sql).await?.is_empty() {
         tracing::warn!(
             "the table {name} has no transactions: rolled-back events are sent, and rows with the same id can be lost. \
-             This helps: ALTER TABLE {name} ENGINE = InnoDB"
+             This helps: ALTER TABLE {} ENGINE = InnoDB",
+            place.quoted(db.dialect())
         );
     }
     Ok(())

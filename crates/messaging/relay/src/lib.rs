@@ -13,7 +13,7 @@
 //! - [`Target`]: where events go. `kafka` and `webhook` deliver them.
 //! - [`Relay`]: the loop. `refused` has the events that the target does not accept, and [`Errors`] shows them
 //!   to people, who can `skip` them. [`RefusedEvents`] does the same for a server, which opens a connection
-//!   for each call.
+//!   for each call. `throttle` keeps a repeated error from filling the log.
 //!
 //! A relay publishes every row that it can see, and then deletes or marks it. So it never loses an event,
 //! however late its transaction commits. After a crash it publishes at most [`MAX_DUPLICATES`] events again,
@@ -38,6 +38,7 @@ mod rights;
 mod skip;
 mod source;
 mod table;
+mod throttle;
 mod transaction;
 mod unread;
 mod wait;
@@ -76,6 +77,9 @@ pub enum RelayError {
     /// The table does not exist, or it is not clear how to publish it without a loss.
     #[error("{0}")]
     Table(String),
+    /// The table was altered while the relay read it. Try again, which checks the new columns.
+    #[error("the columns of the outbox have changed")]
+    ColumnsChanged,
 }
 
 impl From<SqlError> for RelayError {

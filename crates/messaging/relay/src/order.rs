@@ -161,19 +161,21 @@ pub(crate) async fn find_numbered_order(
 
 fn warn(outbox: &Outbox, dialect: Dialect, why: &str) {
     let table = outbox.name();
-    let advice = match dialect {
-        Dialect::Postgres => {
-            format!("ALTER TABLE {table} ADD COLUMN position bigint GENERATED ALWAYS AS IDENTITY")
-        }
-        Dialect::Mysql | Dialect::MariaDb => {
-            format!("ALTER TABLE {table} ADD COLUMN position BIGINT NOT NULL AUTO_INCREMENT UNIQUE")
-        }
-        Dialect::Sqlite => "create the table without WITHOUT ROWID".to_owned(),
-    };
+    let advice = numbering_advice(&outbox.place(), dialect);
     tracing::warn!(
         "events of one aggregate can arrive in the wrong order, because the table {table} does not tell it: {why}. This helps, \
          without another setting: {advice}"
     );
+}
+
+/// How a table gets a column that the database numbers.
+fn numbering_advice(table: &Table, dialect: Dialect) -> String {
+    let definition = match dialect {
+        Dialect::Postgres => "bigint GENERATED ALWAYS AS IDENTITY",
+        Dialect::Mysql | Dialect::MariaDb => "BIGINT NOT NULL AUTO_INCREMENT UNIQUE",
+        Dialect::Sqlite => return "create the table without WITHOUT ROWID".to_owned(),
+    };
+    format!("ALTER TABLE {} ADD COLUMN position {definition}", table.quoted(dialect))
 }
 
 /// The quoted names of the columns that the database numbers in the order of the insertions: one by one,
@@ -200,4 +202,15 @@ async fn numbered_columns(db: &mut Connection, table: &Table) -> Result<Vec<Stri
     };
     let names = db.query(&sql).await?.into_iter().flatten();
     Ok(names.filter_map(Value::into_text).map(|name| db.dialect().quote(&name)).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_numbering_advice_quotes_the_table() {
+        let advice = numbering_advice(&Table::parse("Shop.OutboxMessages"), Dialect::Postgres);
+        assert!(advice.starts_with(r#"ALTER TABLE "Shop"."OutboxMessages" ADD"#), "{advice}");
+    }
 }

@@ -8,7 +8,7 @@ use std::{
 use metrics::gauge;
 use tokio::time::Instant;
 
-use crate::{Event, errors::BlockedEvent, source::Source};
+use crate::{Event, errors::BlockedEvent, source::Source, throttle::Throttle};
 
 /// Longest delay before a rejected event is tried again. The first one is a second, and it doubles.
 const MAX_BACKOFF: Duration = Duration::from_secs(300);
@@ -27,6 +27,7 @@ pub(crate) struct Refused {
     /// Whether the list exists in the database.
     has_list: bool,
     list_read_at: Option<Instant>,
+    warnings: Throttle,
 }
 
 struct Refusal {
@@ -51,7 +52,7 @@ impl Refused {
         };
         self.has_list = listed.is_ok();
         let listed = listed.unwrap_or_else(|error| {
-            tracing::warn!(%error, "rejected events cannot be listed");
+            self.warn_unlisted(&error);
             Vec::new()
         });
         for event in listed {
@@ -136,12 +137,18 @@ impl Refused {
             return;
         }
         if let Err(error) = source.change_errors(&added, &removed).await {
-            tracing::warn!(%error, "rejected events cannot be listed");
+            self.warn_unlisted(&error);
             for event in added {
                 if let Some(refusal) = self.by_aggregate.get_mut(&event.aggregate) {
                     refusal.is_listed = false;
                 }
             }
+        }
+    }
+
+    fn warn_unlisted(&mut self, error: &dibs_sql::SqlError) {
+        if self.warnings.admit(error, std::time::Instant::now()) {
+            tracing::warn!(%error, "rejected events cannot be listed");
         }
     }
 
@@ -152,7 +159,7 @@ impl Refused {
             return;
         }
         if let Err(error) = source.update_errors(&repeated).await {
-            tracing::warn!(%error, "rejected events cannot be listed");
+            self.warn_unlisted(&error);
         }
     }
 

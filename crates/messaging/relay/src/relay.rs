@@ -23,6 +23,8 @@ use crate::{
     event::{Outcome, RowId},
     refused::Refused,
     source::{BATCH, KEEP_ALIVE, Knowledge, Source},
+    table::check_topic,
+    throttle::Throttle,
     unread,
 };
 
@@ -100,8 +102,7 @@ pub struct Relay {
     /// Events that are published and not deleted or marked yet.
     published: Vec<RowId>,
     refused: Refused,
-    /// Whether the table has passed the check of its unread columns. A column that is added later must not
-    /// end a running relay.
+    /// Whether the table has passed the checks at the start.
     is_checked: bool,
     /// Since when the target takes no events, and how often it was asked.
     failing: Option<(Instant, u32)>,
@@ -187,6 +188,7 @@ impl Relay {
 
         // While another relay has the outbox, this keeps the connection between the attempts to lock it.
         let mut idle = None;
+        let mut warnings = Throttle::default();
         while !*stop.borrow() {
             let error = match self.relay(&mut idle, &mut stop).await {
                 Ok(()) => continue,
@@ -198,7 +200,9 @@ impl Relay {
 
             self.task.fail(&error);
             publish_gauge(&self.task);
-            tracing::warn!(%error, "events wait in the outbox, trying again");
+            if warnings.admit(&error, Instant::now().into_std()) {
+                tracing::warn!(%error, "events wait in the outbox, trying again");
+            }
             tokio::select! {
                 () = sleep(RETRY) => {}
                 () = stopped(&mut stop) => {}
@@ -219,6 +223,11 @@ impl Relay {
             if self.outbox.table.is_some() && !self.is_checked {
                 let mut db = self.outbox.connect().await?;
                 unread::check(&mut db, &self.outbox).await?;
+                if let Target::Kafka(kafka) = &self.target
+                    && let Some(topic) = kafka.topic_pattern().map(str::to_owned)
+                {
+                    check_topic(&mut db, &self.outbox, &topic).await?;
+                }
                 self.is_checked = true;
                 *idle = Some(db);
             }

@@ -22,6 +22,7 @@ use crate::{
     lock::{Lock, connect_and_lock, unlock_session},
     table::{PARTS, end_transaction, shared_ids},
     transaction::Transaction,
+    unread,
     wait::wait_statement,
     zone::{set_zone_statement, time_zone},
 };
@@ -107,6 +108,10 @@ impl Source {
         };
 
         let layout = Layout::read(&mut db, outbox).await?;
+        // The table can have new columns since the relay's start.
+        if unread::relies_on_defaults(outbox) {
+            unread::check(&mut db, outbox).await?;
+        }
         let time_zone = time_zone(&mut db, outbox, layout.needs_zone).await?;
         let has_several_writers = has_several_writers(&mut db).await?;
 
@@ -206,6 +211,9 @@ impl Source {
             rows
         };
 
+        if !rows.is_empty() {
+            self.check_columns().await?;
+        }
         self.check_ids(&rows)?;
         let mut events: Vec<Event> = rows.into_iter().map(|row| self.event(row)).collect();
         self.limit_size(&mut events);
@@ -220,6 +228,17 @@ impl Source {
             }
         }
         Ok(events)
+    }
+
+    /// Fails if a new column may say that rows are not due, or must be kept. Call it after reading the rows,
+    /// so that it sees each column that they had.
+    async fn check_columns(&mut self) -> Result<(), RelayError> {
+        if !unread::relies_on_defaults(&self.outbox) {
+            return Ok(());
+        }
+        let columns = self.db.columns(&self.outbox.place()).await?;
+        let is_same = columns.iter().map(|column| &column.name).eq(&self.layout.column_names);
+        if is_same { Ok(()) } else { Err(RelayError::ColumnsChanged) }
     }
 
     /// Fails if an id (the first column) is NULL, because its row could never be deleted.

@@ -169,6 +169,24 @@ pub(crate) fn find_columns(
     Ok(found)
 }
 
+/// Fails if no row can have a topic. `pattern` is a topic whose name has the type of the aggregate.
+pub(crate) async fn check_topic(
+    db: &mut Connection,
+    outbox: &Outbox,
+    pattern: &str,
+) -> Result<(), RelayError> {
+    let all = db.columns(&outbox.place()).await?;
+    let columns = find_columns(db.dialect(), outbox, &all)?;
+    if columns.contains_key("aggregatetype") || columns.contains_key("topic") {
+        return Ok(());
+    }
+    Err(RelayError::Table(format!(
+        "the topic {pattern} needs a column that the table {} does not have. Name a topic with --topic, or the column \
+         with --columns aggregatetype=COLUMN",
+        outbox.name()
+    )))
+}
+
 /// The columns that have no role. `found` is the result of [`find_columns`].
 pub(crate) fn other_columns(
     dialect: Dialect,

@@ -533,8 +533,13 @@ async fn unread_columns_do_not_include_the_order() {
 }
 
 #[tokio::test]
-async fn unread_columns_are_checked_at_the_start() {
-    on_each_server(checks::unread::are_checked_at_the_start).await;
+async fn a_topic_without_its_column_is_rejected_at_the_start() {
+    on_each_server(checks::unread::a_topic_needs_its_column).await;
+}
+
+#[tokio::test]
+async fn unread_columns_are_checked_after_a_migration() {
+    on_each_server(checks::unread::are_checked_after_a_migration).await;
 }
 
 /// Each server with its type for times without a zone.

@@ -2,12 +2,16 @@
 
 use std::time::Duration;
 
-use super::{Database, World, marks::with_columns};
+use super::{Database, Running, World, marks::with_columns};
 
 /// The error with which the relay ends.
 async fn rejection(world: &World) -> String {
-    let ended = tokio::time::timeout(Duration::from_secs(60), world.relay().done).await;
-    ended.expect("the relay does not start").unwrap().unwrap_err().to_string()
+    error_of(world.relay()).await
+}
+
+async fn error_of(relay: Running) -> String {
+    let ended = tokio::time::timeout(Duration::from_secs(60), relay.done).await;
+    ended.expect("the relay ends").unwrap().unwrap_err().to_string()
 }
 
 /// Neither the names nor the values of the columns matter.
@@ -26,6 +30,7 @@ pub(crate) async fn need_a_condition_and_a_mark_or_deletion(database: &Database)
         let error = rejection(&world).await;
         assert!(error.contains("does not read: published_yn, expires_at."), "{error}");
         assert_eq!(error.contains("--where"), condition.is_none(), "{error}");
+        assert!(!error.contains("CURRENT_TIMESTAMP") || error.contains("UTC"), "{error}");
         assert_eq!(error.contains("--mark") && error.contains("--delete"), !deletes, "{error}");
     }
     assert_eq!(world.count("1 = 1").await, 2);
@@ -68,16 +73,37 @@ pub(crate) async fn do_not_include_the_order(database: &Database) {
     relay.stop().await;
 }
 
-/// A relay without the lock is checked at its start too, and a new column ends no running one.
-pub(crate) async fn are_checked_at_the_start(database: &Database) {
-    let world = World::new(database, "start").await;
+/// A relay without the lock is checked at its start, and a running one before it sends a row.
+pub(crate) async fn are_checked_after_a_migration(database: &Database) {
+    let mut world = World::new(database, "migrated").await;
     let active = world.relay();
     world.run(&world.event("a", "1", "{}")).await;
     world.receive(1).await;
 
-    world.run("ALTER TABLE TABLE_ ADD note VARCHAR(9)").await;
-    assert!(rejection(&world).await.contains("does not read: note."));
+    // The relay reads this column, so it goes on.
+    world.run("ALTER TABLE TABLE_ ADD headers VARCHAR(9)").await;
     world.run(&world.event("a", "2", "{}")).await;
     world.receive(2).await;
+
+    world.run("ALTER TABLE TABLE_ ADD tenant VARCHAR(9)").await;
+    assert!(rejection(&world).await.contains("does not read: tenant."));
+    world.run(&world.event("a", "3", "{}")).await;
+    assert!(error_of(active).await.contains("does not read: tenant."));
+    assert_eq!(world.count("type = '3'").await, 1);
+
+    // With both answers, a new column ends no relay.
+    world.outbox.condition = Some("1=1".into());
+    world.outbox.confirms_deletion = true;
+    let active = world.relay();
+    world.receive(3).await;
+    world.run("ALTER TABLE TABLE_ ADD note VARCHAR(9)").await;
+    world.run(&world.event("a", "4", "{}")).await;
+    world.receive(4).await;
     active.stop().await;
+}
+
+pub(crate) async fn a_topic_needs_its_column(database: &Database) {
+    let world = World::new(database, "topicless").await;
+    world.run("ALTER TABLE TABLE_ DROP COLUMN aggregatetype").await;
+    assert!(rejection(&world).await.contains("Name a topic with --topic"));
 }

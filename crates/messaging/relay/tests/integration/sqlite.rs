@@ -186,6 +186,11 @@ async fn unread_columns_do_not_include_the_order() {
 }
 
 #[tokio::test]
-async fn unread_columns_are_checked_at_the_start() {
-    run(checks::unread::are_checked_at_the_start).await;
+async fn unread_columns_are_checked_after_a_migration() {
+    run(checks::unread::are_checked_after_a_migration).await;
+}
+
+#[tokio::test]
+async fn a_topic_without_its_column_is_rejected_at_the_start() {
+    run(checks::unread::a_topic_needs_its_column).await;
 }
