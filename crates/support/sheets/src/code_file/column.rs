@@ -127,7 +127,7 @@ impl Column {
 
         // After the first invalid code, the file is rejected anyway.
         if self.invalid.is_none() {
-            self.invalid = invalid_code(&row, column);
+            self.invalid = invalid_code(&row, column, self.header_end == 0 && self.codes.is_empty());
         }
         if self.invalid.is_none() {
             self.take_code(&row);
@@ -234,16 +234,29 @@ pub(super) fn no_codes() -> Unclear {
     Unclear::new("no_codes", "the file has no codes")
 }
 
-fn invalid_code(row: &Row, column: usize) -> Option<Unclear> {
+fn invalid_code(row: &Row, column: usize, is_first_row: bool) -> Option<Unclear> {
     let code = row.cell(column);
     if let Some(why) = row.doubt(column) {
         return Some(Unclear::at("changed_by_excel", row.line, code, why));
     }
-    (!is_code(code)).then(|| {
-        let why = format!(
-            "{code:?} is not a code. A code is 1 to {} letters, digits, '-' and '_'. Leave out a header with --skip-lines",
+    if is_code(code) {
+        return None;
+    }
+
+    let is_decimal =
+        code.strip_suffix(".0").is_some_and(|whole| whole.bytes().all(|byte| byte.is_ascii_digit()));
+    let why = if is_decimal {
+        "It was saved as a decimal number, which can lose digits. Export the column as text".to_owned()
+    } else {
+        let header = if is_first_row {
+            format!(". If it is a header, add --skip-lines {}", row.line)
+        } else {
+            String::new()
+        };
+        format!(
+            "A code has 1 to {} characters, and only A-Z, a-z, 0-9, '-' and '_'. Correct or remove the line{header}",
             limits::CODE_BYTES
-        );
-        Unclear::at("not_a_code", row.line, code, why)
-    })
+        )
+    };
+    Some(Unclear::at("not_a_code", row.line, code, format!("{code:?} is not a code. {why}")))
 }

@@ -1,5 +1,7 @@
 //! Finds the column with the codes and the end of the header in the first rows of a file.
 
+use std::collections::BTreeSet;
+
 use super::{
     row::{Row, has_digit, is_code},
     unclear::Unclear,
@@ -25,6 +27,8 @@ const CODE_WORDS: [&str; 14] = [
 
 /// Maximum number of lines before the first code.
 const MAX_HEADER: usize = 5;
+/// Number of codes of several lengths that show which lengths a file has.
+const MANY_CODES: usize = 20;
 
 pub(super) struct Layout {
     /// Name of each column, or else its first cell.
@@ -161,7 +165,10 @@ fn header_rows(rows: &[Row], column: usize) -> Result<usize, Unclear> {
     let line = first.line;
     let text = first.cell(column);
     let is_word = rest.clone().count() > 1 && !has_digit(text) && rest.all(|row| has_digit(row.cell(column)));
-    if is_word || (header == 0 && text == "0") {
+    let has_name = rows[..header].iter().any(|row| names_codes(row.cell(column)));
+    let others = rows[header + 1..].iter().take(1_000).filter(|row| !row.is_total(column));
+    let others = Vec::from_iter(others.map(|row| row.cell(column)).filter(|cell| is_code(cell)));
+    if is_word || (header == 0 && text == "0") || (!has_name && stands_out(text, &others)) {
         let why = format!(
             "{text:?} can be a code or the name of the column. Say it with --skip-lines {} or --skip-lines {line}",
             line - 1
@@ -169,6 +176,27 @@ fn header_rows(rows: &[Row], column: usize) -> Result<usize, Unclear> {
         return Err(Unclear::at("header", line, text, why));
     }
     Ok(header)
+}
+
+/// Whether a code with a digit has a form that none of the others has, such as `PIN1` above `AB12CD`.
+fn stands_out(first: &str, others: &[&str]) -> bool {
+    // A series such as changes its length.
+    let without_digits = |code: &str| code.replace(|char: char| char.is_ascii_digit(), "");
+    let is_in_series = others.iter().any(|code| without_digits(code) == without_digits(first));
+    if !is_code(first) || !has_digit(first) || others.len() < 2 || is_in_series {
+        return false;
+    }
+
+    let lengths = BTreeSet::from_iter(others.iter().map(|code| code.len()));
+    let knows_lengths = lengths.len() == 1 || others.len() >= MANY_CODES;
+    let has_own_length = knows_lengths && !lengths.contains(&first.len());
+
+    let kinds: [fn(char) -> bool; 4] =
+        [char::is_lowercase, char::is_uppercase, |char| char == '-', |char| char == '_'];
+    let has_own_kind =
+        kinds.into_iter().any(|kind| first.contains(kind) && !others.iter().any(|code| code.contains(kind)));
+    let lacks_separator = !first.contains(['-', '_']) && others.iter().all(|code| code.contains(['-', '_']));
+    has_own_length || has_own_kind || lacks_separator
 }
 
 /// The number of rows at the top that clearly have words in this column, and no codes.

@@ -145,6 +145,32 @@ fn the_header_of_pandas_is_neither_a_code_nor_a_customer() {
 }
 
 #[test]
+fn a_first_line_unlike_the_codes_needs_a_declaration() {
+    let series: String = (1..=100).map(|number| format!("A-{number}\n")).collect();
+    for codes in ["AB12CD\nXYZW34\n", "8801234567893\n8801234567916\n", &series] {
+        for header in ["PIN1", "EAN13", "Code1", "CODE_2027", "Code01", "여름 행사\nPIN1"] {
+            let text = format!("{header}\n{codes}");
+            let unclear = CodeFile::read(text.as_bytes(), &choose("")).unwrap_err();
+            assert_eq!(unclear.reason, "header", "{text}");
+            let options = CodeFileOptions { skip_lines: Some(header.lines().count()), ..choose("") };
+            assert!(CodeFile::read(text.as_bytes(), &options).unwrap().codes().eq(codes.lines()));
+        }
+    }
+    for text in ["PIN9\nPIN10\nPIN11\n", "WELCOME10\nVIP20\nFALL15\n", "code\nVIP1\nAB12CD\nXY34ZW\n"] {
+        assert!(read(text).is_ok(), "{text}");
+    }
+}
+
+#[test]
+fn an_invalid_code_is_blamed_on_a_header_only_in_the_first_row() {
+    for (text, cause) in [("A-1\nGRÜN-A1\n", "only A-Z"), ("123456789.0\n223456789.0\n", "decimal number")] {
+        let error = read(text).unwrap_err();
+        assert!(error.contains(cause) && !error.contains("--skip-lines"), "{error}");
+    }
+    assert!(read("Summer 2027\nA-1\n").unwrap_err().ends_with("--skip-lines 1"));
+}
+
+#[test]
 fn codes_of_several_lengths_pass_unless_only_numbers_are_short() {
     for text in ["0123\n45678\n", "A-1\nA-22\n7\n", "1234\n5678\n"] {
         assert!(read(text).is_ok(), "{text}");
