@@ -184,7 +184,7 @@ impl ReconcileCommand {
             return Ok(if differences.is_empty() { Outcome::Success } else { Outcome::Failure });
         }
         // Standard output has only SQL.
-        if let Some(line) = describe_full_comparison(report) {
+        for line in self.describe_limits(report) {
             eprintln!("{line}");
         }
         if differences.is_empty() {
@@ -237,11 +237,12 @@ impl ReconcileCommand {
             Err(error) if error.is_rejected() => {
                 let advice = match self.outbox {
                     Some(_) => {
-                        "add &set.COLUMN=VALUE to --outbox. An id from a sequence needs that sequence as its default"
+                        "If a column lacks its value, add &set.COLUMN=VALUE to --outbox. An id from a sequence needs that \
+                         sequence as its default"
                     }
-                    None => "add it to --columns. A repair writes only the key and these columns",
+                    None => "Remove that cause, or run the other statements yourself",
                 };
-                anyhow::bail!("{error}. Nothing was changed. If a column lacks its value, {advice}");
+                anyhow::bail!("{error}. Nothing was changed. {advice}");
             }
             count => count?,
         };
@@ -265,7 +266,7 @@ impl ReconcileCommand {
                     .map(|found| json!({ "key": found.key, "left": found.left, "right": found.right })),
             );
             let mut result = json!({ "left": left, "right": right, "only_changed": report.is_partial,
-                "rows_read": read, "differences": differences });
+                "only_keys": self.columns.is_empty(), "rows_read": read, "differences": differences });
             if let Some(time) = report.full_at {
                 result["last_full_comparison"] = time.to_string().into();
             }
@@ -276,11 +277,11 @@ impl ReconcileCommand {
         let rows = if report.is_partial { "changed rows" } else { "rows" };
         println!("{left} {rows} in {}", self.left);
         println!("{right} {rows} in {}", self.right);
-        if let Some(line) = describe_full_comparison(report) {
+        for line in self.describe_limits(report) {
             println!("{line}");
         }
         if differences.is_empty() {
-            println!("no differences");
+            println!("no differences{}", if self.columns.is_empty() { " in the keys" } else { "" });
             return;
         }
 
@@ -288,11 +289,18 @@ impl ReconcileCommand {
         print!("{}", format_table(&["KEY", "DIFFERENCE", "LEFT", "RIGHT"], &rows));
         println!("{} differences, {read} rows read", differences.len());
     }
-}
 
-/// Says up to when deleted rows were found. `None` without `--since`.
-fn describe_full_comparison(report: &Report) -> Option<String> {
-    Some(format!("last full comparison: {}", local_time(format!("{:.0}", report.full_at?))))
+    /// Says what the comparison cannot have found: other values, and recently deleted rows.
+    fn describe_limits(&self, report: &Report) -> Vec<String> {
+        let mut lines = Vec::new();
+        if self.columns.is_empty() {
+            lines.push("only keys were compared. To compare values, add --columns".to_owned());
+        }
+        if let Some(time) = report.full_at {
+            lines.push(format!("last full comparison: {}", local_time(format!("{time:.0}"))));
+        }
+        lines
+    }
 }
 
 fn difference_row(difference: &Difference) -> Vec<String> {

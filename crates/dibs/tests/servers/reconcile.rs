@@ -89,6 +89,18 @@ fn deleting_more_than_a_third_of_a_table_needs_a_flag() {
 }
 
 #[test]
+fn a_result_says_if_only_keys_were_compared() {
+    let [db, ..] = Database::all("keys");
+    db.create_coupons();
+    for args in [&[][..], &["--sql"]] {
+        let (printed, logged) = db.reconcile("member_id", args, 0);
+        assert!((printed + &logged).contains("only keys were compared"));
+    }
+    assert!(db.reconcile("member_id", &["--json"], 0).0.contains(r#""only_keys":true"#));
+    assert!(!db.reconcile("member_id", &["--columns", "policy_id"], 0).0.contains("keys were"));
+}
+
+#[test]
 fn a_state_file_remembers_the_differences_of_its_key() {
     for db in Database::all("state") {
         db.create_coupons();
@@ -249,8 +261,8 @@ fn a_repair_names_columns_for_a_missing_value_and_copies_microseconds() {
              INSERT INTO T_left VALUES (1, '2026-07-01 12:00:00.123456', '2026-07-01 12:00:00.123999'), \
              (2, '2026-07-01 12:00:00.123056', NULL); INSERT INTO T_right VALUES (2, '2026-07-01', NULL)"
         ));
-        let (_, why) = db.reconcile("id", &["--sql", "--execute"], 3);
-        assert!(why.contains("--columns") && !why.contains("not available"), "{why}");
+        let (sql, _) = db.reconcile("id", &["--sql", "--execute"], 1);
+        assert!(sql.contains("Add to --columns: exact") && !sql.contains("INSERT"), "{sql}");
         db.reconcile("id", &["--columns", "exact,short", "--sql", "--execute"], 0);
         let copied = db.run("SELECT CONCAT(exact, '') FROM T_right ORDER BY id");
         assert_eq!(copied, ["2026-07-01 12:00:00.123456", "2026-07-01 12:00:00.123056"]);

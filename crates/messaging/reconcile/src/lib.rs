@@ -25,6 +25,7 @@ mod hash;
 mod key;
 mod kind;
 mod lookup;
+mod order;
 mod outbox;
 mod references;
 mod repair;

@@ -1,4 +1,4 @@
-//! Foreign keys by which a repair would delete or change the rows of other tables (docs/decisions/0077).
+//! Foreign keys that would pass a repair on to other rows, or reject it (docs/decisions/0077).
 
 use std::collections::HashSet;
 
@@ -10,8 +10,8 @@ use crate::{ReconcileError, key::Key, table::TableSource};
 pub(crate) struct Reference {
     /// The columns of the repaired table that it refers to.
     columns: Vec<String>,
-    acts_on_delete: bool,
-    acts_on_update: bool,
+    /// If the table refers to itself: each referring column, with the column that it refers to.
+    pub(crate) own_columns: Vec<(String, String)>,
     children: Children,
 }
 
@@ -32,17 +32,15 @@ pub(crate) enum Effect<'a> {
 }
 
 impl Reference {
-    /// Fails with the reason if the statement for this key could reach a child.
+    /// Fails with the reason if the statement for this key could take the parent from a child.
     pub(crate) fn check(&self, key: &Key, effect: Effect<'_>) -> Result<(), String> {
         let acts = match effect {
-            Effect::Delete => self.acts_on_delete,
-            Effect::Update(name) => {
-                self.acts_on_update && self.columns.iter().any(|column| column.eq_ignore_ascii_case(name))
-            }
+            Effect::Delete => true,
+            Effect::Update(name) => self.columns.iter().any(|column| column.eq_ignore_ascii_case(name)),
         };
         match &self.children {
             Children::Known(table, parents) if acts && parents.contains(key) => {
-                Err(format!("rows of {table} refer to it, and a foreign key would delete or change them"))
+                Err(format!("rows of {table} refer to it by a foreign key"))
             }
             Children::Unknown(why) if acts => Err(why.clone()),
             _ => Ok(()),
@@ -55,8 +53,6 @@ struct ForeignKey {
     child: Table,
     /// Each column of the child, with the column that it refers to.
     columns: Vec<(String, String)>,
-    acts_on_delete: bool,
-    acts_on_update: bool,
     /// Whether row-level security hides children from this user. It does not hide them from the foreign key.
     hides_rows: bool,
 }
@@ -65,22 +61,16 @@ impl ForeignKey {
     /// `rows` has one row for each column. See [`postgres_query`].
     fn new(rows: &[TextRow]) -> ForeignKey {
         let text = |row: &TextRow, index: usize| row[index].clone().unwrap_or_default();
-        let is_set = |index: usize| text(&rows[0], index) != "0";
         ForeignKey {
             child: Table { schema: Some(text(&rows[0], 0)), name: text(&rows[0], 1) },
             columns: rows.iter().map(|row| (text(row, 3), text(row, 4))).collect(),
-            acts_on_delete: is_set(5),
-            acts_on_update: is_set(6),
-            hides_rows: is_set(7),
+            hides_rows: text(&rows[0], 5) != "0",
         }
     }
 }
 
 /// Reads the foreign keys to a table, and which rows with these keys have children.
 pub(crate) async fn read(table: &mut TableSource, keys: &[Key]) -> Result<Vec<Reference>, ReconcileError> {
-    if keys.is_empty() {
-        return Ok(Vec::new());
-    }
     let dialect = table.dialect.sql;
     let place = Table::parse(&table.table.name);
     let is_view = !table.query(&view_query(dialect, &place)).await?.is_empty();
@@ -95,7 +85,7 @@ pub(crate) async fn read(table: &mut TableSource, keys: &[Key]) -> Result<Vec<Re
 
     let rows = table.query(&query).await?;
     let foreign_keys = Vec::from_iter(rows.chunk_by(|row, next| row[..3] == next[..3]).map(ForeignKey::new));
-    for key in foreign_keys.into_iter().filter(|key| key.acts_on_delete || key.acts_on_update) {
+    for key in foreign_keys {
         let children = if is_view {
             let child = &key.child.name;
             Children::Unknown(format!(
@@ -104,9 +94,9 @@ pub(crate) async fn read(table: &mut TableSource, keys: &[Key]) -> Result<Vec<Re
         } else {
             find_children(table, &key, keys).await?
         };
-        let ForeignKey { columns, acts_on_delete, acts_on_update, .. } = key;
-        let columns = columns.into_iter().map(|(_, column)| column).collect();
-        references.push(Reference { columns, acts_on_delete, acts_on_update, children });
+        let columns = key.columns.iter().map(|(_, column)| column.clone()).collect();
+        let own_columns = if key.child.name == place.name { key.columns } else { Vec::new() };
+        references.push(Reference { columns, own_columns, children });
     }
     Ok(references)
 }
@@ -171,7 +161,7 @@ async fn find_hidden(
     let why = "rows of tables that this user cannot see may refer to it. To look for them, it needs SELECT on the whole \
                database";
     let children = Children::Unknown(why.to_owned());
-    Ok(Some(Reference { columns, acts_on_delete: true, acts_on_update: true, children }))
+    Ok(Some(Reference { columns, own_columns: Vec::new(), children }))
 }
 
 fn is_denied<T>(result: &Result<T, ReconcileError>) -> bool {
@@ -196,7 +186,7 @@ fn view_query(dialect: Dialect, table: &Table) -> String {
 }
 
 /// Selects each column of each foreign key: the child's schema and table, the key's name, the column, the
-/// column that it refers to, whether a deletion and an update reach the child, and whether that hides rows.
+/// column that it refers to, and whether the child hides rows.
 ///
 /// A statement also reaches partitions, inheriting tables, and the tables behind a view. Partitions have
 /// copies of a key, which this leaves out.
@@ -208,7 +198,7 @@ fn postgres_query(table: &Table) -> String {
          parts (id) AS (SELECT to_regclass({})::oid UNION SELECT part FROM links JOIN parts ON whole = id), \
          keys AS (SELECT * FROM pg_constraint WHERE contype = 'f' AND confrelid IN (TABLE parts)) \
          SELECT nspname::text, relname::text, k.conname::text, own.attname::text, referred.attname::text, \
-         confdeltype IN ('c', 'n', 'd'), confupdtype IN ('c', 'n', 'd'), row_security_active(conrelid) \
+         row_security_active(conrelid) \
          FROM keys AS k CROSS JOIN unnest(conkey, confkey) AS pair (own_number, referred_number) \
          JOIN pg_attribute AS own ON own.attrelid = conrelid AND own.attnum = own_number \
          JOIN pg_attribute AS referred ON referred.attrelid = confrelid AND referred.attnum = referred_number \
@@ -218,21 +208,15 @@ fn postgres_query(table: &Table) -> String {
     )
 }
 
-/// The same in MySQL and MariaDB. Any table of its database can be behind a view. MariaDB hides the rules of
-/// a key from a user who can only read, and then they count as cascades.
+/// The same in MySQL and MariaDB. Any table of its database can be behind a view.
 fn mysql_query(table: &Table, is_view: bool) -> String {
     let mut refers = format!("k.referenced_table_schema = {}", schema(table));
     if !is_view {
         refers += &format!(" AND k.referenced_table_name = {}", Dialect::Mysql.quote_text(&table.name));
     }
-    let acts = |rule: &str| format!("COALESCE({rule} NOT IN ('RESTRICT', 'NO ACTION'), 1)");
     format!(
-        "SELECT k.table_schema, k.table_name, k.constraint_name, k.column_name, k.referenced_column_name, {}, {}, 0 \
-         FROM information_schema.key_column_usage AS k LEFT JOIN information_schema.referential_constraints AS rules \
-         ON rules.constraint_schema = k.constraint_schema AND rules.table_name = k.table_name \
-         AND rules.constraint_name = k.constraint_name WHERE {refers} ORDER BY 1, 2, 3",
-        acts("delete_rule"),
-        acts("update_rule")
+        "SELECT k.table_schema, k.table_name, k.constraint_name, k.column_name, k.referenced_column_name, 0 \
+         FROM information_schema.key_column_usage AS k WHERE {refers} ORDER BY 1, 2, 3"
     )
 }
 

@@ -10,6 +10,7 @@ use crate::{
     compare::connect,
     key::Key,
     kind::{Kind, Pair, uuid},
+    order::parents_first,
     references::{self, Effect, Reference},
     rows::Values,
     sequence::{self, Sequence},
@@ -104,7 +105,8 @@ impl Repair<'_> {
         let mut respelled = HashSet::new();
         let mut others = Vec::new();
         let mut written = Vec::new();
-        for change in changes.iter().filter(|change| change.difference.left > 0) {
+        let wanted = Vec::from_iter(changes.iter().filter(|change| change.difference.left > 0));
+        for change in parents_first(self.table, &self.references, &wanted) {
             let is_missing =
                 (change.difference.left, change.difference.right) == (1, 0) && has_spelling(change);
             let other_spelling = surplus.get(&self.spelling(&change.difference.key));
@@ -153,7 +155,7 @@ impl Repair<'_> {
         if is_set { change.left.as_ref()?[index].as_deref() } else { None }
     }
 
-    /// Fails with the reason if a foreign key would pass the effect on a row on to its children.
+    /// Fails with the reason if the effect on a row concerns its children.
     fn check_children(&self, key: &Key, effect: Effect<'_>) -> Result<(), String> {
         self.references.iter().try_for_each(|reference| reference.check(key, effect))
     }
@@ -206,6 +208,14 @@ impl Repair<'_> {
         if let Some((name, _)) = self.table.key.iter().find(|(name, _)| self.table.rules(name).is_generated) {
             return Err(format!("the database computes {name}"));
         }
+        let missing = self.table.uncompared_required_columns();
+        if !missing.is_empty() {
+            return Err(format!(
+                "a new row needs a value for NOT NULL columns. Add to --columns: {}",
+                missing.join(",")
+            ));
+        }
+
         let columns = self.table.key.iter().chain(&self.table.columns);
         let values = change.difference.key.0.iter().chain(change.left.iter().flatten()).map(Option::as_deref);
 

@@ -153,6 +153,14 @@ impl TableSource {
         self.rules.iter().find(|rules| rules.name == column).cloned().unwrap_or_default()
     }
 
+    /// The columns that an `INSERT` must set, but that are neither in the key nor compared.
+    pub(crate) fn uncompared_required_columns(&self) -> Vec<&str> {
+        let is_compared =
+            |name: &&str| self.key.iter().chain(&self.columns).any(|(column, _)| column == name);
+        let required = self.rules.iter().filter(|rules| rules.is_required && !rules.is_generated);
+        required.map(|rules| rules.name.as_str()).filter(|name| !is_compared(name)).collect()
+    }
+
     pub(crate) fn prepare(&mut self, columns: &[String], kinds: &[Kind], hashing: Hashing) {
         self.hashing = hashing;
         self.key = self.table.key.iter().cloned().zip(kinds.iter().copied()).collect();

@@ -56,9 +56,11 @@ const MEMBERS: &str = "SELECT name FROM TABLE_ ORDER BY id";
 const ORDERS: &str = "SELECT name FROM TABLE_orders ORDER BY id";
 
 #[tokio::test]
-async fn a_row_is_left_out_if_a_foreign_key_would_reach_its_children() {
+async fn a_row_with_children_is_left_out() {
     for variable in DATABASES {
-        for (name, rules) in [("cascade", CASCADE), ("nulled", "ON DELETE SET NULL ON UPDATE SET NULL")] {
+        for (name, rules) in
+            [("cascade", CASCADE), ("nulled", "ON DELETE SET NULL ON UPDATE SET NULL"), ("plain", "")]
+        {
             let place = Place::new(variable, name);
             create_members(&place, rules).await;
             let comments = repair(&place, &place).await;
@@ -121,6 +123,35 @@ async fn children_of_a_partition_are_kept() {
         .await;
     repair(&place, &place).await;
     assert_eq!(select(&place, MEMBERS).await, "a b");
+}
+
+#[tokio::test]
+async fn a_new_row_is_inserted_before_those_that_refer_to_it() {
+    for variable in DATABASES {
+        let place = Place::new(variable, "referred");
+        place
+            .run(&[
+                "CREATE TABLE TABLE_left (id int, name int)",
+                "INSERT INTO TABLE_left VALUES (1, 3), (2, 4), (3, 2), (4, 5), (5, 5)",
+                "CREATE TABLE TABLE_ (id int PRIMARY KEY, name int, FOREIGN KEY (name) REFERENCES TABLE_ (id))",
+                "INSERT INTO TABLE_ VALUES (1, NULL)",
+            ])
+            .await;
+        assert_eq!(repair(&place, &place).await, "", "{variable}");
+        assert_eq!(select(&place, "SELECT CONCAT(name, '') FROM TABLE_ ORDER BY id").await, "3 4 2 5 5");
+    }
+}
+
+#[tokio::test]
+async fn a_row_is_not_inserted_without_its_required_columns() {
+    for variable in DATABASES {
+        let place = Place::new(variable, "required");
+        create_numbered(&place, "int").await;
+        let columns = "ALTER TABLE TABLE_ ADD mail varchar(9) NOT NULL, ADD points int NOT NULL DEFAULT 0";
+        place.run(&[columns, "INSERT INTO TABLE_ VALUES (7, 'old', 'a@b.kr', 0)"]).await;
+        assert!(repair(&place, &place).await.ends_with("Add to --columns: mail"), "{variable}");
+        assert_eq!(select(&place, MEMBERS).await, "kim", "{variable}");
+    }
 }
 
 /// The right table lacks the ids 7 and 40.
