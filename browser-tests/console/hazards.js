@@ -70,14 +70,13 @@ await test('an edit asks only about its own hazard, and once if the response is 
   await page.finish();
 });
 
-await test('the editor explains a mistake that nobody can accept at its field', async () => {
+await test('the editor removes the time to pay without a question about who confirms', async () => {
   await server.api('campaigns', { id: 'error', ...EVENT, hold_seconds: 600, accept: ['never_erased'] });
   const page = await openEditor(server, '#campaign=error');
   await showMore(page);
   await field(page, '결제 제한 시간').first().fill('');
-  await field(page, '결제 서버만 확정 가능').check();
-  await press(page, '저장하기');
-  await refusedAt(page, '결제 제한 시간', '결제 서버의 확정 없이 쿠폰이 바로 나갑니다');
+  await finish(page, '저장하기');
+  equal((await server.api('campaigns/error')).hold_seconds, 0);
   await page.finish();
 });
 

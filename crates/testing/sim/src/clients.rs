@@ -89,6 +89,7 @@ pub(crate) struct Clients {
     retries: Vec<Request>,
     /// Requests with an answer. Some are sent again much later, as by a client or proxy that lost the answer.
     answered: Vec<Request>,
+    latest_win: Option<Request>,
     /// Campaigns that clients know to exist.
     created: HashSet<Arc<str>>,
     /// Campaigns that clients have ever made a draft. Claims may not find them.
@@ -118,6 +119,7 @@ impl Clients {
             users: random.u32(2..16),
             retries: Vec::new(),
             answered: Vec::new(),
+            latest_win: None,
             created: HashSet::new(),
             deletions: HashSet::new(),
             winners: HashSet::new(),
@@ -165,6 +167,12 @@ impl Clients {
         let (campaign, spec) = &self.campaigns[self.random.usize(..self.campaigns.len())];
         let params = commands::random_params(&mut self.random, spec);
         Request::command(campaign.clone(), Command::Claim { user, key, params })
+    }
+
+    /// The claim that has won last, as from a client that has lost the response. A node that is behind does
+    /// not know that win.
+    pub(crate) fn repeat_latest_win(&mut self) -> Request {
+        self.latest_win.clone().unwrap_or_else(|| self.next_claim())
     }
 
     /// A command of any kind, or a late duplicate of an answered request.
@@ -285,6 +293,7 @@ impl Clients {
         let code = match (verdict, &claim) {
             (Verdict::Won { rank }, Some((user, key))) => {
                 self.summary.wins += 1;
+                self.latest_win = Some(request.clone());
                 self.winners.insert((campaign.clone(), user.clone()));
                 let state = partition.state();
                 let decided = state.campaign(&campaign).expect("decided");

@@ -103,7 +103,8 @@ impl ClusterWorld {
     async fn step(&mut self) -> Result<(), String> {
         let node = self.random.usize(..self.nodes.len());
         match self.random.u32(..100) {
-            0..26 => self.send(Clients::next_claim)?,
+            0..23 => self.send(Clients::next_claim)?,
+            23..26 => self.send(Clients::repeat_latest_win)?,
             26..33 => self.send(Clients::next_command)?,
             33..39 => self.send(Clients::next_query)?,
             39 | 40 => {
