@@ -1,5 +1,5 @@
 // The words for hazards and mistakes, and the question that accepts a hazard.
-import { confirm, field, fill, openEditor, press, refusedAt, saveDraft, showMore, shown } from './editor-kit.js';
+import { confirm, field, fill, finish, openEditor, press, saveDraft, showMore, shown } from './editor-kit.js';
 import { equal, inspect, open, serve, test } from './kit.js';
 
 const server = await serve(['--links-only', '--erase-after-days=30'], undefined, []);

@@ -250,7 +250,7 @@ await test('the previous customer leaves the screen as soon as another search be
 
 await test('the history has the time of a cancellation, and says if the customer did it', async () => {
   const shop = await serve(['--user-header', 'X-User']);
-  await create(shop, { id: 'mug', stock: 3 });
+  await create(shop, { id: 'mug', stock: 3, service_cancels: false });
   const asKim = (path) =>
     fetch(`${shop.url}/v1/campaigns/mug/${path}`, { method: 'POST', headers: { 'x-user': 'kim' } });
   const { code } = await (await asKim('claims')).json();
@@ -272,7 +272,7 @@ await test('a reply promises no coupon whose row the table rejects', async () =>
   const columns = '[columns]\ncode = "code"\nmember = "user"';
   writeFileSync(table, `table = "wallet"\nkey = ["code"]\ncheckout_in_shop = false\n${columns}`);
   const shop = await serve(['--ledger', `sqlite:${ledger}`, '--coupon-table', table]);
-  await create(shop, { id: 'mug', stock: 3 });
+  await create(shop, { id: 'mug', stock: 3, service_cancels: false });
   const { code } = await claim(shop, 'mug', 'kim');
   await until(async () => (await shop.api(`coupons/${code}`)).issuance?.refused);
 
