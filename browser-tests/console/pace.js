@@ -8,7 +8,8 @@ const url = (address) => `${server.url}/console/${address}`;
 const paceOf = async (id) => (await server.api(`campaigns/${id}`)).pace_per_minute;
 
 await test('queued winners are on every screen, and a phone holds, changes and removes the pace', async () => {
-  await create(server, { id: 'sale', title: '타임 특가', stock: 30, pace_per_minute: 0, valid_days: 1 });
+  const expiry = { valid_until: '2099-01-01T00:00:00Z' };
+  await create(server, { id: 'sale', title: '타임 특가', stock: 30, pace_per_minute: 0, ...expiry });
   for (let i = 1; i <= 30; i++) await claim(server, 'sale', `user${i}`);
   const page = await open(url('campaigns#campaign=sale'), { size: 'phone' });
   for (const text of ['입장 대기', '입장이 멈춰 있습니다']) await see(page, text);

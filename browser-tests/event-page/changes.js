@@ -15,7 +15,7 @@ async function book(page, slot) {
 }
 
 await test('plans change: a customer cancels, and takes another slot', async () => {
-  await create(server, { id: 'slots', stock: 9, choices, claim_again_after_cancel: true });
+  await create(server, { id: 'slots', stock: 9, choices, claim_again_after_cancel: true, service_cancels: false });
   const page = await visit('slots');
   await book(page, '11:00');
   await page.getByText('Cancel this coupon').click();
@@ -29,7 +29,7 @@ await test('plans change: a customer cancels, and takes another slot', async () 
 });
 
 await test('plans change: the page warns of a final cancellation, and reports a rejected one', async () => {
-  await create(server, { id: 'final', stock: 9, choices });
+  await create(server, { id: 'final', stock: 9, choices, service_cancels: false });
   const page = await visit('final');
   await book(page, '11:00');
   await page.getByText('Cancel this coupon').click();

@@ -402,7 +402,8 @@ const choose = (page, wish) =>
 
 await test('an open page follows the rounds, and a winner can press again in the next one', async () => {
   const limits = [{ per: ['user', 'round'], max: 1 }];
-  const page = await beginRounds({ id: 'daily', stock: 9, rounds: { every_seconds: 3, open_seconds: 2 }, limits });
+  const rounds = { every_seconds: 3, open_seconds: 2 };
+  const page = await beginRounds({ id: 'daily', stock: 9, rounds, limits, service_cancels: false });
   const { answer: first } = await pressWhenOpen(page);
   await state(page, 'open');
   await page.getByText(first.code).waitFor();
@@ -641,7 +642,7 @@ await test('a daily event names its days and hours, and the time until which cla
     [
       'twice',
       { daily: ['10:00', '14:00'], zone: 'Asia/Seoul', from: '2099-03-10', days: 2 },
-      ' ~ 2099년 3월 12일(목) 오전 10시',
+      ' ~ 2099년 3월 11일(수)',
       '매일 오전 10시·오후 2시',
     ],
     ['endless', { every_seconds: 86_400 }, '부터', '매일 오전 10시'],

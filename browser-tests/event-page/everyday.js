@@ -53,7 +53,7 @@ await test('everyday: a quantity is typed key by key, and shows its maximum afte
 });
 
 await test('everyday: a double tap on "Cancel this coupon" only asks', async () => {
-  await create(server, { id: 'asks', stock: 9 });
+  await create(server, { id: 'asks', stock: 9, service_cancels: false });
   const page = await visit('asks');
   await win(page);
   await page.locator('summary').click({ trial: true });

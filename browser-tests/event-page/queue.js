@@ -115,7 +115,8 @@ await test('queue: an earlier win gets its code while a later one still waits', 
 });
 
 await test('queue: a coupon that expires before its turn is no missed payment', async () => {
-  const page = await queued({ id: 'expired', valid_days: 1 });
+  const { now } = await server.api('clock/advance', { seconds: 0 });
+  const page = await queued({ id: 'expired', valid_until: new Date(Date.parse(now) + 86_400_000).toISOString() });
   await server.api('clock/advance', { seconds: 2 * 86_400 });
   await look(page);
   await see(page, '사용 기한이 지났어요');

@@ -24,8 +24,9 @@ pub(crate) enum KeyCommand {
         /// Name of the key: letters, digits, dots, hyphens and underscores. The log records it with each
         /// change
         name: String,
-        /// A viewer reads; till redeems coupons at a point of sale (POS); service acts for any user; backend
-        /// does both; support helps single customers; operator manages campaigns; admin does everything
+        /// What the key may do. A viewer reads; till redeems coupons at a point of sale (POS); service acts
+        /// for any user; backend does both; support helps single customers; operator manages campaigns; admin
+        /// does everything
         #[arg(long, value_parser = PossibleValuesParser::new(Role::ALL.map(Role::name)))]
         role: String,
         /// Time until the key expires, such as 12h or 90d [default: never]

@@ -694,6 +694,8 @@ fn call_with_user_header(coverage: &Coverage) {
     let api = Api::with_coverage(&server.address, coverage);
     api.post("/v1/campaigns", &json!({"id": "h", "stock": 1})).expect_status(201);
     let claim = "/v1/campaigns/h/claims";
+    api.call("POST", claim, &[("x-user-id", "u")], b"").expect_problem(403, "backend_only");
+    api.post("/v1/campaigns/h/change", &json!({"customers_claim": true})).expect_status(200);
     for path in [claim, "/v1/campaigns/h/claims/u/confirm", "/v1/campaigns/h/claims/u/cancel"] {
         api.call("POST", path, &[], b"").expect_problem(401, "user_unknown");
     }

@@ -228,6 +228,10 @@ impl History {
         assert!(repeated["trial"]["changes"].as_array().is_none_or(Vec::is_empty), "{}", repeated["trial"]);
 
         definition["id"] = "twin".into();
+        // A reminder rests while coupons do not expire, and a creation rejects it then.
+        if campaign["remind_days"].is_null() && campaign["valid_days"].is_null() {
+            definition.as_object_mut().unwrap().remove("remind_days");
+        }
         let twin = self.api().post("/v1/campaigns?dry_run=true", &definition).expect_status(200);
         assert_eq!(self.future_of(&campaign), self.future_of(&twin));
     }

@@ -204,7 +204,7 @@ fn a_workbook_gives_what_its_cells_show_or_a_reason() {
     assert!(sheet("other").contains("Its sheets are: 쿠폰, numbers"));
     assert_eq!(
         read(bytes).unwrap_err(),
-        "the file has several sheets: 쿠폰, numbers. Choose one with --sheet"
+        "it is not clear which sheet to read: 쿠폰, numbers. Choose it with --sheet"
     );
     assert!(read(&bytes[..bytes.len() / 2]).unwrap_err().contains("damaged"));
     assert!(read(b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1").unwrap_err().contains("password"));

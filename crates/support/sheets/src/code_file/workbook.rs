@@ -113,12 +113,12 @@ impl<'a> Workbook<'a> {
 
         match filled[..] {
             [] if self.sheets.iter().any(|sheet| !sheet.is_visible) => {
-                unclear("the visible sheets are empty. Choose one with --sheet", &all, "")
+                unclear("the visible sheets are empty. Choose it with --sheet", &all, "")
             }
             [] | [_] => Ok(filled.pop()),
             _ => {
                 let names = Vec::from_iter(filled.iter().map(|index| all[*index].clone()));
-                unclear("the file has several sheets", &names, ". Choose one with --sheet")
+                unclear("it is not clear which sheet to read", &names, ". Choose it with --sheet")
             }
         }
     }
