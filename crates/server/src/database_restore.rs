@@ -7,7 +7,7 @@ use anyhow::{Context, ensure};
 use dibs_backup::Scratch;
 use dibs_cluster::{Database, RestoredLog, Tables};
 use dibs_coupon::receipt::ReceiptSigner;
-use dibs_flow::{CLAIMS_TOPIC, identity::Origin, places};
+use dibs_flow::{CLAIMS_TOPIC, identity::Origin, latest_state, places};
 use dibs_keys::Secret;
 use dibs_ledger::AnyLedger;
 use dibs_log::{
@@ -49,6 +49,16 @@ impl DatabaseRestore {
             );
         }
         Ok(DatabaseRestore { log, secret: database.secret.clone(), store, _folder: folder })
+    }
+
+    /// Whether the log has an earlier restore that nobody has counted. Blocks.
+    pub fn awaits_count(&self) -> anyhow::Result<bool> {
+        for place in places(&self.store) {
+            if latest_state(&self.store, place, self.log.time())?.awaits_count() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Lets the log go on as it is, because the database has only moved.

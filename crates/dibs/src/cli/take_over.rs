@@ -95,18 +95,20 @@ fn describe(restore: &TakeOver) -> String {
         "The ledger has not been compared yet, and may have more wins. If this lasts, the server's messages say why\n"
     };
     text += "If a single server was replaced but kept running, it may have given out later wins too. Their receipts are in the file copy.receipts of its data directory\n";
-    text += "Unassigned imported codes are blocked, because a lost win may have one\n";
+    text +=
+        "Imported codes that were unassigned at the restore are blocked, because a lost win may have one\n";
     text += "A campaign that had ended is not listed here. Before staff grant its coupons, resume it with --missing-wins N\n";
 
     if restore.awaits_count {
-        text += "Whole campaigns may be lost too, so a new one is paused if it could have been open. Create the lost ones again, \
-                 and then end this with `dibs take-over resume --missing-wins N`\n";
+        text += "Whole campaigns may be lost too, so a new one is paused if it could have been open, and the codes that it has by \
+                 then are blocked. Create the lost ones again, and then end this with `dibs take-over resume --missing-wins N`\n";
     }
 
     if restore.campaigns.is_empty() {
         return text + "No campaign is paused by the restore\n";
     }
-    text + "\n" + &describe_campaigns(&restore.campaigns) + NEXT_STEPS
+    let is_over = !restore.awaits_count && restore.campaigns.iter().all(|campaign| !campaign.waits);
+    text + "\n" + &describe_campaigns(&restore.campaigns) + if is_over { AFTER_RECOVERY } else { NEXT_STEPS }
 }
 
 fn describe_campaigns(campaigns: &[UnsettledCampaign]) -> String {
@@ -130,6 +132,10 @@ fn describe_campaigns(campaigns: &[UnsettledCampaign]) -> String {
     }
     text
 }
+
+const AFTER_RECOVERY: &str = "
+The recovery has ended. A lower number puts unsold units on sale: dibs campaign resume CAMPAIGN --missing-wins N
+";
 
 const NEXT_STEPS: &str = "
 WINS MISSING AT MOST is the worst case: all unsold or reserved units. It does not mean that any win was lost.

@@ -76,11 +76,10 @@ fn a_code_that_a_lost_win_may_have_is_imported_only_after_its_removal() {
         if is_created {
             api.post("/v1/campaigns/c/resume", &json!({"missing_wins": 0}))
                 .expect_problem(422, "codes_missing");
-        }
-        send(&api, "/c/codes", "WRONG-1\nWRONG-2\n").expect_status(200);
-        if !is_created {
+        } else {
             api.post("/v1/campaigns", &definition).expect_status(201);
         }
+        send(&api, "/c/codes", "WRONG-1\nWRONG-2\n").expect_status(200);
         for path in ["/c/codes/remove?all=true&dry_run=true", "/c/codes/remove?all=true"] {
             let removal = send(&api, &format!("{path}&accept=codes_missing"), "");
             assert_eq!(removal.expect_status(200)["removed"], 2, "{path}");
@@ -253,6 +252,8 @@ fn a_campaign_that_the_backup_lacks_waits_until_the_recovery_ends() {
         for id in ["a", "b", "d"] {
             assert_eq!(["kim", "lee"].map(|user| api.claim(id, user).status), [201, 409], "{id}");
         }
+        let shown = run("take-over show");
+        assert!(shown.contains("The recovery has ended") && !shown.contains("The steps"), "{shown}");
         for id in ["e", "f", "g"] {
             assert_eq!(create(json!({"id": id, "stock": 2})), "open");
         }
@@ -275,4 +276,77 @@ fn the_flag_for_missing_wins_resumes_no_campaign_whose_payments_may_be_lost() {
         assert_eq!(api.get("/v1/campaigns/c").json()["state"], state);
         assert_eq!(api.post("/v1/campaigns", &json!({"id": "new", "stock": 1})).json()["state"], state);
     }
+}
+
+#[test]
+fn a_campaign_that_is_created_again_repeats_no_code_and_no_rank() {
+    let import =
+        |api: &Api<'_>, codes: &str| api.call("POST", "/v1/campaigns/gift/codes", &[], codes.as_bytes());
+    let apply = |api: &Api<'_>, id: &str, query: &str| {
+        let definition = json!({"id": id, "stock": 2, "imported_codes": id != "own"});
+        api.post(&format!("/v1/campaigns/{id}/apply{query}"), &definition).expect_status(200)
+    };
+    let (first, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    let (api, copy) = (Api::new(&first.address), folder.path().join("copy"));
+    let (ids, old_codes) = (["gift", "own"], "GIFT-1\nGIFT-2\n");
+    back_up(&first, &copy);
+    import(&api, old_codes).expect_status(200);
+    let lost = ids.map(|id| {
+        assert_eq!(apply(&api, id, "")["opens_now"], true);
+        api.claim(id, "kim").expect_status(201)
+    });
+
+    let second = Server::start_in(&copy, &[]);
+    second.wait_for_ledger();
+    let api = Api::new(&second.address);
+    import(&api, old_codes).expect_status(200);
+    let planned = api.post("/v1/campaigns?dry_run=true", &json!({"id": "own", "stock": 2}));
+    assert_eq!(planned.json()["state"], "paused");
+    for id in ["gift", "own", "without-codes"] {
+        for query in ["?dry_run=true", ""] {
+            let applied = apply(&api, id, query);
+            assert_eq!([&applied["opens_now"], &applied["paused_by_restore"]], [false, true], "{id}{query}");
+            assert!(!applied.to_string().contains("at once"), "{applied}");
+        }
+    }
+    import(&api, old_codes).expect_problem(409, "codes_in_use");
+
+    let resume = |id: &str| api.post(&format!("/v1/campaigns/{id}/resume"), &json!({"missing_wins": 1}));
+    let rejection = resume("gift").expect_problem(422, "codes_missing");
+    assert!(rejection.to_string().contains("The codes must be new"), "{rejection}");
+    import(&api, "NEW-1\n").expect_status(200);
+    for (id, lost) in ids.into_iter().zip(lost) {
+        apply(&api, id, "");
+        let outcome = api.post("/v1/take-over/receipts", &json!({"receipts": [lost["receipt"]]})).json();
+        assert!(outcome.to_string().contains("still counts in --missing-wins"), "{outcome}");
+        resume(id).expect_status(200);
+        let won = api.claim(id, "lee").expect_status(201);
+        assert!(won["code"] != lost["code"] && won["rank"].as_u64() > Some(2), "{won}");
+        assert_eq!(won["code"] == "NEW-1", id == "gift");
+        api.claim(id, "park").expect_problem(409, "sold_out");
+    }
+    import(&api, old_codes).expect_problem(409, "codes_in_use");
+    wait_for_exact_ledger(&api);
+}
+
+#[test]
+fn the_flag_for_missing_wins_does_not_count_an_earlier_restore() {
+    let (first, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    let (api, copy) = (Api::new(&first.address), folder.path().join("copy"));
+    let ids = ["counted", "uncounted"];
+    for id in ids {
+        api.post("/v1/campaigns", &json!({"id": id, "stock": 2})).expect_status(201);
+    }
+    back_up(&first, &copy);
+    let second = Server::start_in(&copy, &[]);
+    let api = Api::new(&second.address);
+    api.post("/v1/campaigns/counted/resume", &json!({"missing_wins": 1})).expect_status(200);
+
+    let later_copy = folder.path().join("later");
+    back_up(&second, &later_copy);
+    let third = Server::start_in(&later_copy, &["--missing-wins", "0"]);
+    third.wait_for_ledger();
+    let api = Api::new(&third.address);
+    assert_eq!(ids.map(|id| api.claim(id, "kim").json()["verdict"].take()), ["won", "paused"]);
+    assert_eq!(api.get("/v1/take-over").json()["awaits_count"], true);
 }

@@ -160,6 +160,42 @@ fn a_directory_that_comes_too_late_gives_its_wins_as_receipts() {
 }
 
 #[test]
+fn a_dry_run_of_a_move_predicts_its_rejection() {
+    let cluster = Installation::new("DIBS_TEST_MARIADB");
+    let node = open_sale(&cluster, "kept");
+    cluster.dump();
+    win_and_crash(node);
+    cluster.load_dump();
+
+    let _node = cluster.start_waiting("kept");
+    assert!(cluster.declare(&["--moved", "--dry-run"], 3).contains("has not only moved"));
+    cluster.declare(&["--missing-wins", "0", "--dry-run"], 0);
+    assert!(cluster.declare(&NOTHING_MISSING, 0).contains("resumed"));
+}
+
+#[test]
+fn the_number_of_a_second_declaration_does_not_count_the_first_restore() {
+    let cluster = Installation::new("DIBS_TEST_MARIADB");
+    let node = open_sale(&cluster, "gone");
+    cluster.dump();
+    win_and_crash(node);
+    cluster.load_dump();
+    let mut node = cluster.start_waiting("new");
+    cluster.declare(&[], 0);
+    assert_eq!(claim(&node, "c", "early")["verdict"], "paused");
+
+    cluster.dump();
+    create(&node, &json!({"id": "later", "stock": 1}));
+    node.kill();
+    cluster.load_dump();
+    let node = cluster.start_waiting("new");
+    let report = cluster.declare(&NOTHING_MISSING, 0);
+    assert!(report.contains("An earlier restore is not counted") && !report.contains("resumed"), "{report}");
+    assert_eq!(claim(&node, "c", "early")["verdict"], "paused");
+    assert_eq!(ready(&node).get("/v1/take-over").json()["awaits_count"], true);
+}
+
+#[test]
 fn a_recovery_to_a_point_in_time_is_noticed() {
     let server = OwnServer::start_with("postgres", &[]);
     let mut cluster = Installation::at(&server.url);

@@ -32,8 +32,9 @@ pub use self::{
     receipts::{CheckedReceipt, ReceiptOutcome, sign_current_wins, sign_unissued_wins, take_back_receipts},
     records::{Fit, LedgerTail},
     restore::{
-        Obstacle, Settlement, Unsettled, awaits_count, ranks_of_lost_grants, record_count, record_restore,
-        record_settlements, settle_all, unsettled,
+        Obstacle, Settlement, Unsettled, awaits_count, codes_of_lost_campaign, is_held_back,
+        ranks_of_lost_campaign, ranks_of_lost_grants, record_count, record_restore, record_settlements,
+        settle_all, unsettled,
     },
 };
 

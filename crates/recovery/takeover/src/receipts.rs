@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use dibs_coupon::receipt::{ReceiptError, ReceiptSigner, SignedWin, verify};
-use dibs_decide::{Campaign, Listing};
+use dibs_decide::{Campaign, Listing, State};
 use dibs_flow::{BoxFuture, CommandError, Flow, latest_state, places};
 use dibs_log::Store;
 use dibs_model::{Command, LostWin, Offset, Timestamp, Verdict};
@@ -21,7 +21,7 @@ pub enum ReceiptOutcome {
     Invalid(ReceiptError),
     /// The log does not have its campaign.
     UnknownCampaign,
-    /// Its rank is not one that a restore has set aside.
+    /// Its rank is not one that a restore has set aside, or its whole campaign was lost.
     NotLost,
     /// All units are taken, and the stock may not grow.
     SoldOut,
@@ -79,6 +79,21 @@ fn after_earlier(
     if fits || may_restock { ReceiptOutcome::Recovered } else { ReceiptOutcome::SoldOut }
 }
 
+/// The outcome of a receipt that needs no command.
+fn find_refusal(state: &State, win: &SignedWin) -> Option<ReceiptOutcome> {
+    let Some(campaign) = state.campaign(&win.campaign) else { return Some(ReceiptOutcome::UnknownCampaign) };
+    if win.is_in(campaign) {
+        return Some(ReceiptOutcome::Known);
+    }
+
+    // A campaign that was created again has other codes, so the winner would get a second one. One that the
+    // ledger's rows have brought back is closed.
+    let restore = state.restores().find(|restore| restore.timeline == campaign.timeline());
+    let is_of_lost_campaign =
+        !campaign.is_closed() && restore.is_some_and(|restore| win.timestamp < restore.at.0);
+    (is_of_lost_campaign || campaign.win_by_rank(win.rank).is_some()).then_some(ReceiptOutcome::NotLost)
+}
+
 /// Recovers the win that a verified receipt proves, unless the log has it or has given its rank to another
 /// win. With `may_restock`, the stock grows if no unit is free.
 async fn take_back(
@@ -88,12 +103,7 @@ async fn take_back(
     actor: Option<&str>,
 ) -> Result<ReceiptOutcome, CommandError> {
     let partition = flow.partition(&win.campaign);
-    let refusal = match partition.state().campaign(&win.campaign) {
-        None => Some(ReceiptOutcome::UnknownCampaign),
-        Some(campaign) if win.is_in(campaign) => Some(ReceiptOutcome::Known),
-        Some(campaign) if campaign.win_by_rank(win.rank).is_some() => Some(ReceiptOutcome::NotLost),
-        Some(_) => None,
-    };
+    let refusal = find_refusal(&partition.state(), win);
     if let Some(outcome) = refusal {
         return Ok(outcome);
     }

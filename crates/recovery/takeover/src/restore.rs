@@ -9,7 +9,7 @@ use dibs_flow::{
     partition_of, places,
 };
 use dibs_log::{Store, batch::Header};
-use dibs_model::{CampaignId, CodeSource, Command, LostRanks, Rank, Timestamp};
+use dibs_model::{CampaignId, CampaignSpec, CodeSource, Command, LostRanks, Rank, Timestamp};
 
 use crate::{TakeOverError, commands::ACTOR};
 
@@ -50,6 +50,8 @@ pub struct Settlement {
 pub enum Obstacle {
     /// Nobody has said how many wins are missing.
     Uncounted,
+    /// It still waits for the count of an earlier restore.
+    EarlierRestore,
     /// Its reservations may have been paid in the lost records.
     Payments,
     /// It lacks this many imported codes.
@@ -128,7 +130,8 @@ pub async fn settle_all(flow: &Flow, missing_wins: u64) -> Result<(), CommandErr
     Ok(())
 }
 
-/// Decides which waiting campaigns of a partition go on, and returns the commands for that.
+/// Decides which waiting campaigns of a partition go on, and returns the commands for that. The number
+/// speaks only for the latest restore.
 fn plan_settlements(
     state: &State,
     missing_wins: Option<u64>,
@@ -136,10 +139,14 @@ fn plan_settlements(
 ) -> (Vec<Settlement>, Vec<(String, Command<'static>)>) {
     let mut settlements = Vec::new();
     let mut commands = Vec::new();
+    let earlier = Vec::from_iter(state.restores().rev().skip(1));
     for Unsettled { id, missing_codes, .. } in unsettled_in(state, now).filter(|campaign| campaign.waits) {
         let campaign = state.campaign(id.as_str()).expect("it is listed");
         let units = missing_wins.map(|units| units_to_withhold(state, campaign, units));
         let obstacle = match units {
+            _ if !earlier.is_empty() && !campaign.began_to_wait_in(state.timeline()) => {
+                Some(Obstacle::EarlierRestore)
+            }
             None => Some(Obstacle::Uncounted),
             // Its winners would get no code, or that of a lost win which is recovered later.
             Some(_) if missing_codes > 0 => Some(Obstacle::Codes(missing_codes)),
@@ -155,7 +162,8 @@ fn plan_settlements(
     }
 
     // If any win is missing, its whole campaign may be missing too.
-    if missing_wins == Some(0) && state.awaits_count() {
+    let are_earlier_counted = earlier.iter().all(|restore| !restore.awaits_count);
+    if missing_wins == Some(0) && state.awaits_count() && are_earlier_counted {
         commands.push((String::new(), Command::Counted));
     }
     (settlements, commands)
@@ -164,6 +172,34 @@ fn plan_settlements(
 /// Whether new campaigns wait, because nobody has counted what a restore has lost.
 pub fn awaits_count(flow: &Flow) -> bool {
     flow.partitions().iter().any(|partition| partition.state().awaits_count())
+}
+
+/// Whether a restore holds back the campaign with this id and definition, or will once it is created.
+pub fn is_held_back(flow: &Flow, id: &str, spec: &CampaignSpec) -> bool {
+    let state = flow.partition(id).state();
+    match state.campaign(id) {
+        Some(campaign) => campaign.awaits_settlement() && !campaign.is_closed(),
+        None => state.may_repeat_lost_campaign(spec, dibs_flow::now()),
+    }
+}
+
+/// Returns the command that must precede the creation of a campaign that the lost records may have had too.
+/// It sets aside the codes that were imported for it, because the same file may have been imported then.
+pub fn codes_of_lost_campaign(flow: &Flow, id: &CampaignId, spec: &CampaignSpec) -> Option<Command<'static>> {
+    let to = u32::try_from(flow.codes().imported(id)).unwrap_or(u32::MAX);
+    let is_new = flow.partition(id.as_str()).state().listing(id.as_str()).is_none();
+    let is_needed = is_new && spec.codes == CodeSource::Imported && to > 0;
+    (is_needed && is_held_back(flow, id.as_str(), spec)).then_some(Command::RemoveCodes { from: 1, to })
+}
+
+/// Returns the command that must follow that creation. It sets aside the ranks of the lost campaign.
+pub fn ranks_of_lost_campaign(flow: &Flow, id: &CampaignId) -> Option<Command<'static>> {
+    let state = flow.partition(id.as_str()).state();
+    let restore = state.restores().next_back()?;
+    let campaign = state.campaign(id.as_str())?;
+    let to = last_lost_rank(campaign, 0, restore.since, restore.at);
+    let is_needed = campaign.awaits_settlement() && campaign.last_used_rank() == 0;
+    is_needed.then_some(Command::SetAside(LostRanks { to, wait: true }))
 }
 
 /// Ends [`awaits_count`]. Campaigns that wait already go on waiting.

@@ -244,7 +244,7 @@ impl State {
         events: &mut Vec<(CampaignIndex, Event)>,
     ) -> Verdict {
         let removed_codes = self.early_removals.remove(&id).unwrap_or_default();
-        let must_wait = self.may_repeat_lost_campaign(&spec);
+        let must_wait = self.may_repeat_lost_campaign(&spec, context.now);
         let mut campaign = Campaign::create(context, id, spec, removed_codes, self.timeline(), self.seed);
         if must_wait {
             campaign.wait_for_settlement(context);
@@ -412,8 +412,9 @@ impl State {
     ///
     /// The time of the restore would be too early here. If rounds begin at once, their `opens_at` is the time
     /// of the creation, by the clock of its node.
-    fn may_repeat_lost_campaign(&self, spec: &CampaignSpec) -> bool {
-        self.awaits_count() && spec.is_winnable_by(Timestamp(self.now.0.saturating_add(MAX_CLOCK_SKEW_MS)))
+    pub fn may_repeat_lost_campaign(&self, spec: &CampaignSpec, now: Timestamp) -> bool {
+        let now = now.max(self.now);
+        self.awaits_count() && spec.is_winnable_by(Timestamp(now.0.saturating_add(MAX_CLOCK_SKEW_MS)))
     }
 
     /// The [timeline](Restore::timeline) of the last applied record.

@@ -342,6 +342,9 @@ pub struct Applied {
     /// The total that can be won, if it differs from the requested `stock`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total_stock: Option<u64>,
+    /// True if a restore has paused the campaign. Its unassigned imported codes are then blocked.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub paused_by_restore: bool,
 }
 
 /// More coupons.

@@ -90,6 +90,10 @@ pub fn planned(app: &App, id: &str, spec: &CampaignSpec) -> api::Campaign {
 pub fn planned_state(app: &App, id: &str, spec: &CampaignSpec) -> State {
     let partition = app.flow.partition(id);
     let mut state = State::new(0);
+    if partition.state().awaits_count() {
+        let restore = Command::Restore { since: now(), awaits_count: true }.to_json();
+        state.apply_record(Record::new(0, now(), b"", &restore), &mut Vec::new());
+    }
     let create = Command::Create(Box::new(spec.clone())).to_json();
     state.apply_record(
         Record::new(partition.high_watermark(), now(), id.as_bytes(), &create),

@@ -189,6 +189,8 @@ fn describe(applied: &Applied, tense: &str) -> String {
     let tense = if applied.result == ApplyResult::Unchanged { "" } else { tense };
     let effect = if applied.opens_now {
         " and opened at once"
+    } else if applied.paused_by_restore {
+        ", and paused by the restore. A partner's codes must be new ones. See `dibs take-over show`"
     } else if applied.ends_now {
         " and ended, because its end has passed"
     } else if applied.draft {

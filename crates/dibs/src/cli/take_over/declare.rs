@@ -74,8 +74,11 @@ impl Declare {
                 "The log is open, and no node waits for it. `dibs take-over show` lists earlier restores."
             );
         }
-        if self.dry_run {
-            return Ok(());
+        let has_open_count = restore.awaits_count()?;
+        if has_open_count && restore.log.waits {
+            println!(
+                "An earlier restore is not counted yet, and may lack wins. Its campaigns stay paused, whatever you declare here."
+            );
         }
         if !restore.log.waits && self.moved {
             return Ok(());
@@ -86,6 +89,10 @@ impl Declare {
             return Err(Refused(why.into()).into());
         }
         if self.moved {
+            restore.log.check_move()?;
+            if self.dry_run {
+                return Ok(());
+            }
             self.confirm
                 .ask(|| Ok("If the database lacks any win, its code is given out again. Go on?".into()))?;
             restore.accept_move().await?;
@@ -100,6 +107,9 @@ impl Declare {
             ))
             .into());
         }
+        if self.dry_run {
+            return Ok(());
+        }
         let question = match restore.log.waits {
             true => "A data directory that comes later cannot be written back. Open the log?",
             false => "Declare a restore anyway, and pause all campaigns?",
@@ -109,7 +119,7 @@ impl Declare {
         let ledger = self.node.open_ledger(database)?;
         let settlements = restore.declare(&ledger, self.missing_wins).await.context("the log still waits")?;
         print!("\n{}", describe_settlements(&settlements));
-        if self.missing_wins != Some(0) {
+        if self.missing_wins != Some(0) || has_open_count {
             println!(
                 "Whole campaigns may be lost too. A new one is paused if it could have been open, until `dibs take-over resume`."
             );
@@ -148,6 +158,9 @@ fn describe_settlements(settlements: &[Settlement]) -> String {
             }
             None => "resumed".into(),
             Some(Obstacle::Uncounted) => "paused: count its missing wins".into(),
+            Some(Obstacle::EarlierRestore) => {
+                "paused: count the missing wins of the earlier restore too".into()
+            }
             Some(Obstacle::Payments) => "paused: confirm the lost payments of its reservations".into(),
             Some(Obstacle::Codes(count)) => {
                 format!("paused: its unassigned codes are set aside, and it needs {count}")

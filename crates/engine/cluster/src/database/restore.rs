@@ -103,10 +103,16 @@ impl RestoredLog {
         }))
     }
 
+    /// Fails if a node has found that the log lacked records.
+    pub fn check_move(&self) -> Result<(), ClusterError> {
+        self.head.state.ensure_open().map_err(|_| ClusterError::NotMoved)
+    }
+
     /// Lets the log go on in its present place, as it is.
     pub fn accept_move(mut self) -> StorageFuture<'static, ()> {
         Box::pin(async move {
-            read_head(&mut *self.storage).await?.state.ensure_open().map_err(|_| ClusterError::NotMoved)?;
+            self.head.state = read_head(&mut *self.storage).await?.state;
+            self.check_move()?;
             self.adopt_place().await
         })
     }

@@ -79,6 +79,11 @@ impl Campaign {
         self.lost.waits
     }
 
+    /// Whether its wait began in this timeline, and not with an earlier restore.
+    pub fn began_to_wait_in(&self, timeline: u32) -> bool {
+        self.lost.waited_in == timeline
+    }
+
     /// Whether a lost win can already have the next rank, because none was set aside since the restore that
     /// began this timeline.
     ///
@@ -175,7 +180,7 @@ impl Campaign {
         Verdict::Done
     }
 
-    /// Lets a new campaign sell nothing until `settle`. It skips no rank, because its codes are new.
+    /// Lets a new campaign sell nothing until `settle`.
     pub(crate) fn wait_for_settlement(&mut self, context: Context<'_>) {
         self.begin_wait(context, 0);
     }

@@ -55,7 +55,7 @@ async fn apply_to_new(
     check_data(&write.app, &wanted)?;
     write.expect_revision(0)?;
 
-    let answer = applied(&id, ApplyResult::Created, &[], None, &wanted, None);
+    let answer = applied(&write, &id, ApplyResult::Created, &[], None, &wanted, None);
     let outline = plan::prepare(&write, id.as_str(), &wanted, Effect::Definition).await?;
     let prepared = PreparedWrite::checked(creation(&id, &wanted), answer.clone().revision(0), async move {
         send_create(&write, &id, wanted).await?;
@@ -83,8 +83,8 @@ async fn apply_to_existing(
     let Some(change) = change else {
         write.check_idle(revision)?;
         let spec = &stored.spec;
-        let answer =
-            applied(&id, ApplyResult::Unchanged, &[], Some(spec), spec, kept_total).revision(revision);
+        let answer = applied(&write, &id, ApplyResult::Unchanged, &[], Some(spec), spec, kept_total)
+            .revision(revision);
         let outline = with_kept(plan::prepare(&write, id.as_str(), spec, Effect::None).await?);
         let prepared =
             PreparedWrite::idle(work("change", Some(id.as_str())), answer.clone()).answered_by(async move {
@@ -104,7 +104,7 @@ async fn apply_to_existing(
 
     let changes = Vec::from_iter(change.compare(&edited));
     let result = if changes.is_empty() { ApplyResult::Unchanged } else { ApplyResult::Changed };
-    let answer = applied(&id, result, &changes, Some(&change.before), &change.after, kept_total);
+    let answer = applied(&write, &id, result, &changes, Some(&change.before), &change.after, kept_total);
     let extension = Extension::survey(&write, &change.before, &change.after).await?;
     let outline = with_kept(extension.add_to(change.outline(&write).await?, &write.variable));
 
@@ -133,6 +133,7 @@ fn finding_of(Difference { field, from, to }: &Difference) -> Finding {
 /// Builds the response of `apply`. It tells whether the new definition (`wanted`) opens or ends the campaign
 /// at once. `earlier` is `None` for a new campaign.
 fn applied(
+    write: &Write,
     id: &CampaignId,
     result: ApplyResult,
     changes: &[Difference],
@@ -143,6 +144,7 @@ fn applied(
     let now = now();
     let is_changed = result != ApplyResult::Unchanged;
 
+    let is_held_back = dibs_takeover::is_held_back(&write.app.flow, id.as_str(), wanted);
     let was_over = earlier.is_some_and(|spec| is_over(spec, now));
     let ends_now = is_over(wanted, now) && !was_over;
 
@@ -155,9 +157,10 @@ fn applied(
         id: id.to_string(),
         result,
         changes: changes.to_vec(),
-        opens_now: opens_now && is_changed,
+        opens_now: opens_now && is_changed && !is_held_back,
         ends_now: ends_now && is_changed,
         draft: wanted.draft,
         total_stock,
+        paused_by_restore: is_held_back && !wanted.draft && !is_over(wanted, now),
     })
 }

@@ -9,6 +9,7 @@ use dibs_definition::{
 use dibs_flow::{Work, now};
 use dibs_http::App;
 use dibs_model::{CampaignId, CampaignSpec, CodeSource, Command, Setting, Verdict};
+use dibs_takeover::{codes_of_lost_campaign, ranks_of_lost_campaign};
 use hyper::StatusCode;
 use serde_json::Value;
 
@@ -111,15 +112,29 @@ fn spec_of(app: &RouteState, id: &str) -> Option<CampaignSpec> {
 }
 
 pub(super) async fn send_create(write: &Write, id: &CampaignId, spec: CampaignSpec) -> Result<(), Problem> {
+    let flow = &write.app.flow;
+    set_aside(write, id, codes_of_lost_campaign(flow, id, &spec)).await?;
     match write.send(id.as_str(), &dibs_flow::salted_create(spec.clone())).await? {
-        None if spec.codes == CodeSource::Imported => {
-            Ok(write.app.flow.announce_codes(id, &write.caller.key).await?)
-        }
-        None => Ok(()),
+        None => {}
         Some(Verdict::Conflict) if let Some(existing) = spec_of(&write.app, id.as_str()) => {
-            Err(conflict(&spec, &existing))
+            return Err(conflict(&spec, &existing));
         }
-        Some(other) => Err(Problem::verdict(other)),
+        Some(other) => return Err(Problem::verdict(other)),
+    }
+
+    set_aside(write, id, ranks_of_lost_campaign(flow, id)).await?;
+    if spec.codes == CodeSource::Imported {
+        flow.announce_codes(id, &write.caller.key).await?;
+    }
+    Ok(())
+}
+
+async fn set_aside(write: &Write, id: &CampaignId, command: Option<Command<'static>>) -> Result<(), Problem> {
+    let Some(command) = command else { return Ok(()) };
+    let partition = write.app.flow.partition(id.as_str());
+    match partition.command(id.as_str(), &command, &write.caller.key).await?.verdict {
+        Verdict::Done => Ok(()),
+        other => Err(Problem::verdict(other)),
     }
 }
 

@@ -147,9 +147,14 @@ pub(super) async fn prepare(
     // What is wrong with the shop's table is shown even to a caller who skips the dry run.
     let is_urgent =
         found.iter().any(|finding| finding.needs_attention() || finding.kind == FindingKind::CannotReturn);
+    let is_held_back = dibs_takeover::is_held_back(&app.flow, id, &spec);
     let id = id.to_owned();
     let compute = move |total| {
-        let plan = outline(&spec, current.map(|current| current.with_total(total)), now());
+        let mut plan = outline(&spec, current.map(|current| current.with_total(total)), now());
+        if is_held_back {
+            // The first term is the opening.
+            plan.terms[0].text = "A restore has paused it, until you say how many wins are missing.".into();
+        }
         let mistakes = plan.mistakes.into_iter().map(|found| found.of(&id)).chain(found).collect();
         CampaignPlan { mistakes, ..plan }
     };

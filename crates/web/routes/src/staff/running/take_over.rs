@@ -214,12 +214,13 @@ fn shown_outcome((outcome, win): CheckedReceipt) -> api::ReceiptOutcome {
         ReceiptOutcome::Invalid(error) => (Recovery::Invalid, Some(error.to_string())),
         ReceiptOutcome::UnknownCampaign => (
             Recovery::UnknownCampaign,
-            Some("the campaign is newer than the backup: give the user a coupon of another one".into()),
+            Some("the campaign is newer than the backup. Create it again, and count this win in --missing-wins".into()),
         ),
         ReceiptOutcome::NotLost => (
             Recovery::NotLost,
             Some(
-                "the win is real, but no restore has kept its rank free: give the user another coupon".into(),
+                "the win is real, but it cannot be restored, so it still counts in --missing-wins. Lower that number by one only if you give \
+                 the user another coupon in its place".into(),
             ),
         ),
         ReceiptOutcome::SoldOut => (

@@ -30,8 +30,10 @@ pub(super) fn check_definition(
         (campaign.map(Campaign::stock), is_on_sale(spec, campaign), source.clone())
     };
 
+    let is_held_back = dibs_takeover::is_held_back(&app.flow, id, spec);
     let checked = check_codes(app, id, Some(accept), |balance| {
         balance.is_imported = source == CodeSource::Imported;
+        balance.awaits_settlement |= is_held_back;
         balance.is_on_sale = will_be_on_sale;
         balance.free = stock.map_or(new_stock, |stock| (balance.free + new_stock).saturating_sub(stock));
     });

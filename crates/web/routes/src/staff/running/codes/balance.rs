@@ -109,7 +109,13 @@ pub(crate) fn check_codes(
     }
 
     let advice = accept.and(finding.kind.hazard()).map(|hazard| format!("\n{}", hazard.how_to_accept()));
-    let detail = format!("{finding}{}", advice.unwrap_or_default());
+    let cause = match before.awaits_settlement {
+        true => {
+            "\nA restore has blocked its unassigned codes, because lost winners may have them. The codes must be new."
+        }
+        false => "",
+    };
+    let detail = format!("{finding}{cause}{}", advice.unwrap_or_default());
     Err(Problem::new(ProblemType::CodesMissing).detail(detail).with(|members| {
         members.imported = Some(before.codes);
         members.findings = Some(vec![finding]);
