@@ -239,7 +239,11 @@ fn a_campaign_that_the_backup_lacks_waits_until_the_recovery_ends() {
             |definition: Value| api.post("/v1/campaigns", &definition).expect_status(201)["state"].take();
         assert!(run("take-over show").contains("Whole campaigns may be lost"));
 
-        assert_eq!(create(json!({"id": "a", "stock": 2})), "paused");
+        let file = folder.path().join("a.json");
+        std::fs::write(&file, r#"{"id": "a", "stock": 2}"#).unwrap();
+        let applied = run(&format!("campaign apply {}", file.display()));
+        assert!(applied.contains("a: created, and paused by the restore"), "{applied}");
+        assert_eq!(api.get("/v1/campaigns/a").json()["state"], "paused");
         run("campaign resume a --missing-wins 1");
         let rounds = json!({"every_seconds": 3_600, "count": 2});
         let limits = json!([{"per": ["round"], "max": 2}]);
