@@ -325,6 +325,7 @@ fn schema_of(setting: Setting, generator: &mut SchemaGenerator) -> Value {
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "it is one table, with a row for each setting")]
 fn describe(setting: Setting) -> &'static str {
     match setting {
         Setting::Title => "Title to display. The default is the ID.",
