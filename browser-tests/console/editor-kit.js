@@ -88,7 +88,8 @@ export async function paste(page, name, text) {
 }
 
 const sorted = (object) => Object.entries(object).sort(([a], [b]) => a.localeCompare(b));
-const NOT_RULES = ['id', 'title', 'partition', 'created_offset', 'draw', 'round', 'stock_is_sum', 'definition'];
+// The rounds and `valid_zone` show what `zone` means.
+const NOT_RULES = ['id', 'title', 'zone', 'partition', 'created_offset', 'draw', 'round', 'stock_is_sum', 'definition'];
 
 // The rules of a stored campaign, without the orders and spellings that mean the same.
 export function rulesOf(campaign) {

@@ -246,14 +246,7 @@ impl ServerConfig {
         let listen = ports::endpoints(&settings, &addresses, has_kafka_clients)?;
         let (_, main_endpoint) = &listen[0];
         let event_streams = ports::event_streams(&settings, main_endpoint.capacity);
-        let timeouts = Timeouts {
-            idle: milliseconds(settings.idle_ms),
-            body: milliseconds(settings.body_ms),
-            import: milliseconds(settings.import_ms),
-        };
-        if [timeouts.idle, timeouts.body, timeouts.import].contains(&Duration::ZERO) {
-            bail!("--idle-ms, --body-ms and --import-ms must be at least 1");
-        }
+        let timeouts = timeouts(&settings)?;
 
         // Check `--log` and `--data` before the ledger, because the default ledger is derived from them.
         cluster::check_places(&settings)?;
@@ -340,6 +333,14 @@ impl ServerConfig {
             warnings,
         })
     }
+}
+
+fn timeouts(settings: &ServerSettings) -> anyhow::Result<Timeouts> {
+    let [idle, body, import] = [settings.idle_ms, settings.body_ms, settings.import_ms].map(milliseconds);
+    if [idle, body, import].contains(&Duration::ZERO) {
+        bail!("--idle-ms, --body-ms and --import-ms must be at least 1");
+    }
+    Ok(Timeouts { idle, body, import })
 }
 
 /// Reads the names of `accept`.

@@ -25,7 +25,7 @@ use crate::{
     anonymous_producers::AnonymousProducers,
     beacon,
     clock::{check_against_database, check_start, record_time, watch_clock},
-    config::{Redacted, ServerConfig, ServerSettings},
+    config::{EventsConfig, Redacted, ServerConfig, ServerSettings},
     data,
     database_risks::DatabaseRisks,
     erasures::eraser_of,
@@ -117,9 +117,7 @@ impl Services {
         // Everything that reads or writes topics: events, sagas, attempts and intake.
         let (broker, kafka, anonymous) = start_broker(store, cluster.as_ref(), &config).await?;
         let own_topics = own_topics.unwrap_or_else(|| OwnTopics::BesideLog(Box::new(kafka.clone())));
-        let definitions = std::mem::take(&mut config.sagas);
-        let event_topics = config.events.as_ref().map(|events| events.topics()).unwrap_or_default();
-        let sagas = start_sagas(definitions, event_topics, &own_topics, &flow, stopped.clone()).await?;
+        let sagas = start_sagas(&mut config, &own_topics, &flow, stopped.clone()).await?;
         let log_in_database = cluster.as_ref().and_then(SharedLog::database);
         let source = log_in_database.map(|log| event_source(log.id()));
         let relaying = publish_events(&flow, &config, source, own_topics, stopped.clone())?;
@@ -428,20 +426,21 @@ type RunningSagas = (Vec<String>, Sagas, JoinHandle<()>);
 
 /// Starts the sagas. `None` without definitions.
 async fn start_sagas(
-    definitions: Vec<Definition>,
-    event_topics: Vec<String>,
+    config: &mut ServerConfig,
     topics: &OwnTopics,
     flow: &Arc<Flow>,
     stopped: watch::Receiver<bool>,
 ) -> anyhow::Result<Option<RunningSagas>> {
+    let definitions = std::mem::take(&mut config.sagas);
     if definitions.is_empty() {
         return Ok(None);
     }
+
     let names = definitions.iter().map(|definition| definition.name.to_string()).collect();
     let config = SagaConfig {
         connect: topics.connector(),
         definitions,
-        event_topics,
+        event_topics: config.events.as_ref().map(EventsConfig::topics).unwrap_or_default(),
         is_earlier_event: is_earlier_event(flow),
         cancel_coupon: cancel_coupon(flow.clone()),
         read_coupons: read_coupons(flow.clone()),

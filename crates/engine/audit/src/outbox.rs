@@ -58,7 +58,7 @@ impl Outbox {
             // Earlier releases wrote some events without the shop's order, and replacements with it. That is
             // no difference.
             let is_of_earlier_release = event.without_later_order().as_ref() == Some(&row)
-                || event.is_of_replacement() && row.without_later_order().as_ref() == Some(&event);
+                || event.is_of_replacement() && row.without_later_order().as_ref() == Some(event);
             if is_of_earlier_release {
                 continue;
             }

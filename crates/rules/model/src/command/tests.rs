@@ -15,6 +15,7 @@ use crate::{
 };
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "it is one table, with a row for each sample")]
 fn command_json_equals_the_stored_samples() {
     let opens_at = Timestamp(1_700_000_000_000);
     let spec = CampaignSpec { rules: 1, opens_at, ..CampaignSpec::new("Summer", 1_000) };

@@ -1,7 +1,5 @@
 //! Finds the column with the codes and the end of the header in the first rows of a file.
 
-use std::collections::BTreeSet;
-
 use super::{
     row::{Row, has_digit, is_code},
     unclear::Unclear,
@@ -27,8 +25,6 @@ const CODE_WORDS: [&str; 14] = [
 
 /// Maximum number of lines before the first code.
 const MAX_HEADER: usize = 5;
-/// Number of codes of several lengths that show which lengths a file has.
-const MANY_CODES: usize = 20;
 
 pub(super) struct Layout {
     /// Name of each column, or else its first cell.
@@ -178,7 +174,7 @@ fn header_rows(rows: &[Row], column: usize) -> Result<usize, Unclear> {
     Ok(header)
 }
 
-/// Whether a code with a digit has a form that none of the others has, such as `PIN1` above `AB12CD`.
+/// Whether a code with a digit is too short for codes of one length, such as `PIN1` above `AB12CD`.
 fn stands_out(first: &str, others: &[&str]) -> bool {
     // A series such as changes its length.
     let without_digits = |code: &str| code.replace(|char: char| char.is_ascii_digit(), "");
@@ -187,16 +183,7 @@ fn stands_out(first: &str, others: &[&str]) -> bool {
         return false;
     }
 
-    let lengths = BTreeSet::from_iter(others.iter().map(|code| code.len()));
-    let knows_lengths = lengths.len() == 1 || others.len() >= MANY_CODES;
-    let has_own_length = knows_lengths && !lengths.contains(&first.len());
-
-    let kinds: [fn(char) -> bool; 4] =
-        [char::is_lowercase, char::is_uppercase, |char| char == '-', |char| char == '_'];
-    let has_own_kind =
-        kinds.into_iter().any(|kind| first.contains(kind) && !others.iter().any(|code| code.contains(kind)));
-    let lacks_separator = !first.contains(['-', '_']) && others.iter().all(|code| code.contains(['-', '_']));
-    has_own_length || has_own_kind || lacks_separator
+    first.len() < others[0].len() && others.iter().all(|code| code.len() == others[0].len())
 }
 
 /// The number of rows at the top that clearly have words in this column, and no codes.
