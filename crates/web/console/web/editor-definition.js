@@ -94,17 +94,14 @@ export function scheduleOf(answers) {
   const { repeat, start, times } = answers;
   const end = roundEndOf(answers);
   const common = { zone: zoneOf(answers), closes_at: instant(answers.closes_at) ?? undefined };
-  const first = instant(`${start}T${times[0]}`);
+  const first = instant(`${start}T${times[0]}`) ?? undefined;
   if (repeat === 'once') return { ...common, opens_at: answers.atOnce ? undefined : first, rounds: {} };
   if (repeat === 'every') {
     const every = { every_seconds: seconds(answers.every), count: Number(answers.count) || undefined };
     return { ...common, opens_at: first, rounds: { ...every, ...end } };
   }
   if (repeat === 'listed') {
-    const at = answers.listed
-      .map((local) => instant(local))
-      .filter(Boolean)
-      .sort();
+    const at = answers.listed.flatMap((local) => instant(local) ?? []).sort();
     return { ...common, opens_at: undefined, rounds: { at, ...end } };
   }
 
@@ -129,7 +126,7 @@ export function shownScheduleOf(answers) {
   const { zone } = answers;
   const hasOtherEnd = rounds.open_seconds || (answers.untilNext && canLastUntilNext(answers));
   return {
-    opens_at: instant(`${nearestOpenDay(rounds.from, rounds)}T${rounds.daily[0]}`, zone),
+    opens_at: instant(`${nearestOpenDay(answers.start, rounds)}T${rounds.daily[0]}`, zone) ?? undefined,
     closes_at: closing,
     rounds: { ...rounds, zone, midnight_zone: rounds.midnight_zone ?? (hasOtherEnd ? undefined : zone) },
   };
@@ -192,11 +189,13 @@ function limitsOf(answers) {
 }
 
 function periodsOf(answers, limits) {
-  const schedule = shownScheduleOf(answers);
+  const { opens_at: opening, rounds } = shownScheduleOf(answers);
+  if (!opening) return withoutEmpty({ ...answers.periods });
+
   const isUsed = (key) => limits.some(({ per }) => per.includes(key));
   const isChoice = (key) => answers.choices.some((choice) => choiceKey(choice) === key);
-  const used = Object.entries(PERIOD_DAYS).filter(([key]) => isUsed(key) && !isChoice(key) && schedule.opens_at);
-  const made = Object.fromEntries(used.map(([key, days]) => [key, periodOfDays(schedule, days)]));
+  const used = Object.entries(PERIOD_DAYS).filter(([key]) => isUsed(key) && !isChoice(key));
+  const made = Object.fromEntries(used.map(([key, days]) => [key, periodOfDays({ opens_at: opening, rounds }, days)]));
   return withoutEmpty({ ...made, ...answers.periods });
 }
 

@@ -185,7 +185,7 @@ function Zone(form) {
 
 function Schedule(form) {
   const { t, answers } = form;
-  const opening = Date.parse(shownScheduleOf(answers).opens_at);
+  const opening = Date.parse(shownScheduleOf(answers).opens_at ?? '');
   const isNew = !form.work.isPublished || opening !== Date.parse(form.work.campaign.opens_at);
   const isPast = !isFixed(form, 'opens_at') && isNew && opening < serverNow();
   const lacksPayPage = Number(answers.hold.amount) > 0 && !answers.pay.trim();
