@@ -44,7 +44,9 @@ fn today_becomes_a_holiday_only_once_nobody_can_win_today() {
 
     let close = ["campaign", "close-part", "lunch", "--per", "round=2", "--yes", "--url", &server.url()];
     expect_exit(&run_dibs(&close), 0);
-    assert_eq!(apply_toml(&api, file.as_bytes())["edits"][0]["to"], json!(["2060-05-02", "2060-05-05"]));
+    let applied = apply_toml(&api, file.as_bytes());
+    assert_eq!(applied["result"], "changed");
+    assert_eq!(applied["edits"][0]["to"], json!(["2060-05-02", "2060-05-05"]));
 }
 
 #[test]

@@ -104,7 +104,8 @@ async fn apply_to_existing(
     })?;
 
     let changes = Vec::from_iter(change.compare(&edited));
-    let result = if changes.is_empty() { ApplyResult::Unchanged } else { ApplyResult::Changed };
+    let result =
+        if changes.is_empty() && edits.is_empty() { ApplyResult::Unchanged } else { ApplyResult::Changed };
     let applied = applied(&write, &id, result, &changes, Some(&change.before), &change.after, kept_total);
     let answer = Done::new(Applied { edits, replaced, ..applied });
     let extension = Extension::survey(&write, &change.before, &change.after).await?;
