@@ -233,10 +233,10 @@ await test('the editor asks from when coupons are valid, and whether until the e
 });
 
 await test('a copy made abroad, across a change of the clocks, keeps hours, zones and kinds of facts', async () => {
-  // New York's clocks change on 8 March 2099, and Berlin's on 29 March.
-  const rounds = { daily: ['10:00'], zone: 'America/New_York', from: '2099-03-02', days: 3 };
+  // New York's clocks change on 8 March 2065, and Berlin's on 29 March.
+  const rounds = { daily: ['10:00'], zone: 'America/New_York', from: '2065-03-02', days: 3 };
   const require = { mail: { is: 'email' }, tel: { calling_code: 44, is: 'phone' } };
-  const validity = { valid_days: 2, valid_zone: 'America/Chicago', valid_from: '2099-03-02T17:00:00Z' };
+  const validity = { valid_days: 2, valid_zone: 'America/Chicago', valid_from: '2065-03-02T17:00:00Z' };
   await create(server, { id: 'abroad', stock: 9, rounds, require, ...validity }, { benefit: '커피' });
   const context = await browser.newContext({ viewport: sizes.desk, locale: 'ko', timezoneId: 'Europe/Berlin' });
   const page = await openEditor(server, '#copy=abroad', { context });
@@ -247,9 +247,9 @@ await test('a copy made abroad, across a change of the clocks, keeps hours, zone
     [copy.rounds.zone, copy.rounds.at[0], copy.ends_at, copy.valid_from, copy.valid_zone, copy.require],
     [
       rounds.zone,
-      '2099-03-09T14:00:00.000Z',
-      '2099-03-12T04:00:00.000Z',
-      '2099-03-09T16:00:00.000Z',
+      '2065-03-09T14:00:00.000Z',
+      '2065-03-12T04:00:00.000Z',
+      '2065-03-09T16:00:00.000Z',
       'America/Chicago',
       require,
     ],

@@ -106,7 +106,7 @@ await test('an edit keeps a restock, and a copy has the numbers that were writte
   await createWithWins({ id: 'more', choices, limits: [{ per: ['store'], max: 5 }] });
   await server.api('campaigns/more/restock', { units: 3, per: { store: 'seongsu' } });
   await visit('editor', 'campaign=more');
-  equal(await field(page, '매장 1 수량').inputValue(), '5');
+  equal(await field(page, '매장 1 수량').inputValue(), '', 'the store has no written number of its own');
   await addStore(3, '망원점', 2);
   await save();
   equal(await left('more'), [8, 5, 2]);

@@ -45,12 +45,16 @@ pub(crate) fn check_answers(api: &Api<'_>) {
         }
         assert_eq!(result(query, json!({"title": "New"})), "changed");
     }
+    let as_file = |file: Value| api.post("/v1/apply", &file);
+    as_file(json!({"id": "git", "stock": 2})).expect_problem(409, "too_late");
     api.post("/v1/campaigns/git/close", &Value::Null).expect_status(200);
     assert_eq!(result("", json!({"title": "New"})), "unchanged");
     assert_eq!(
         apply("?dry_run=true", json!({"waitlist": 1})).expect_problem(410, "closed")["field"],
         "waitlist"
     );
+    as_file(json!({"id": "git", "stock": 2, "valid_days": 7, "data": {"policy": 1}, "waitlist": 1}))
+        .expect_problem(410, "closed");
 }
 
 /// Runs `dibs campaign apply` on these files. Returns its exit code and all that it has printed.

@@ -20,6 +20,7 @@ fn write_requests(server: &Server, campaign: &str, code: &str) -> Vec<(String, V
         ("/v1/campaigns".into(), json!({"id": format!("{campaign}-2"), "stock": 1})),
         (path("/change"), json!({"waitlist": 1})),
         (path("-3/apply"), json!({"id": format!("{campaign}-3"), "stock": 1})),
+        ("/v1/apply".into(), json!({"id": format!("{campaign}-4"), "stock": 1})),
         (path("-draft/publish"), Value::Null),
         (path("/draw"), json!({"seed": "0123456789abcdef"})),
         (path("/restock"), json!({"units": 1})),

@@ -18,8 +18,14 @@ use crate::{
 };
 
 /// Documented responses that this test cannot cause: the operation, the status and the reason.
-const EXCLUDED_RESPONSES: [(&str, u16, &str); 1] =
-    [("startErasure", 409, "a single server stops its API at once; dibs-routes tests the queue")];
+const EXCLUDED_RESPONSES: [(&str, u16, &str); 2] = [
+    ("startErasure", 409, "a single server stops its API at once; dibs-routes tests the queue"),
+    (
+        "finishRecovery",
+        429,
+        "it writes once after a restore, so it cannot be repeated until it meets a crowd",
+    ),
+];
 /// Problems that occur only while the log is replayed or while Kafka or the JWT keys are unavailable.
 /// `dibs-routes` tests them.
 const NOT_READY: [&str; 3] = ["not_ready", "unavailable", "kafka_failed"];

@@ -13,7 +13,7 @@ use crate::support::{
     commands::{back_up, stderr, stdout, text},
     contract::{Api, Coverage},
     ledger::wait_for_exact_ledger,
-    server::{ADMIN_KEY, Server, dibs_command, files_with, run_dibs, wait_until},
+    server::{ADMIN_KEY, Server, dibs_command, files_with, limit_file_size, run_dibs, wait_until},
 };
 
 /// Starts a server with a campaign `c`, in which `early` has won.
@@ -110,6 +110,8 @@ pub(crate) fn check_standby(coverage: &Coverage) {
     api.get_as_admin("/v1/campaigns/c/changes").expect_status(200);
     api.get_as_admin("/v1/actions").expect_status(200);
     assert_eq!(wait_for_exact_ledger(&api)["coupons"], 5);
+    limit_file_size(&server, "0");
+    assert_eq!(api.post("/v1/take-over/finish", &Value::Null).status, 503);
     drop(server);
     assert!(run_dibs(&["erase", "--data", text(&copy), "--user", "park"]).status.success());
     assert!(run_dibs(&["audit", "--data", text(&copy)]).status.success());

@@ -370,7 +370,9 @@ fn a_node_with_an_empty_directory_reports_a_restored_ledger_beside_kafka() {
         ready(&node);
         node
     };
-    let committed = || kafka.run_json(&["group", "describe", "--group", "dibs-issuer"]).to_string();
+    // The lag of the whole group is also 0 before its first commit.
+    let describe = || kafka.run_json(&["group", "describe", "--group", "dibs-issuer"]);
+    let lag = || describe()[0]["partitions"][0]["lag"].clone();
 
     let mut node = start();
     create(&node, &json!({"id": "c", "stock": 3}));
@@ -379,7 +381,7 @@ fn a_node_with_an_empty_directory_reports_a_restored_ledger_beside_kafka() {
     shop.dump();
     claim(&node, "c", "lost");
     wait_for_exact_ledger(&node);
-    wait_until("the group has the position", || committed().contains(r#""lag":0"#).then_some(()));
+    wait_until("the group has the position", || (lag() == 0).then_some(()));
     assert!(node.stop().success());
     shop.load_dump();
 
