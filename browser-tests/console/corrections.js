@@ -114,7 +114,7 @@ await test('an edit keeps a restock, and a copy has the numbers that were writte
   await visit('editor', 'copy=more');
   await saveDraft(page);
   const { limits, stock } = await stored(page.url().split('=').at(-1));
-  equal([['seongsu', 'yeonnam', '망원점'].map((store) => limits[0].max[store]), stock], [[5, 5, 2], 12]);
+  equal([limits[0].max, stock], [{ '*': 5, 망원점: 2 }, 12]);
 });
 
 await test('an edit before the opening keeps the restock of a store', async () => {
