@@ -115,7 +115,7 @@ impl Shop {
         self.database.start(name, &[&events, &sagas])
     }
 
-    /// Returns why a node with these settings and the brokers of the shop does not start.
+    /// Starts a node with these further flags, expects it to fail, and returns its error message.
     fn reject(&self, more: &[&str]) -> String {
         let [events, sagas] = self.flags();
         let data = self.database.path("rejected");

@@ -26,7 +26,7 @@ impl App {
         self.users.is_login() && !self.customers_claim(spec)
     }
 
-    /// Whether the caller has only a customer's login, and the campaign takes no claims from that.
+    /// Whether the caller is a customer, and only the backend may claim in this campaign.
     pub(crate) fn is_kept_out(&self, caller: &Caller, id: &str) -> bool {
         is_customer(caller) && self.spec_has(id, |spec| self.keeps_customers_out(spec))
     }

@@ -193,7 +193,7 @@ fn data() -> Vec<Route> {
             .named(
                 "operations",
                 "finishRecovery",
-                "Say that the lost campaigns are created again, so that new ones no longer wait after a restore",
+                "End the recovery from a restore, once the lost campaigns exist again. New campaigns then open as usual",
             )
             .answers::<RecoveryStep>()
             .appends_command(),

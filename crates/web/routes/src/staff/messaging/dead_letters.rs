@@ -85,7 +85,7 @@ impl DeadLetters {
         source.or(replica).or(self.brokers.as_ref()).expect("one of them exists")
     }
 
-    /// The same for a replay or a drop.
+    /// Returns the source of a topic whose dead letters can be replayed or dropped.
     fn writable_source_of(&self, topic: &str) -> Result<&Source, Problem> {
         if self.replica.is_some() && is_of_log(topic) {
             return Err(Problem::invalid(format!(
