@@ -2,7 +2,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.dibs</groupId>
   <artifactId>dibs-parent</artifactId>
-  <version>0.8.0</version>
+  <version>0.9.0</version>
   <packaging>pom</packaging>
   <name>Dibs for Java</name>
   <description>The Java client and the Spring Boot starters of Dibs, a server for first-come, first-served coupons.</description>

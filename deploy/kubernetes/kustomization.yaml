@@ -17,7 +17,7 @@ resources:
 images:
   - name: dibs
     newName: registry.example.com/dibs
-    newTag: 0.8.0
+    newTag: 0.9.0
 configMapGenerator:
   # Its name contains a hash of its content, so that a change restarts the nodes one by one.
   - name: dibs

@@ -6,7 +6,7 @@
   <version>1</version>
   <properties><java.version>25</java.version></properties>
   <dependencies>
-    <dependency><groupId>io.dibs</groupId><artifactId>dibs-spring-boot-starter</artifactId><version>0.8.0</version></dependency>
+    <dependency><groupId>io.dibs</groupId><artifactId>dibs-spring-boot-starter</artifactId><version>0.9.0</version></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-webmvc</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-jdbc</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-data-redis</artifactId></dependency>

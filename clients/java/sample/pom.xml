@@ -6,8 +6,8 @@
   <version>1</version>
   <properties><java.version>25</java.version></properties>
   <dependencies>
-    <dependency><groupId>io.dibs</groupId><artifactId>dibs-spring-boot-starter</artifactId><version>0.8.0</version></dependency>
-    <dependency><groupId>io.dibs</groupId><artifactId>dibs-spring-boot-starter-test</artifactId><version>0.8.0</version><scope>test</scope></dependency>
+    <dependency><groupId>io.dibs</groupId><artifactId>dibs-spring-boot-starter</artifactId><version>0.9.0</version></dependency>
+    <dependency><groupId>io.dibs</groupId><artifactId>dibs-spring-boot-starter-test</artifactId><version>0.9.0</version><scope>test</scope></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-webmvc</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-data-jpa</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-security</artifactId></dependency>

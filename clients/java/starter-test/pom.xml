@@ -1,6 +1,6 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <parent><groupId>io.dibs</groupId><artifactId>dibs-parent</artifactId><version>0.8.0</version></parent>
+  <parent><groupId>io.dibs</groupId><artifactId>dibs-parent</artifactId><version>0.9.0</version></parent>
   <artifactId>dibs-spring-boot-starter-test</artifactId>
   <name>Dibs Spring Boot test starter</name>
   <description>Starts a Dibs server for Spring Boot tests.</description>

@@ -6,7 +6,7 @@ resources:
 images:
   - name: dibs
     newName: registry.example.com/dibs
-    newTag: 0.8.0
+    newTag: 0.9.0
 configMapGenerator:
   # The names contain a hash of the content, so that a change restarts the nodes one by one.
   - name: dibs
