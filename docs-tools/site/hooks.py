@@ -17,7 +17,7 @@ ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
 # Pages that stay beside their code. The site shows them as if their folders were in docs/.
 OUTSIDE_PAGES = {file for folder in ("deploy", "examples", "examples/*") for file in ROOT.glob(f"{folder}/README*.md")}
-OUTSIDE_PAGES.add(ROOT / "CHANGELOG.md")
+OUTSIDE_PAGES.update(ROOT.glob("CHANGELOG*.md"))
 # The front page starts with the repository's README, up to this heading.
 INTRODUCTION_END = {"README.md": "\n## The demo\n", "README.ko.md": "\n## 데모\n"}
 GITHUB = MarkdownIt("commonmark").enable("table")

@@ -144,6 +144,7 @@ nav:
           - reference/recovery.md
           - reference/personal-data.md
           - reference/compatibility.md
+          - reference/older-releases.md
       - benchmarks.md
       - CHANGELOG.md
   # Part 2. The tabs above are part 1, which every shop needs.
