@@ -13,6 +13,7 @@ class MemberCoupon {
     Long id;
     long memberId;
     long policyId;
+    int roundNo = 1;
     String status;
     @Version
     long version;
