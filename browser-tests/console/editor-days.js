@@ -116,7 +116,7 @@ await test('a day keeps its own quantity when the usual quantity and the last da
 
 const SENTENCES = [
   [
-    { stock: 100, hold_seconds: 600 },
+    { stock: 100, hold_seconds: 600, draft: true },
     '즉시 오픈해 100장을 선착순으로 드립니다. 1인 1장까지 받을 수 있습니다. 10분 안에 결제하면 확정됩니다.',
     'Claims open at once, with 100 coupons. Customers can get 1 coupon per person. A win has to be paid within 10 minutes.',
   ],

@@ -822,7 +822,8 @@ await test('the editor offers a draw against scripts, also with choices, quantit
 
 await test("last week's event is copied with new dates, without winners and codes", async () => {
   const day = (offset) => new Date(Date.now() + offset * 86_400_000).toISOString().slice(0, 10);
-  const rounds = { daily: ['10:00'], zone: 'Asia/Seoul', from: day(-4), days: 7 };
+  // A day ends at midnight, so only this hour keeps the event open whenever the test runs.
+  const rounds = { daily: ['00:00'], zone: 'Asia/Seoul', from: day(-4), days: 7 };
   await server.api('campaigns/last/codes', 'L-1\nL-2');
   await server.api('campaigns', { id: 'last', title: '지난주 쿠폰', stock: 2, rounds, imported_codes: true });
   await server.api('campaigns/last/page', { benefit: '반값', url: `${server.url}/shop/e/last` }, 'PUT');
@@ -838,7 +839,7 @@ await test("last week's event is copied with new dates, without winners and code
   await upload(page, '파일 올리기', 'new.csv', 'N-1\nN-2');
   const id = await finish(page);
   const [copy, { benefit, url }] = [await stored(id), await stored(id, '/page')];
-  equal([copy.opens_at, copy.ends_at, copy.won], [`${day(3)}T01:00:00.000Z`, `${day(9)}T15:00:00.000Z`, 0]);
+  equal([copy.opens_at, copy.ends_at, copy.won], [`${day(2)}T15:00:00.000Z`, `${day(9)}T15:00:00.000Z`, 0]);
   equal([benefit, url, await codesOf(id)], ['반값', `${server.url}/shop/e/${id}`, ['N-1', 'N-2']]);
   await page.finish();
 });

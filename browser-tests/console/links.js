@@ -114,13 +114,13 @@ await test('a winner of an event that has ended can get a new link', async () =>
   await page.finish();
 });
 
-await test('the history names both benefits, and an ended event has no opening in its header', async () => {
+await test('the history names both benefits, and the header of an event that has opened at once says when', async () => {
   await create(server, { id: 'typo', stock: 1 }, { benefit: '5만원권' });
   await server.api('campaigns/typo/page', { benefit: '5천원권' }, 'PUT');
   await server.api('campaigns/typo/recall', { recall_reason: '오류' });
   const page = await at('campaigns#campaign=typo&tab=history');
   await see(page, '혜택: 5만원권 → 5천원권');
-  equal(await page.locator('.title.event p').textContent(), '5천원권');
+  await see(page.locator('.title.event p'), /^5천원권 · \d+월 \d+일.* 오픈$/);
   await page.finish();
 });
 

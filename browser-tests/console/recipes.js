@@ -225,7 +225,9 @@ await test('every screen has the counts and times of the API, for every recipe',
     const codes = Array.from({ length: stock }, (_, n) => `${id}-100${n}`);
     if (recipe.imported_codes) await server.api(`campaigns/${id}/codes`, codes.join('\n'));
     await create(server, recipe, { benefit: `${id} 10%` });
-    const period = periodOf(await server.api(`campaigns/${id}`));
+    // Customers need no start for an event that has opened at once.
+    const campaign = await server.api(`campaigns/${id}`);
+    const period = periodOf(recipe.opens_at || recipe.rounds ? campaign : { ...campaign, opens_at: undefined });
     if (!period) continue;
     await page.goto(`${server.url}/e/${id}`);
     await page.locator('.facts').waitFor();

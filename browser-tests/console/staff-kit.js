@@ -31,9 +31,11 @@ export async function enterQuantity(page, row, quantity) {
   return page.getByRole('dialog');
 }
 
-// Replaces fields in the answers that a page gets from the server.
-export const amend = (page, url, fields) =>
-  page.route(url, async (route) => route.fulfill({ json: { ...(await (await route.fetch()).json()), ...fields } }));
+// Replaces fields in the answers that a page gets from the server. An open page can ask when its test has ended.
+export function amend(page, url, fields) {
+  const answer = async (route) => route.fulfill({ json: { ...(await (await route.fetch()).json()), ...fields } });
+  return page.route(url, (route) => answer(route).catch(() => route.abort().catch(() => undefined)));
+}
 
 // Calls the server until it knows something, such as a press, which is recorded after its answer.
 export async function until(ask) {

@@ -7,6 +7,8 @@ const SUITES = [
   'editor-slips',
   'campaigns',
   'freshness',
+  'open-pages',
+  'wording',
   'redraws',
   'days',
   'list',

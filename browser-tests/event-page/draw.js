@@ -13,6 +13,10 @@ const server = await serve(['--user-header', 'x-user', '--test-clock'], KEY);
 const front = await gateway(server);
 const state = (page, wanted) => page.locator(`dibs-button[data-state=${wanted}]`).waitFor();
 const comeBack = (page) => page.evaluate(() => document.dispatchEvent(new Event('visibilitychange')));
+const leave = async (page, name) => {
+  await page.getByText(name, { exact: true }).click();
+  await press(page, '네, 그만둘게요');
+};
 const claimOf = (id, user) => server.api(`campaigns/${id}/claims/${user}`);
 const closeEntries = () => server.api('clock/advance', { seconds: ENTRY_SECONDS + 60 });
 
@@ -79,8 +83,8 @@ await test('a draw tells everybody the result, and a loser gets a coupon that co
   await server.api(`campaigns/fair/claims/${winner.user}/cancel`, {});
   await next.page.clock.fastForward(30_000);
   await state(next.page, 'won');
-  await press(last.page, '예비 순번 포기');
-  await last.page.getByRole('button', { name: '예비 순번 포기' }).waitFor({ state: 'detached' });
+  await leave(last.page, '예비 순번 포기');
+  await last.page.getByText('예비 순번 포기').waitFor({ state: 'detached' });
   equal((await claimOf('fair', last.user)).status, 404);
   for (const { page } of people) await page.finish();
 });
@@ -90,7 +94,7 @@ await test('in a draw, an entrant can change the choice, and a second tab finds 
   const [page, second] = [await visit('unsure', 'change'), await visit('unsure', 'change')];
   await second.getByRole('radio', { name: '260' }).waitFor();
   await enter(page, '260');
-  await press(page, '응모 취소');
+  await leave(page, '응모 취소');
   await enter(page, '270');
   equal((await claimOf('change', 'unsure')).choice, { size: '270' });
   await enter(second, '260');
@@ -148,7 +152,7 @@ await test('the pages of a large draw ask for their users only after it, and sel
     equal(pause, seconds * 1_000, `the mean pause at place ${position}`);
   }
   await page.unroute('**/claims/me');
-  await press(page, '예비 순번 포기');
+  await leave(page, '예비 순번 포기');
   await state(page, 'not_drawn');
   await page.finish();
 });

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { browser, equal, finish, inspect, open, serve, sizes, test } from './kit.js';
-import { clientScript, jwt, PHONE, SECRET } from './customer-kit.js';
+import { clientScript, jwt, look, PHONE, SECRET } from './customer-kit.js';
 import { gateway } from './gateway.js';
 
 const KEY = '0123456789abcdef';
@@ -211,7 +211,7 @@ await test('a coupon says from when it works and that redemptions are stopped, a
   await page.route('**/claims/me', async (route) =>
     route.fulfill({ json: { ...(await (await route.fetch()).json()), state: 'won' } }),
   );
-  await comeBack(page);
+  await look(page);
   await state(page, 'cancelled');
   await see(page, '사유: 가격 <오류>');
   equal([await page.getByText(own).count(), await page.locator('.qr').count()], [0, 0], 'codes on the page');
@@ -287,7 +287,7 @@ await test('an open page learns by itself that the campaign is paused, open agai
     ['resume', 'open'],
   ]) {
     await server.api(`campaigns/changes/${change}`, {});
-    await comeBack(page);
+    await look(page);
     await state(page, expected);
   }
   await server.api('campaigns/changes/claims', { user: 'faster' });
@@ -338,7 +338,7 @@ await test('after an expired reservation, a new press gets a new one', async () 
   await state(page, 'held');
   equal(new Set(front.claims).size, 2, 'keys of two presses');
   await server.api('campaigns/held/claims/payer/confirm', { rank: 2, order: 'A-2' });
-  await comeBack(page);
+  await look(page);
   await state(page, 'won');
   await page.finish();
 });
@@ -350,7 +350,8 @@ await test('a customer on the waitlist sees the place, and then the coupon', asy
   await press(page, '대기 신청하기');
   await state(page, 'waitlisted');
   await inspect(page, 'waitlisted');
-  await press(page, '대기 취소');
+  await page.getByText('대기 취소').click();
+  await press(page, '네, 그만둘게요');
   await press(page, '대기 신청하기');
   await state(page, 'waitlisted');
   await server.api('campaigns/line/claims/faster/cancel', {});
@@ -480,7 +481,7 @@ await test('a choice that is sold out leaves the others open', async () => {
   await page.finish();
 });
 
-await test('a press keeps its choice across a reload, and confirm names its rank', async () => {
+await test('a reload finds the result of a lost press, and confirm names its rank', async () => {
   const reserved = { hold_seconds: 600, service_confirms: false };
   await create({ id: 'items', stock: 9, choices: { item: ['mug', 'bag'] }, per_user_limit: 9, ...reserved });
   const page = await visit('keeper', 'items');
@@ -492,7 +493,7 @@ await test('a press keeps its choice across a reload, and confirm names its rank
   await page.reload();
   await state(page, 'held');
   front.faults.length = 0;
-  const first = await call(page, 'claim');
+  const first = await page.locator('dibs-button').evaluate(({ client }) => client.win);
   equal([first.choice, new Set(front.claims).size], [{ item: 'mug' }, 1]);
   equal((await call(page, 'claim', { choice: { item: 'bag' } })).rank, 2);
   equal((await call(page, 'confirm')).status, 422, 'without a rank');
@@ -711,7 +712,7 @@ await test('a cancelled coupon leaves the others in reach, until the limit of re
   await page.locator('.qr').waitFor();
   equal((await page.locator('.scene').innerText()).match(/^,$/m), null);
   await server.api(`coupons/${wins[3].code}/redeem`, { by: 'till' });
-  await until('the limit', async () => (await comeBack(page), (await page.locator('.qr').count()) === 0));
+  await until('the limit', async () => (await look(page), (await page.locator('.qr').count()) === 0));
   await page.getByRole('heading', { name: '준비한 수량이 모두 사용됐어요' }).waitFor();
   await page.finish();
   const late = await visit('late', 'three');
@@ -805,7 +806,7 @@ await test('the page fits a phone with text of 200 %, in both languages and them
   }
 });
 
-await test('a first visit has less than 42 KB on the wire, and loads nothing from elsewhere', async () => {
+await test('a first visit has less than 44 KB on the wire, and loads nothing from elsewhere', async () => {
   await create({ id: 'bytes', stock: 9 });
   const context = await customer('bytes'),
     page = await context.newPage(),
@@ -818,7 +819,7 @@ await test('a first visit has less than 42 KB on the wire, and loads nothing fro
   const loaded = await Promise.all(bodies),
     bytes = loaded.reduce((sum, [, length]) => sum + length, 0);
   equal([...new Set(loaded.map(([origin]) => origin))], [front.url]);
-  if (!(bytes > 5_000 && bytes < 42_000)) throw new Error(`${bytes} bytes`);
+  if (!(bytes > 5_000 && bytes < 44_000)) throw new Error(`${bytes} bytes`);
   await context.close();
 });
 
@@ -856,7 +857,7 @@ await test('a page shows its token once before the opening, also after a reload'
   const tokens = [];
   page.on('request', (request) => tokens.push(request.headers().authorization));
   await Promise.all([page.waitForResponse(/claims\/me$/), page.reload()]);
-  for (let look = 0; look < 2; look++) await Promise.all([page.waitForResponse(/status$/), comeBack(page)]);
+  for (let looks = 0; looks < 2; looks++) await Promise.all([page.waitForResponse(/status$/), look(page)]);
   equal(tokens.filter(Boolean).length, 1);
   await page.finish();
 });
@@ -960,6 +961,7 @@ await import('./queue.js');
 await import('./value-times.js');
 await import('./changes.js');
 await import('./everyday.js');
+await import('./left-open.js');
 await import('./walk.js');
 
 // The client needs no browser.

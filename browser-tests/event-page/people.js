@@ -1,5 +1,5 @@
 // Two people share a phone, and a coupon changes while its page is open.
-import { jwt, newPhone, REFUSALS, serveWithLogin, state } from './customer-kit.js';
+import { jwt, look, newPhone, REFUSALS, serveWithLogin, state } from './customer-kit.js';
 import { equal, inspect, open, test } from './kit.js';
 import { create, inMs, press, see } from './staff-kit.js';
 
@@ -93,7 +93,7 @@ await test('a coupon that cannot be confirmed is a copy, which keeps a stop and 
   await page.clock.fastForward(210_000);
   await state(page, 'saved');
   await page.unroute('**/v1/campaigns/**');
-  await comeBack(page);
+  await look(page);
   await state(page, 'won');
   const tab = await visit(at('copy'), page.context());
   await see(tab, '멈춰 있었어요. 기한은');
@@ -112,7 +112,7 @@ await test('a coupon stays a copy when the network returns, until the server con
     await state(page, 'saved');
   }
   await page.unroute('**/v1/campaigns/**');
-  await comeBack(page);
+  await look(page);
   await state(page, 'won');
   await page.finish();
 });

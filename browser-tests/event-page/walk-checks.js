@@ -43,7 +43,8 @@ export function findHidden() {
   return Object.entries({ '200%': '.dock .button', '100%': '.dock .button, h2, #time, .qr' }).flatMap(
     ([size, selector]) => {
       page.style.fontSize = size;
-      const hidden = [...root.querySelectorAll(selector)].filter((part) => !isSeen(part));
+      const parts = root.querySelectorAll(`:is(${selector}):not(details:not([open]) > button)`);
+      const hidden = [...parts].filter((part) => !isSeen(part));
       const names = hidden.map((part) => part.textContent || part.className);
       if (page.scrollWidth > page.clientWidth) names.push('the right edge');
       return names.map((name) => `not visible at ${size}: ${name}`);

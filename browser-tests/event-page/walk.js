@@ -111,7 +111,10 @@ function countRequests() {
 }
 const comeBack = () => document.querySelector('dibs-button').client.status();
 const closeQuestion = () =>
-  document.querySelector('dibs-button').shadowRoot.querySelector('details').removeAttribute('open');
+  document
+    .querySelector('dibs-button')
+    .shadowRoot.querySelectorAll('details')
+    .forEach((question) => question.removeAttribute('open'));
 const pressLate = async () => void (await document.querySelector('dibs-button').client.claim());
 
 // One recipe, and the people who look at it.
@@ -241,7 +244,8 @@ class Walk {
 
   async cancel() {
     for (const person of this.customers) {
-      if (await this.tap(person, 'summary', 'closed')) await this.tap(person, '[data-do=cancel]', 'closed');
+      if (await this.tap(person, '[id^=cancel] summary', 'closed'))
+        await this.tap(person, '[data-do=cancel]', 'closed');
     }
   }
 
@@ -293,7 +297,8 @@ class Walk {
     await this.look('first choice gone');
     if (this.recipe.waitlist) {
       await this.press(this.waiting, 'waitlist');
-      await this.tap(this.loser, '[data-do=leave]', 'waitlist');
+      if (await this.tap(this.loser, '#leave summary', 'waitlist'))
+        await this.tap(this.loser, '[data-do=leave]', 'waitlist');
     }
     if (choices.length === 1 && !this.recipe.waitlist) return;
     await this.sellOut(choices.slice(1));

@@ -38,8 +38,8 @@ export interface Campaign {
   admitted?: number;
   /** Whether personal links are the only way to take part. */
   links_only?: boolean;
-  /** Grows when staff edit the event page. */
-  page_revision?: number;
+  /** Grows when staff edit the campaign or its page. */
+  page_revision: number;
 }
 
 /** A value for each choice, such as `{ store: 'gangnam' }`. */
@@ -161,6 +161,8 @@ export class Dibs extends EventTarget {
   answer?: Answer;
   /** The latest coupon. It stays after a refusal and in later rounds. */
   win?: Win;
+  /** Whether the latest request for the state has failed. The client tries again. */
+  readonly isOutOfDate: boolean;
   /** Number of lost responses to the current claim. */
   lost: number;
   /** Time of the next try, as `performance.now()`. */
@@ -203,8 +205,8 @@ export class Dibs extends EventTarget {
   wins(): Promise<Win[] | undefined>;
   /** Draws a coupon code as a QR code and a barcode. */
   symbols(text: string): Promise<{ qr: CodeSymbol; barcode?: CodeSymbol } | Problem | undefined>;
-  /** Gives up the place on the waitlist. */
-  leave(): Promise<void>;
+  /** Gives up the place on the waitlist or in a draw. Returns whether the server has confirmed that the user no longer waits. */
+  leave(): Promise<boolean>;
   /** Leaves the latest response behind, so that the user can claim another coupon. */
   startOver(): void;
   /** Confirms the reservation with this rank. */

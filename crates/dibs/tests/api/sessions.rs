@@ -89,3 +89,22 @@ fn a_key_is_no_cookie_and_a_cookie_is_no_key() {
     let bearer = cookie.replace("dibs_key=", "Bearer ");
     api.call("GET", "/v1/overview", &[("authorization", &bearer)], b"").expect_status(401);
 }
+
+#[test]
+fn the_console_gets_no_public_view_of_a_campaign_after_its_session() {
+    let server = Server::start(&["--admin-key", ADMIN_KEY]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
+    let key = api.post("/v1/api-keys", &json!({"name": "temp", "role": "viewer"})).expect_status(201);
+    let cookie = sign_in(&api, key["key"].as_str().unwrap());
+    let read = |headers: &[(&str, &str)]| {
+        Connection::open(&server.address).request("GET", "/v1/campaigns/c", headers, b"").status
+    };
+    let of_console = [("cookie", cookie.as_str()), ("dibs-console", "true")];
+    assert_eq!(read(&of_console), 200);
+
+    let admin = format!("Bearer {ADMIN_KEY}");
+    api.call("DELETE", "/v1/api-keys/temp", &[("authorization", &admin)], b"").expect_status(200);
+    assert_eq!(read(&of_console), 401);
+    assert_eq!(read(&of_console[..1]), 200, "the event page in the same browser");
+}

@@ -166,3 +166,78 @@ fn check_downloads([first_page, second_page]: [&str; 2]) {
     }
     assert_eq!(history(&api, "download_winners")[1]["api_key"], "admin");
 }
+
+#[test]
+fn a_campaign_that_opens_at_once_has_opened_at_its_creation() {
+    let server = start(&["--test-clock", "--links-only"]);
+    let api = Api::new(&server.address);
+    let created = api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+    let at = history(&api, "create")[0]["at"].clone();
+    let openings = || [read(&api, "")["opens_at"].take(), read(&api, "/status")["opens_at"].take()];
+    assert_eq!(created["opens_at"], at);
+    assert_eq!(openings(), [at.clone(), at]);
+
+    // The history forgets the creation, but the opening stays before the first win.
+    let won_at = api.claim("c", "kim").expect_status(201)["claim"]["timestamp"].take();
+    api.advance(60);
+    for _ in 0..dibs_model::limits::CHANGES / 2 {
+        send(&api, "pause", json!({}), 200);
+        send(&api, "resume", json!({}), 200);
+    }
+    assert_eq!(openings(), [won_at.clone(), won_at]);
+}
+
+#[test]
+fn claims_behind_the_entries_of_a_draw_are_no_entries() {
+    let server = start(&["--test-clock", "--links-only"]);
+    let api = Api::new(&server.address);
+    let draw = json!({"id": "c", "stock": 1, "draw_seconds": 600, "waitlist": 9, "opens_at": api.time_in(1)});
+    api.post("/v1/campaigns", &draw).expect_status(201);
+    api.advance(2);
+    api.claim("c", "kim").expect_status(202);
+    api.advance(600);
+    api.claim("c", "late").expect_status(202);
+
+    let campaign = read(&api, "");
+    assert_eq!((&campaign["draw"]["entries"], &campaign["waitlisted"]), (&json!(1), &json!(2)));
+}
+
+#[test]
+fn a_grant_is_not_paid_and_a_replacement_counts_like_its_original() {
+    let server = start(&["--links-only"]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9, "hold_seconds": 600})).expect_status(201);
+    let paid = || read(&api, "/live")["paid"].take();
+    let grant = |user: &str, replaces: Option<u32>| {
+        let mut body = json!({"user": user, "grant_reason": "complaint"});
+        if let Some(rank) = replaces {
+            body["replaces_rank"] = rank.into();
+        }
+        send(&api, "grants", body, 200);
+    };
+
+    grant("kim", None);
+    assert_eq!(paid(), 0);
+    api.claim("c", "lee").expect_status(201);
+    send(&api, "claims/lee/confirm", json!({"rank": 2, "order": "A-1"}), 200);
+    assert_eq!(paid(), 1);
+
+    grant("kim", Some(1));
+    grant("lee", Some(2));
+    assert_eq!(paid(), 1);
+}
+
+#[test]
+fn the_revision_of_the_event_page_follows_the_rules() {
+    let server = start(&["--links-only"]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+    let revision = || read(&api, "/status")["page_revision"].as_u64().unwrap();
+    let first = revision();
+
+    api.claim("c", "kim").expect_status(201);
+    send(&api, "pause", json!({}), 200);
+    assert_eq!(revision(), first, "each open page would fetch its terms again");
+    send(&api, "change", json!({"per_user_limit": 2}), 200);
+    assert!(revision() > first);
+}

@@ -23,6 +23,13 @@ pub(crate) fn contains(now: &Value, then: &Value) -> bool {
 
 /// Corrects the wrong results in the answers.
 fn corrected(server: &Server, path: &str, token: &str, mut body: Value) -> Value {
+    // Up to 0.8.0, a campaign that opens at once had opened in 1970.
+    if body["opens_at"] == "1970-01-01T00:00:00.000Z" {
+        let changes = format!("{path}/changes");
+        let history =
+            Connection::open(&server.address).request("GET", &changes, &[("authorization", token)], b"");
+        body["opens_at"] = history.json()["changes"][0]["at"].clone();
+    }
     // Up to 0.7.0, the unknown uses of a partner's codes were 0.
     if path == "/v1/campaigns/partner"
         && let Some(Value::Object(counts)) = body.get_mut("counts")

@@ -176,6 +176,9 @@ pub struct Draw {
     pub until: Time,
     /// `due`: nobody can join any more, and the seed is missing.
     pub state: DrawState,
+    /// Number of entries. Claims that came later and wait behind them do not count.
+    #[serde(default)]
+    pub entries: u64,
     /// Number of the public value that becomes the seed.
     pub round: u64,
     /// When the public value is published.
@@ -435,9 +438,8 @@ pub struct CampaignStatus {
     pub pace_per_minute: Option<u32>,
     /// The highest `queue_number` whose turn has come. Absent if there is no pace and no queued win.
     pub admitted: Option<u32>,
-    /// Grows when staff edit the event page, so that open pages fetch its texts again. Absent before the
-    /// first edit.
-    pub page_revision: Option<u64>,
+    /// Grows when staff edit the campaign or its page, so that open pages fetch its terms and texts again.
+    pub page_revision: u64,
     /// Whether the waitlist has capacity.
     pub waitlist: bool,
     /// How the server knows who the user is. With `body`, it trusts the user id in the request, so the event

@@ -133,6 +133,8 @@ pub struct Live {
     pub first_sold_out_at: Option<Time>,
     /// The units that were won by then.
     pub first_sold_out_units: Option<u64>,
+    /// The units of `counts.won` that customers have paid for, so without grants. Only with `hold_seconds`.
+    pub paid: Option<u64>,
     /// Open event streams of this campaign on this node.
     pub watching: usize,
     /// Absent if attempts are not recorded, or if the campaign opened before this node started.

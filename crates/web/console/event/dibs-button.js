@@ -16,6 +16,8 @@ const CHOICES_MS = 10_000;
 const COUPONS_MS = 60_000;
 // A coupon that the server has not confirmed for this time is a copy. Two of the longest pauses are shorter.
 const CONFIRMED_MS = 200_000;
+// A request for the page is given up after this time.
+const PAGE_MS = 10_000;
 // A win is new for this time after its response.
 const FRESH_MS = 3000;
 // After these, the page can be at another entry of the history without having loaded again.
@@ -126,6 +128,8 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   #symbols = new Map();
   // What each kind of data was last read for.
   #loaded = {};
+  // The kinds of data whose latest read has failed.
+  #failed = new Set();
 
   get choice() {
     const text = this.getAttribute('choice');
@@ -188,7 +192,6 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     this.client.addEventListener('change', () => this.#draw());
     this.#planTick();
     for (const name of MOVES) addEventListener(name, this.#followToken);
-    document.addEventListener('visibilitychange', this.#wake);
     this.#draw();
     this.client.start();
   }
@@ -213,8 +216,6 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   /** @param {any} [event] */
   #followToken = (event) => event?.persisted === false || this.#setToken(this.token);
 
-  #wake = () => (this.#listDue = 1);
-
   #setToken(given) {
     const { user } = this.#visitor.login;
     const token = this.#visitor.arrive(given);
@@ -229,7 +230,6 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   disconnectedCallback() {
     clearTimeout(this.#timer);
     for (const name of MOVES) removeEventListener(name, this.#followToken);
-    document.removeEventListener('visibilitychange', this.#wake);
     this.client.stop();
   }
 
@@ -265,7 +265,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     };
     const actions = {
       claim: () => client.claim(),
-      leave: () => client.leave(),
+      leave: () => this.#leave(button),
       cancel: () => this.#cancel(button),
       startOver: () => {
         [this.#isChoosing, this.#aside] = [true, undefined];
@@ -303,8 +303,10 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     if (field.type === 'number' && field.value) this.#setQuantity(Math.floor(field.value));
     if (field.type !== 'search') return;
     const part = field.value.trim().toLowerCase();
-    for (const label of field.nextSibling.children)
+    const list = field.nextSibling;
+    for (const label of list.querySelectorAll('label'))
       label.hidden = !label.children[1].textContent.toLowerCase().includes(part);
+    list.lastChild.textContent = list.querySelector('label:not([hidden])') ? '' : this.#words.noMatch;
   }
 
   #setQuantity(quantity) {
@@ -348,7 +350,8 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       { campaign, answer, nextRoundAt, choiceOpensAt } = client;
     const [offer, visitor] = [this.#offer, this.#visitor];
     const now = campaign ? client.now() : Date.now();
-    const wish = { choice: this.choice ?? {}, quantity: this.quantity ?? 1 };
+    const { choice = {}, quantity = 1 } = client.pressed || this;
+    const wish = { choice, quantity };
     const signIn = visitor.signInAddress(this.getAttribute('sign-in'), offer && { ...wish, lang: this.#words.locale });
     const confirmation = this.#confirmation;
     if (!navigator.onLine) this.#offlineAt = Date.now();
@@ -377,6 +380,8 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       t: this.#words,
       waitOf: (win) => client.waitOf(win),
       hasOtherAccount: visitor.hasOtherAccount,
+      isOutOfDate: client.isOutOfDate,
+      lacksChoices: !this.#options && this.#failed.has('choices'),
       id: this.getAttribute('campaign'),
       offer,
       links: { pay: this.getAttribute('pay'), shop: this.getAttribute('shop'), signIn },
@@ -388,7 +393,9 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   async #load(name, reason, read) {
     if (!reason || this.#loaded[name] === reason) return;
     this.#loaded[name] = reason;
-    if (!(await read())) await new Promise((resolve) => setTimeout(() => resolve((this.#loaded[name] = '')), 5_000));
+    const isRead = await read();
+    this.#failed[isRead ? 'delete' : 'add'](name);
+    if (!isRead) setTimeout(() => (this.#loaded[name] = ''), 5_000);
     if (this.isConnected) this.#draw();
   }
 
@@ -418,7 +425,8 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     });
     const owner = this.#owner;
     const mayList = owner && (this.#listReads || (offer && mayHaveOthers(offer.rules, client.win)));
-    this.#load('wins', mayList && `${owner} ${client.win?.rank} ${next.round} ${this.#listReads}`, async () => {
+    const listReason = [owner, client.win?.rank, next.round, this.#listReads, client.returns].join();
+    this.#load('wins', mayList && listReason, async () => {
       const { win } = client;
       const wins = await client.wins();
       if (wins && this.#owner === owner)
@@ -429,12 +437,16 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     if (state === 'queued' && this.#options) return;
     const age = Math.floor(Date.parse(campaign.now) / CHOICES_MS);
     const given = this.#options?.order.length > 1 && this.getAttribute('choice');
-    this.#load('choices', `${age} ${given} ${state} ${next.round}`, () => this.#readChoices(next));
+    this.#load('choices', [age, given, state, next.round, revision, client.returns].join(), () =>
+      this.#readChoices(next),
+    );
   }
 
-  // Fetches the texts that staff have edited. The revision in the address bypasses the cached page.
+  // Fetches the terms and texts that staff have edited. The revision in the address bypasses the cached page.
   async #readOffer(revision) {
-    const source = await fetch(`?lang=${this.#words.locale}&revision=${revision}`)
+    const abort = new AbortController();
+    setTimeout(() => abort.abort(), PAGE_MS);
+    const source = await fetch(`?lang=${this.#words.locale}&revision=${revision}`, { signal: abort.signal })
       .then((response) => response.text())
       .catch(() => '');
     // Only the element is parsed, because the content security policy rejects the styles of another page.
@@ -565,10 +577,20 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
 
   async #cancel(button) {
     const win = await this.client.cancel(Number(button.value));
-    if (win?.state !== 'cancelled')
-      this.#root.getElementById('say').textContent = button.previousSibling.textContent = this.#words.notCancelled;
+    if (win?.state !== 'cancelled') this.#showFailure(button, this.#words.notCancelled);
     this.#listReads++;
     this.#draw();
+  }
+
+  async #leave(button) {
+    if (!(await this.client.leave())) this.#showFailure(button, this.#words.notLeft);
+  }
+
+  // The message takes the place of the consequence in the question of this button.
+  #showFailure(button, message) {
+    const question = this.#root.getElementById(button.parentNode.id);
+    if (!question) return;
+    this.#root.getElementById('say').textContent = question.querySelector('.note').textContent = message;
   }
 
   async #copy(button) {

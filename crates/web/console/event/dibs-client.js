@@ -13,6 +13,10 @@ const PRESS_VALID = 10 * 60_000;
 const CLOCK_VALID = 10 * 60_000;
 // The server accepts a token for this time after its end.
 const LEEWAY = 60_000;
+// A tab that returns asks for everything, at most once in this time.
+const RETURN_PAUSE = 15_000;
+// A longer timer would overflow, and fire at once.
+const LONGEST_TIMER = 2 ** 31 - 1;
 // Every answer of Dibs that is no problem has one of these fields.
 const MARKS = ['now', 'verdict', 'choices', 'coupons', 'qr'];
 
@@ -89,6 +93,18 @@ export class Dibs extends EventTarget {
   // Increases with each lookup, answer and token. A lookup is dropped if this changed meanwhile.
   #lookupEpoch = 0;
   #longestInterval = Infinity;
+  // Whether a return of the tab waits for its look, and when the last such look was, as `Date.now()`.
+  #hasReturned = false;
+  #returnedAt = -Infinity;
+  // Whether the user must be looked up, whatever the page knows.
+  #isLookupDue = false;
+  // The latest answered press of this browser that this page knows of. Another tab can make the next one.
+  #knownPress;
+  // Number of failed looks in a row, and whether the latest lookup has failed.
+  #failures = 0;
+  #isLookupLost = false;
+  // The choice and quantity of the press in flight.
+  #pressedWish;
   #clock;
 
   // What everybody sees: `state`, `opens_at` and more. `undefined` before the first answer.
@@ -100,8 +116,8 @@ export class Dibs extends EventTarget {
   // Number of lost answers to the current press, and the time of its next try as `performance.now()`.
   lost = 0;
   retryAt;
-  // Whether the latest request for the status got no response from Dibs.
-  #isStatusLost = false;
+  // Number of returns of the tab after which the page has asked. What else it shows is read again then.
+  returns = 0;
   // Whether to ask for the user although this browser has done so before.
   mustAsk = false;
   // The latest answer to a press that has not got as far as a verdict.
@@ -189,7 +205,17 @@ export class Dibs extends EventTarget {
 
   // Whether the page is still loading because its requests fail.
   get isUnreachable() {
-    return this.state === 'loading' && Boolean(this.#isStatusLost || this.#isUnsure);
+    return this.state === 'loading' && (this.isOutOfDate || Boolean(this.#isUnsure));
+  }
+
+  // Whether the latest look at the server has failed.
+  get isOutOfDate() {
+    return this.#failures > 0;
+  }
+
+  // The choice and quantity of a press that has no answer yet. They can be those of an earlier visit.
+  get pressed() {
+    return this.#claiming && this.#pressedWish && JSON.parse(this.#pressedWish);
   }
 
   stateOf(win) {
@@ -286,6 +312,7 @@ export class Dibs extends EventTarget {
   start() {
     this.#isStarted = true;
     globalThis.document?.addEventListener('visibilitychange', this.#wake);
+    globalThis.addEventListener?.('online', this.#wake);
     this.#resume();
     return this.#look();
   }
@@ -300,6 +327,7 @@ export class Dibs extends EventTarget {
     this.#isStarted = false;
     clearTimeout(this.#timer);
     globalThis.document?.removeEventListener('visibilitychange', this.#wake);
+    globalThis.removeEventListener?.('online', this.#wake);
   }
 
   // Asks for the state of the campaign, and for this user's coupon if there may be one. Returns the state.
@@ -309,7 +337,7 @@ export class Dibs extends EventTarget {
 
   async #refresh(isPoll = false) {
     const shared = await this.#ask('status');
-    this.#isStatusLost = !isFinal(shared);
+    this.#isLookupLost = false;
     if (shared.body?.now) {
       this.#clock.advanceTo(Date.parse(shared.body.now));
       this.campaign = shared.body;
@@ -324,6 +352,7 @@ export class Dibs extends EventTarget {
     } else if (isFinal(shared)) {
       this.answer = shared.body;
     }
+    this.#failures = isFinal(shared) && !this.#isLookupLost ? 0 : this.#failures + 1;
     this.#changed();
     return this.state;
   }
@@ -345,10 +374,22 @@ export class Dibs extends EventTarget {
   }
 
   // Gives up the place on the waitlist or in a draw. The turn may have come meanwhile, so the server is asked first.
+  // Returns whether the server has confirmed that the user no longer waits.
   async leave() {
     const answer = (await this.#askForUser()) ?? this.answer;
-    if (isWaiting(answer) && (await this.#ask('claims/me/cancel', { method: 'POST' })).body) await this.#askForUser();
+    if (isWaiting(answer)) {
+      await this.#ask('claims/me/cancel', { method: 'POST' });
+      await this.#askForUser();
+    }
+    this.#followOwnChange();
+    return !isWaiting(this.answer) && this.answer?.status !== 401;
+  }
+
+  // A unit or a place that the user has given back can open the event again. A cached status tells that a little later.
+  #followOwnChange() {
+    this.#longestInterval = 4_000;
     this.#changed();
+    this.#plan();
   }
 
   confirm(rank) {
@@ -364,8 +405,8 @@ export class Dibs extends EventTarget {
     if (body?.rank && body.rank === this.win?.rank) {
       this.win = body;
       if (!isWaiting(this.answer)) this.#setAnswer(body);
-      this.#changed();
-      this.#plan();
+      await this.#refresh();
+      this.#followOwnChange();
     }
     return body;
   }
@@ -390,7 +431,7 @@ export class Dibs extends EventTarget {
     const turn = this.#turn;
     this.#claiming ??= this.#press(turn).finally(() => {
       if (turn !== this.#turn) return;
-      this.#claiming = this.retryAt = undefined;
+      this.#claiming = this.retryAt = this.#pressedWish = undefined;
       this.lost = 0;
       this.#changed();
       this.#plan();
@@ -407,10 +448,9 @@ export class Dibs extends EventTarget {
     const kept = this.#memory.read();
     const isSameWish = kept?.key && kept.body === this.#wish && (isPending(kept) || !(kept.round < this.#round));
     const isSame = isSameWish || (this.#memory.user && isPending(kept));
-    const { key, body, round } = isSame
-      ? kept
-      : { key: crypto.getRandomValues(new Uint32Array(4)).join('-'), body: this.#wish, round: this.#round };
-    this.#memory.write({ key, body, round, at: Date.now() });
+    const { key, body, round, rankBefore } = isSame ? kept : this.#newPress();
+    this.#memory.write({ key, body, round, rankBefore, at: Date.now() });
+    this.#pressedWish = body;
     while (turn === this.#turn) {
       const reply = await this.#ask('claims', { method: 'POST', body, headers: { 'Idempotency-Key': key } }, token);
       token = undefined;
@@ -419,7 +459,7 @@ export class Dibs extends EventTarget {
       // Only the status tells whether the choice or the whole campaign has closed.
       if (reply.body?.verdict === 'closed' && this.campaign?.needs_choice) await this.status();
       if (turn !== this.#turn) break;
-      if (isFinal(reply) && !isEarly) return this.#accept(reply);
+      if (isFinal(reply) && !isEarly) return this.#accept(reply, key);
       // Random, because everybody has lost the answer at the same moment.
       const pause = reply.retryAfter + random(0.5, 1) * Math.min(LONGEST_PAUSE, 500 * 2 ** this.lost++);
       this.retryAt = running() + pause;
@@ -433,13 +473,20 @@ export class Dibs extends EventTarget {
     }
   }
 
-  #accept({ status, body }) {
+  #newPress() {
+    const key = crypto.getRandomValues(new Uint32Array(4)).join('-');
+    return { key, body: this.#wish, round: this.#round, rankBefore: this.win?.rank };
+  }
+
+  #accept({ status, body }, key) {
     this.#followRound();
     this.#answerRound = body.round ?? this.#round;
     this.#hasChosenAgain = false;
     this.#hasJustClaimed = true;
+    this.#failures = 0;
+    this.#knownPress = key;
     // An earlier try may have won before the token expired. So the press is not over until the user is known again.
-    if (status !== 401) this.#memory.write({ hasPressed: true, round: this.#answerRound });
+    if (status !== 401) this.#memory.write({ hasPressed: true, round: this.#answerRound, answered: key });
     const state = { sold_out: 'sold_out', paused: 'paused', closed: 'closed', not_open: 'scheduled' }[body.verdict];
     // A timed pause applies to everybody, so the status tells when it ends.
     const { reopens_at, opens_at = this.campaign?.opens_at } = body;
@@ -511,6 +558,7 @@ export class Dibs extends EventTarget {
   // can change.
   #mayHaveNews(isPoll) {
     if (!this.#hasLogin) return false;
+    if (this.#isLookupDue) return true;
     // A customer signs in elsewhere, and then returns to the page.
     if (this.state === 'user_unknown') return !isPoll || this.#askedWith !== this.#token;
     // The shared status tells when the draw is over.
@@ -519,8 +567,9 @@ export class Dibs extends EventTarget {
     if (this.#askedInDraw !== this.#drawStage) return true;
     if (isWaiting(this.answer) || (this.win?.quantity && this.win.state === 'held')) return true;
     if (hasTurn(this.win, this.campaign)) return true;
-    if (this.answer) return ['won', 'redeemed', 'held', 'entered'].includes(this.state);
     const known = this.#memory.read();
+    if (known?.answered && known.answered !== this.#knownPress) return true;
+    if (this.answer) return ['won', 'redeemed', 'held', 'entered'].includes(this.state);
     return (
       this.mustAsk || !known || known.hasPressed || known.key || !['scheduled', 'open'].includes(this.campaign.state)
     );
@@ -570,18 +619,28 @@ export class Dibs extends EventTarget {
 
   async #askForUser() {
     const epoch = ++this.#lookupEpoch,
-      stage = this.#drawStage;
+      stage = this.#drawStage,
+      answered = this.#memory.read()?.answered;
     const reply = await this.#ask('claims/me');
     if (this.#claiming || epoch !== this.#lookupEpoch) return reply.body;
     // Without an answer, "sold out" could be wrong for a winner.
     this.#isUnsure = !this.answer && !isFinal(reply);
+    this.#isLookupDue = this.#isLookupLost = !isFinal(reply);
     if (!isFinal(reply)) return undefined;
+    this.#knownPress = answered;
     this.#askedInDraw = stage;
     this.#askedWith = this.#token;
     this.#setAnswer(reply.body);
-    const found = reply.status === 200 && { hasPressed: true };
-    if (reply.status !== 401) this.#memory.write({ ...this.#memory.read(), ...found });
+    if (reply.status !== 401) this.#noteLookup(reply);
     return reply.body;
+  }
+
+  // A lookup can bring the result of a press whose answer was lost. The next press is another one, and needs a new key.
+  #noteLookup({ status, body }) {
+    const known = this.#memory.read();
+    const isResult = isWaiting(body) || body.rank !== known?.rankBefore;
+    const found = status === 200 && { hasPressed: true, ...(isResult && { key: undefined }) };
+    this.#memory.write({ ...known, ...found });
   }
 
   // Sends a request. There is a `body` only if Dibs has answered: proxies and hotel networks have answers of their own.
@@ -624,11 +683,24 @@ export class Dibs extends EventTarget {
     if (document.hidden) return;
     this.#shownAt = running();
     this.#hasJustClaimed = false;
-    this.#look();
+    this.#hasReturned = true;
+    if (this.#returnIn > 0) this.#plan();
+    else this.#look();
   };
+
+  // Time until the look after a return. The device's clock also runs while it sleeps.
+  get #returnIn() {
+    return this.#hasReturned ? RETURN_PAUSE - Math.abs(Date.now() - this.#returnedAt) : Infinity;
+  }
 
   async #look(isPoll = false) {
     clearTimeout(this.#timer);
+    if (this.#returnIn <= 0) {
+      this.#hasReturned = false;
+      this.#returnedAt = Date.now();
+      this.#isLookupDue = true;
+      this.returns++;
+    }
     await this.#refresh(isPoll);
     this.#plan();
   }
@@ -638,20 +710,35 @@ export class Dibs extends EventTarget {
     clearTimeout(this.#timer);
     if (!this.#isStarted || this.#claiming || globalThis.document?.hidden) return;
     const opensIn = this.state === 'scheduled' ? this.#opensAt - this.now() : 0;
-    const pause = random(0.5, 1.5) * Math.min(this.#interval(opensIn), this.#queueInterval, this.#longestInterval);
+    const intervals = [this.#interval(opensIn), this.#queueInterval, this.#retryInterval, this.#longestInterval];
+    const pause = Math.min(random(0.5, 1.5) * Math.min(...intervals), this.#resultIn, Math.max(0, this.#returnIn));
     const round = this.#phase !== 'closed' && this.campaign?.round;
     const roundIn =
       round && Math.max(1, Date.parse(this.#round < round.number ? round.opens_at : round.closes_at) - this.now());
     const changesIn = Math.min(...[roundIn, opensIn].filter((ms) => ms > 0));
     if (changesIn < pause) {
       // The button opens without a request, because at this moment everybody presses.
-      this.#timer = setTimeout(() => {
-        this.#changed();
-        this.#plan();
-      }, changesIn);
+      this.#timer = setTimeout(
+        () => {
+          this.#changed();
+          this.#plan();
+        },
+        Math.min(changesIn, LONGEST_TIMER),
+      );
     } else if (pause < Infinity) {
-      this.#timer = setTimeout(() => this.#look(true), pause);
+      this.#timer = setTimeout(() => this.#look(true), Math.min(pause, LONGEST_TIMER));
     }
+  }
+
+  // A winner's time to pay starts with the draw. So only the seconds after its public value are random.
+  get #resultIn() {
+    const seedIn = Date.parse(this.answer?.draw?.seed_at) - this.now();
+    return seedIn > 0 ? seedIn + random(2_000, 24_000) : Infinity;
+  }
+
+  // Even a page that has nothing to wait for tries again, less and less often.
+  get #retryInterval() {
+    return this.#failures ? Math.min(300_000, 7_500 * 2 ** this.#failures) : Infinity;
   }
 
   // Staff can change the pace at any time, and the time to pay starts at the turn. So even a long wait polls often.
@@ -687,8 +774,7 @@ export class Dibs extends EventTarget {
     if (state === 'held') return Math.max(1_000, Math.min(15_000, Date.parse(this.answer.confirm_by) - this.now()));
     // A clerk can undo a redemption.
     if (state === 'won' || state === 'redeemed') return this.couponInterval;
-    // The result comes soon after the public value, and not all may ask at once.
-    if (state === 'entered') return Math.max(10_000, Date.parse(this.answer.draw.seed_at) - this.now() + 10_000);
+    if (state === 'entered') return this.#resultIn < Infinity ? Infinity : 10_000;
     // A draw leaves all its losers waiting. Those far back ask less often, so a million ask 1,000 times a second.
     if (state === 'waitlisted')
       return Math.max(20_000, 2_000 * Math.sqrt(this.answer.waitlist_position ?? this.answer.position));
@@ -700,6 +786,7 @@ export class Dibs extends EventTarget {
       choice_closed: 15,
       waitlist: 30,
       expired: this.#phase === 'paused' ? 5 : 30,
+      cancelled: this.#phase === 'closed' ? Infinity : 60,
       sold_out: campaign?.last_win_at ? 60 : 3,
     };
     const mayChange = this.#refusal || (this.#phase !== 'closed' && campaign?.round);

@@ -205,6 +205,9 @@ function supply(view, name, value, left) {
   );
 }
 
+// The press in flight keeps its choice and quantity.
+const isPressing = ({ state }) => /^(asking|retrying|offline)$/.test(state);
+
 function choices(view, name) {
   const {
       t,
@@ -223,15 +226,18 @@ function choices(view, name) {
   const search =
     values.length > FEW_CHOICES &&
     `<input type="search" id="find-${escape(name)}" aria-label="${hint}" placeholder="${hint}">`;
-  const list = tag('div', values.map(option), `class="choices" id="list-${escape(name)}"`);
-  return tag('fieldset', [text('legend', fill(t.legend, label)), search, list]);
+  const noMatch = search && '<p class="note" role="status"></p>';
+  const list = tag('div', [values.map(option), noMatch], `class="choices" id="list-${escape(name)}"`);
+  return tag('fieldset', [text('legend', fill(t.legend, label)), search, list], isPressing(view) ? 'disabled' : '');
 }
 
-function quantity({ t, offer, pick }) {
+function quantity(view) {
+  const { t, offer, pick } = view;
   const most = offer?.rules?.max_quantity;
+  const lock = isPressing(view) ? 'disabled' : '';
   const step = (id, sign, isOff) =>
-    `<button id="${id}" data-do="${id}" aria-label="${t[id]}" aria-disabled="${isOff}">${sign}</button>`;
-  const field = `<input id="quantity" type="number" min="1" max="${most}" value="${pick.quantity}" aria-label="${t.quantity}">`;
+    `<button id="${id}" data-do="${id}" aria-label="${t[id]}" aria-disabled="${isOff}" ${lock}>${sign}</button>`;
+  const field = `<input id="quantity" type="number" min="1" max="${most}" value="${pick.quantity}" aria-label="${t.quantity}" ${lock}>`;
   const parts = [
     text('b', t.quantity),
     step('less', '−', pick.quantity <= 1),
@@ -267,6 +273,7 @@ function press(view, label) {
   const { choice, quantity: n } = view.pick;
   const first = (view.next?.mustRenew && signIn(view, t.renew, '')) || toChoice(view);
   if (first) return first;
+  if (view.lacksChoices) return waiting(t.loading[0], 'busy');
   const values = { choice: picked(view, choice), n };
   if (joinsWaitlist(view)) return button(fill(t.joinFor, values), 'claim');
   const words =
@@ -372,7 +379,16 @@ function entry({ t, answer: own, campaign }, wish) {
   return own?.draw_entry && note(join([`${t.entry} ${own.draw_entry}`, wish, isUnverified && t.unverified], ' · '));
 }
 
-// The first tap only shows the consequence. A reservation can always be given up.
+// The first tap only shows the consequence.
+function question(id, label, consequence, yes, attributes) {
+  const parts = [text('summary', label, 'class="button text"'), note(consequence)];
+  return tag('details', [parts, text('button', yes, `class="button quiet" ${attributes}`)], `id="${id}"`);
+}
+
+const leaving = ({ t }, label, consequence = t.losesPlace) =>
+  question('leave', label, consequence, t.confirmLeave, 'data-do="leave"');
+
+// A reservation can always be given up.
 function cancellation({ t, offer, state, answer: win, next, now }) {
   const rules = next && offer?.rules,
     isPending = /held|queued/.test(state);
@@ -382,12 +398,8 @@ function cancellation({ t, offer, state, answer: win, next, now }) {
   )
     return '';
   const isFreed = rules.claim_again_after_cancel || (isPending && !rules.counts_cancelled_reservations);
-  const parts = [
-    text('summary', t.cancel, 'class="button text"'),
-    note(isFreed && next.phase !== 'closed' ? t.canClaimAgain : t.cannotClaimAgain),
-    text('button', t.confirmCancel, `class="button quiet" data-do="cancel" value="${win.rank}"`),
-  ];
-  return tag('details', parts, `id="cancel-${win.rank}"`);
+  const consequence = isFreed && next.phase !== 'closed' ? t.canClaimAgain : t.cannotClaimAgain;
+  return question(`cancel-${win.rank}`, t.cancel, consequence, t.confirmCancel, `data-do="cancel" value="${win.rank}"`);
 }
 
 const coupon = (view, words, card, dock) => ({
@@ -633,7 +645,7 @@ const scenes = {
     if (Date.parse(resultAt) <= view.now)
       return after(view, t.draw_awaited, entry(view, wishOf(view, own)), toShop(view));
     return coupon(view, t.entered, ticket(view, own, 'held', timer(t.resultIn, resultAt)), [
-      view.now < Date.parse(until) && button(t.withdraw, 'leave', 'text'),
+      view.now < Date.parse(until) && leaving(view, t.withdraw, t.losesEntry),
       calendar(view, resultAt, ''),
     ]);
   },
@@ -644,7 +656,7 @@ const scenes = {
     const words = hasLost ? [t.not_drawn[0], t.keepsPlace] : t.waitlisted;
     const wish = !own.rank && wishOf(view, own);
     const body = [big(join([label, !hasLost && wish], ' · '), text('b', place)), entry(view, hasLost && wish)];
-    return after(view, words, body, [button(leave, 'leave', 'text'), again(view, '') || toShop(view)]);
+    return after(view, words, body, [leaving(view, leave), again(view, '') || toShop(view)]);
   },
   sold_out: soldOut,
   draw_pending: (view) => after(view, view.t.draw_pending, '', view.next.canPress && button(view.t.again, 'claim')),
@@ -680,22 +692,37 @@ function refusal(view) {
   ]);
 }
 
+const infoRow = (label, value, action, kind = 'own') =>
+  tag('div', [tag('span', [text('small', label), text('b', value)]), action], `class="line ${kind}"`);
+
+function usedLine(view) {
+  const { t, used } = view;
+  return used && infoRow(fill(t.oneUsed, { time: timeWords(view, used.redeemed_at) }), used.code, '', 'used');
+}
+
+// What concerns the whole scene. A press in flight and a saved coupon have their own words for a lost connection.
+function warningOf(view, saysBusy) {
+  const { t, next } = view;
+  if (view.hasOtherAccount) return t.otherAccount;
+  if (next?.isLoginBusy) return !saysBusy && (willRetryLogin(view) ? t.busyRetrying : t.busyLater);
+  if (isPressing(view) || view.state === 'saved') return '';
+  return view.isOutOfDate ? t.outOfDate : view.lacksChoices && !view.showsWin && t.noChoices;
+}
+
 // The coupons and the place that the scene does not show stay within reach.
 function others(view) {
   const { t, has, links } = view;
-  const line = (label, value, action) =>
-    tag('p', [tag('span', [text('small', label), text('b', value)]), action], 'class="line own"');
   const row = (win) => {
     if (win.state === 'queued')
-      return line(join([t.mineQueued, picked(view, win.choice)], ' · '), waitWords(view, win));
+      return infoRow(join([t.mineQueued, picked(view, win.choice)], ' · '), waitWords(view, win));
     const isHeld = win.state === 'held';
     const show = text('button', t.show, `class="button quiet" data-do="show" value="${win.rank}"`);
     const value = isHeld ? fill(t.upTo, { time: timeWords(view, win.confirm_by) }) : win.code;
     const label = join([isHeld ? t.mineHeld : has.savedAt ? t.mineSaved : t.mine, picked(view, win.choice)], ' · ');
-    return line(label, value, (isHeld && link(links.pay, t.pay, 'quiet')) || show);
+    return infoRow(label, value, (isHeld && link(links.pay, t.pay, 'quiet')) || show);
   };
   const place = has?.place && view.state !== 'waitlisted' && placeWords(view, has.place);
-  return [view.others.map(row), place && line(place.label, place.place, button(place.leave, 'leave', 'quiet'))];
+  return [view.others.map(row), place && infoRow(place.label, place.place, leaving(view, place.leave))];
 }
 
 // Returns the markup of a view, and what a screen reader says about it.
@@ -707,9 +734,8 @@ export function draw(given) {
   const back = view.isAside && button(view.t.back, 'back', 'text');
   // Above an offer, one row is seen at once. More of them would push the choices away.
   const rows = others(view).flat().filter(Boolean);
-  const above = view.showsWin ? [] : rows.splice(0, 1);
-  const busy = view.next?.isLoginBusy && !saysBusy && (willRetryLogin(view) ? t.busyRetrying : t.busyLater);
-  const warning = view.hasOtherAccount ? t.otherAccount : busy;
+  const above = view.showsWin ? usedLine(view) : rows.splice(0, 1);
+  const warning = warningOf(view, saysBusy);
   const actions = tag('div', [text('p', warning, 'class="warning"'), back, dock], 'class="dock"');
   const parts = [above, body, rows, listOf(view, 'conditions', 'ul'), actions];
   return { markup: tag('div', parts, 'class="scene"'), speech: join([warning, words], ' ') };

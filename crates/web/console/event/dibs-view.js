@@ -232,6 +232,16 @@ function asOpen(event, person, now) {
   ];
 }
 
+// The page turns to the next coupon when one is used. It names the used one, if the person has had both at that time.
+/** @param {Has} has @param {Scene['answer']} shown */
+function usedBeside({ wins, usable }, shown) {
+  /** @param {Win} win */
+  const usedAt = (win) => Date.parse(win.redeemed_at ?? '');
+  const firstWonAt = Math.min(...usable.map((win) => Date.parse(win.claim?.timestamp ?? '')));
+  const used = wins.filter((win) => win.rank !== shown?.rank && usedAt(win) >= firstWonAt);
+  return used.sort((one, other) => usedAt(other) - usedAt(one))[0];
+}
+
 /** Returns the view that dibs-scenes.js draws. @param {Event} event @param {Person} person @param {number} now */
 export function viewOf(event, person, now) {
   if (canWaitBetween(event, now)) [event, person] = asOpen(event, person, now);
@@ -263,6 +273,7 @@ export function viewOf(event, person, now) {
         !(isLaterRound || next.phase === 'scheduled') && Boolean(campaign?.waitlist) && campaign?.draw !== 'open',
     },
     nextRoundAt: campaign?.round && next.opensAt,
+    used: usedBeside(has, scene.answer),
     others: has.usable.filter(({ rank }) => !showsWin || rank !== scene.answer?.rank),
     pick: { ...person.wish, options: optionsIn(event.options, round) },
   };

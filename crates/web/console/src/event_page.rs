@@ -448,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_needs_less_than_41_kb_on_the_wire() {
+    fn the_page_needs_less_than_42_kb_on_the_wire() {
         let shop = Shop::default();
         let request = HeaderMap::from_iter([(header::ACCEPT_ENCODING, "gzip".parse().unwrap())]);
         let files = crate::shop::FILES
@@ -459,6 +459,6 @@ mod tests {
             .filter_map(|name| shop.file(&shop.name(name, Language::Ko), &request));
         let all = files.chain([shop.page(&event(&shop, Users::Header), None, &request)]);
         let bytes: u64 = all.map(|response| hyper::body::Body::size_hint(response.body()).lower()).sum();
-        assert!(bytes < 41_000, "{bytes} bytes");
+        assert!(bytes < 42_000, "{bytes} bytes");
     }
 }

@@ -11,9 +11,10 @@ import { me, mount } from './ui.js';
 // Those of people come first.
 const ROLES = ['operator', 'support', 'till', 'viewer', 'admin', 'backend', 'service'];
 
-async function load() {
+// Keeps a new key on the screen, because it cannot be shown again.
+async function load(_, shown) {
   const [{ api_keys: keys }, restore] = await Promise.all([api('api-keys'), latestRestore()]);
-  return { keys, restore };
+  return { keys, restore, made: shown?.made };
 }
 
 // The key of the server's settings was not made here, so it has no date and cannot be revoked here.
@@ -46,7 +47,7 @@ const Keys = (t, keys) => html`
   <p class="hint">${t.usedHint}</p>`;
 
 const NewKey = (t, { name, role, key, isFirst }) => html`
-  <section class="new-key" data-unsaved>
+  <section class="new-key" data-unsaved data-irreplaceable>
     <h2 tabindex="-1">${t.made(name)}</h2>
     <p>${t.once} ${isFirst ? t.keepFirst : t.handOver}</p>
     <dl>
@@ -146,9 +147,8 @@ async function give(button, t, page) {
   return find('.new-key h2').focus();
 }
 
-// Keeps a new key on the screen, because it cannot be shown again.
 async function refresh(page, focused) {
-  page.data = { ...page.data, ...(await load()) };
+  page.data = await load(undefined, page.data);
   page.draw();
   (find(`[data-do=${focused}]`) ?? find('h1')).focus();
 }

@@ -1,6 +1,10 @@
-// Calls of the API, the server's clock, and work that repeats.
+// Calls of the API, and the server's clock.
 /** @import { Answer, Method, Schemas } from './api-types.js' */
 import { parseResponse } from './exact-json.js';
+
+// A request that hangs is given up. The server ends its slowest read after 20 s, and its slowest write after 5 minutes.
+const READ_MS = 25_000;
+const WRITE_MS = 330_000;
 
 // What the address says after the `#`. Servers and their logs never see it.
 export const params = () => new URLSearchParams(location.hash.slice(1));
@@ -13,6 +17,11 @@ export class Problem extends Error {
     this.status = status;
     this.name = type.split(':').pop() ?? '';
     this.more = more;
+  }
+
+  /** Whether the same request can succeed later. A command may have been done or not. */
+  get isUnanswered() {
+    return [0, 408, 429].includes(this.status) || this.status >= 500;
   }
 }
 
@@ -30,13 +39,13 @@ export const adoptRevision = (subject, answer) => revisions.set(subject, revisio
 
 /**
  * A text or a file is sent as it is, and another body as JSON. `key` makes a command safe to repeat. With `unchangedSince`, an
- * earlier answer, the server refuses the command if somebody has changed its subject since. `isFresh` skips the browser's cache.
+ * earlier answer, the server refuses the command if somebody has changed its subject since.
  * @template {string} Path
  * @template {Method} [M='GET']
- * @param {Path} path @param {{ method?: M, body?: any, key?: string, unchangedSince?: object, isFresh?: boolean }} [options]
+ * @param {Path} path @param {{ method?: M, body?: any, key?: string, unchangedSince?: object }} [options]
  * @returns {Promise<Answer<Path, M>>}
  */
-export async function api(path, { method, body, key, unchangedSince, isFresh } = {}) {
+export async function api(path, { method, body, key, unchangedSince } = {}) {
   const [pass, revision] = [params().get('pass'), unchangedSince && revisionOf(unchangedSince)];
   const headers = {
     // Without it, the session's cookie would count as a customer on the routes that customers call.
@@ -46,10 +55,14 @@ export async function api(path, { method, body, key, unchangedSince, isFresh } =
     ...(revision && { 'if-match': revision }),
   };
   const isJson = body !== undefined && typeof body !== 'string' && !(body instanceof Blob);
+  const abort = new AbortController();
+  const timer = setTimeout(() => abort.abort(), method ? WRITE_MS : READ_MS);
   const request = fetch(apiUrl(path), {
     method,
     headers,
-    cache: isFresh ? 'no-cache' : 'default',
+    // With its cache, a browser lets a request wait for an earlier one to the same address, even if that hangs.
+    cache: 'no-store',
+    signal: abort.signal,
     body: isJson ? JSON.stringify(body) : body,
   });
   const response = await request.catch(() => undefined);
@@ -57,6 +70,7 @@ export async function api(path, { method, body, key, unchangedSince, isFresh } =
     ?.text()
     .then(parseResponse)
     .catch(() => undefined);
+  clearTimeout(timer);
   // A hotel's network answers 200 with a page of its own.
   if (!response || (response.ok && !answer)) throw new Problem(0);
   if (!response.ok) throw new Problem(response.status, answer);
@@ -85,28 +99,3 @@ export function setClock(now, sent, received) {
 export const setAhead = (ahead) => Object.assign(clock, { offset: ahead, error: Infinity, ahead });
 export const serverNow = () => Date.now() + clock.offset;
 export const clockOffset = () => (clock.error < 1000 ? clock.offset - clock.ahead : undefined);
-
-/**
- * Repeats a task while the page is visible.
- * @param {() => number | Promise<number>} task returns the pause until the next time, in ms
- */
-export function repeat(task) {
-  let timer = 0,
-    running = false,
-    stopped = false;
-  const next = async () => {
-    clearTimeout(timer);
-    if (running || stopped || document.hidden) return;
-    running = true;
-    const pause = await task();
-    running = false;
-    if (!stopped) timer = setTimeout(next, pause);
-  };
-  document.addEventListener('visibilitychange', next);
-  next();
-  return () => {
-    stopped = true;
-    clearTimeout(timer);
-    document.removeEventListener('visibilitychange', next);
-  };
-}

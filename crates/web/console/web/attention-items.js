@@ -1,6 +1,6 @@
 // What waits for a decision, as items of one form.
 import { api } from './api.js';
-import { linkTo } from './campaign-texts.js';
+import { linkToPlace, placeOf } from './finding-advice.js';
 import { wordsOf } from './findings.js';
 
 // How long a retried event may take until its answer is shown.
@@ -24,6 +24,7 @@ const PART_ITEMS = {
 };
 
 // An item says what happened and why, how to try one, how to do the rest, and what else is possible.
+// Its `id` stays while its group has members. `subject` is the member that `other` acts on.
 export const itemsOf = (t, { open, titles }) =>
   open.map(({ finding, part }, index) => ({
     ...(part ? PART_ITEMS[finding.kind](t, part) : findingItem(t, finding, titles, index)),
@@ -39,14 +40,15 @@ function findingItem(t, finding, titles, index) {
     title: subject ? t.about(titles.get(subject) || subject, what) : what,
     cause: fix,
     facts: [...(cause ? [[t.forDevelopers, cause]] : []), [t.finding, kind]],
-    ...(subject && { link: linkTo('campaigns', subject), words: t.event }),
+    ...(subject && { link: linkToPlace(placeOf(finding) ?? 'overview', subject) }),
   };
 }
 
 function eventItem(t, { reason, count: total, since, event }) {
   const words = t.events;
   return {
-    id: `event-${event}`,
+    id: `event-${reason}`,
+    subject: event,
     since,
     total,
     title: words.title(total),
@@ -92,7 +94,8 @@ function sagaItem(t, sagas) {
   const [{ id, saga, step, error, changed_at: since }] = sagas;
   const one = (action) => post('sagas', { action, id });
   return {
-    id: `saga-${id}`,
+    id: `sagas-${JSON.stringify([saga, step, error])}`,
+    subject: id,
     since,
     total: sagas.length,
     title: words.title(sagas.length, step ?? saga),
@@ -121,6 +124,7 @@ function unknownOutcomeItem(t, [{ id, saga, step, late_reply: late, changed_at: 
   const reply = late && [words.replies[late.event], late.reason ?? JSON.stringify(late.reply)];
   return {
     id: `saga-${id}`,
+    subject: id,
     since,
     title: words.title(step),
     cause: words.cause,
@@ -145,8 +149,7 @@ function claimLetterItem(t, { topic, cause, count: total, first, message }) {
     title: t.letters.title(total, topic),
     cause: t.letters.cause(cause, message),
     facts: [[t.claimLetters.repair, command]],
-    link: 'campaigns',
-    words: t.claimLetters,
+    link: { href: 'campaigns', label: t.claimLetters.go },
   };
 }
 
@@ -166,6 +169,7 @@ function letterItem(t, { topic, cause, count: total, first, message }) {
   const replayed = (parts) => parts.reduce((sum, part) => sum + part.replayed, 0);
   const item = {
     id: `letter-${topic}-${cause}`,
+    subject: total,
     since: first,
     total,
     title: words.title(total, topic),

@@ -22,7 +22,6 @@ export const words = {
     slow: '아직 응답이 없습니다. 잠시 뒤 다시 확인해 주세요.',
     restored: '그 뒤의 사용 처리, 쿠폰 취소, 링크와 키 폐기를 확인하고, 빠진 것은 다시 처리해 주세요.',
     about: (name, what) => `‘${name}’: ${what}`,
-    event: { go: '이벤트 보기' },
     finding: '항목',
     forDevelopers: '개발팀용 내용',
     notes: (n) => `참고 ${count(n)}건`,
@@ -161,7 +160,7 @@ export const words = {
     restored:
       'Check the redemptions, cancellations, withdrawn links and revoked keys since then. Repeat those that are missing.',
     about: (name, what) => `“${name}”: ${what}`,
-    event: { go: 'Open the event' },
+    forDevelopers: 'For your developers',
     finding: 'Finding',
     notes: (n) => `Warnings: ${count(n)}`,
     claimLetters: { repair: 'Your developers repair and replay them', go: 'Open the events' },

@@ -14,6 +14,9 @@ import { decisions, remember, titlesOf } from './waiting.js';
 // The server records its own commands after a restore under this name, in the place of an API key.
 const RESTORE_ACTOR = 'take-over';
 
+// The result of an action stays in its place for this time. Then the item shows what is left of it.
+const RESULT_MS = 10_000;
+
 async function load() {
   // What a finding reports can stop these reads too. The page must still show it.
   const [{ open, notes }, restore, log] = await Promise.all([
@@ -26,10 +29,24 @@ async function load() {
   return { found, restore, log: log?.actions ?? [], at: new Date(serverNow()), progress: {} };
 }
 
+// An item that is being worked on can be absent for a moment, and keeps its steps while the server lists it.
+async function refresh(data, _, page) {
+  const isWorking = () =>
+    Object.values(data.progress).some(({ busy, done, at }) => busy || (done && Date.now() - at < RESULT_MS));
+  const fresh = await load();
+  if (isWorking()) return undefined;
+
+  showWaiting(fresh.found.open.length);
+  for (const { id } of itemsOf(page.words, fresh.found)) {
+    if (data.progress[id] && !data.progress[id].done) fresh.progress[id] = data.progress[id];
+  }
+  return fresh;
+}
+
 function Actions(t, item, progress) {
   const { busy, tried, failed, done, asking, previewed, total } = progress ?? {};
   const { id, link, words: own } = item;
-  if (link) return html`<a class="button" href="${link}">${own.go}</a>`;
+  if (link) return html`<a class="button" href="${link.href}">${link.label}</a>`;
   if (!own) return '';
   if (done) return html`<p>${Icon('check')}${done}</p>`;
   // Only what is urgent gets a filled button.
@@ -37,7 +54,9 @@ function Actions(t, item, progress) {
   if (busy) return html`<button class="${main}" disabled>${t[busy]}</button>`;
   const Button = (action, label, style = main) =>
     html`<button class="${style}" data-do="${action}" value="${id}">${label}</button>`;
-  if (asking) return html`<p>${item.ask}</p>${Button('other', own.other)}${Button('cancel', t.cancel, 'plain')}`;
+  // The question is withdrawn when another message or order has taken the place of the one that it names.
+  if (asking === item.subject)
+    return html`<p>${item.ask}</p>${Button('other', own.other)}${Button('cancel', t.cancel, 'plain')}`;
   if (!item.tryOne) return html`${failed && html`<p>${Icon('alert')}${failed}</p>`}${Button('ask', own.other)}`;
   if (tried) return html`<p>${Icon('check')}${tried}</p>${Button('rest', (own.rest ?? t.rest)(total - 1))}`;
   return html`
@@ -112,7 +131,7 @@ function showProgress(button, page, change) {
   const place = find(`[data-item="${CSS.escape(button.value)}"]`);
   if (!place) return;
   const t = page.words;
-  page.data.progress[button.value] = change;
+  page.data.progress[button.value] = { ...change, at: Date.now() };
   place.innerHTML = html`${Actions(t, itemOf(button, t, page), change)}`;
   (place.querySelector('button') ?? find('.decision .button') ?? find('h1')).focus();
   if (place.querySelector('p')) say(place.querySelector('p').textContent);
@@ -132,6 +151,7 @@ async function act(button, t, page, run, busy = 'trying') {
 mount({
   words,
   load,
+  refresh,
   view,
   actions: {
     preview: (button, t, page) => act(button, t, page, (item) => item.preview(), 'checking'),
@@ -148,7 +168,7 @@ mount({
         await item.other();
         return { done: item.words.skipped };
       }),
-    ask: (button, t, page) => showProgress(button, page, { asking: true }),
+    ask: (button, t, page) => showProgress(button, page, { asking: itemOf(button, t, page).subject }),
     cancel: (button, t, page) => showProgress(button, page, {}),
   },
 });

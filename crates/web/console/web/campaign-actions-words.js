@@ -21,9 +21,15 @@ const enCoupons = (c) =>
     : `Coupons that customers have (${count(c.counts.won)}) are not affected.`);
 
 const koQueue = (c) =>
-  c.queued && c.pace_per_minute && '입장 대기 중인 당첨자는 계속 입장합니다. 입장은 라이브 화면에서 멈출 수 있습니다.';
+  c.queued &&
+  (c.pace_per_minute === 0
+    ? `입장 대기 중인 당첨자 ${count(c.queued)}명은 라이브 화면에서 입장을 재개할 때까지 기다립니다.`
+    : `입장 대기 중인 당첨자 ${count(c.queued)}명은 계속 입장합니다. 입장은 라이브 화면에서 멈출 수 있습니다.`);
 const enQueue = (c) =>
-  c.queued && c.pace_per_minute && 'Queued winners are still admitted. You can hold them on the Live page.';
+  c.queued &&
+  (c.pace_per_minute === 0
+    ? `Queued winners (${count(c.queued)}) wait until you admit them on the Live page.`
+    : `Queued winners (${count(c.queued)}) are still admitted. You can hold them on the Live page.`);
 
 const koReopens = (at) => `${timeWords(at)}에 자동으로 다시 열립니다. 고객에게는 남은 시간을 보여 줍니다.`;
 const enReopens = (at) => `It reopens on ${timeWords(at)}. Customers see a countdown.`;
@@ -110,6 +116,7 @@ const ko = {
     effects: (c) => [
       `${c.rounds ? '남은 일정까지 모두' : '이벤트가'} 끝나고, 더는 신청을 받지 않습니다. 다시 열 수 없습니다.`,
       koCoupons(c),
+      c.held > 0 && `결제를 기다리는 ${count(c.held)}건은 기한 안에 결제하면 쿠폰을 받습니다.`,
       c.waitlisted && `대기 중인 고객 ${count(c.waitlisted)}명은 쿠폰을 받지 못합니다.`,
       koQueue(c),
     ],
@@ -218,6 +225,7 @@ const en = {
     effects: (c) => [
       `Nobody can claim any more${c.rounds ? ', now or later' : ''}. It cannot be opened again.`,
       enCoupons(c),
+      c.held > 0 && `Open reservations (${count(c.held)}) can still be paid until their deadlines.`,
       c.waitlisted && `People on the waitlist (${count(c.waitlisted)}) get nothing.`,
       enQueue(c),
     ],

@@ -1,14 +1,14 @@
 // The brakes of an event that runs: what they hold now, their buttons, and their dialogs. Each dialog shows a dry run.
 /** @import { Campaign, Schemas } from './api-types.js' */
 /** @import { Facts, Words } from './campaign-brakes-words.js' */
-import { ask, find, say } from './actions.js';
-import { api, campaignPath, optional, Problem, randomKey, repeat, serverNow } from './api.js';
+import { ask, say } from './actions.js';
+import { api, campaignPath, optional, Problem, randomKey, serverNow } from './api.js';
 import { Effects, followEffects } from './campaign-actions-effects.js';
 import { keyWord, Menu, RoundField, updateDescription } from './campaign-actions.js';
 import { words } from './campaign-brakes-words.js';
 import { inSentence, linkTo, nameOf } from './campaign-texts.js';
 import { problemText } from './common-words.js';
-import { html, Icon } from './html.js';
+import { flag, html, Icon } from './html.js';
 import { canSetPace, hasQueue } from './live-pace.js';
 import { paceWords } from './pace-words.js';
 import { partName } from './round-names.js';
@@ -46,16 +46,16 @@ const choicesOf = ({ choices = {} }) =>
   Object.fromEntries(Object.entries(choices).map(([key, values]) => [key, values.map(String)]));
 
 /** @type {FormOf} */
-const recall = (t) => ({
+const recall = (t, campaign) => ({
   fields: html`
     <div class="field">
       <label for="reason">${t.reason}</label>
       <input id="reason" name="reason" maxlength="${REASON_CHARS}" pattern=".*\\S.*" autocomplete="off" required
-        aria-describedby="reason-hint">
+        value="${campaign.recall?.reason}" ${flag('readonly', campaign.recall)} aria-describedby="reason-hint">
       <p class="hint" id="reason-hint">${t.reasonHint}</p>
     </div>`,
   body: (fields) => ({ recall_reason: fields.get('reason') }),
-  trialBody: { recall_reason: '?' },
+  trialBody: { recall_reason: campaign.recall?.reason ?? '?' },
 });
 
 /** @type {FormOf} */
@@ -172,16 +172,18 @@ export const Stopped = ({ redemptions_stopped: isStopped, recall: recalled }) =>
 const describeRecall = ({ pending, not_found: notFound }) =>
   !pending && notFound ? own().notFound(notFound) : own().pending(pending);
 
-/** The emergency controls that are in force. @param {{ campaign: Campaign, page: Page }} data */
-export function Braked({ campaign, page }) {
+/** The emergency controls that are in force. @param {{ campaign: Campaign, page: Page, checks?: Schemas['CampaignChecks'] }} data */
+export function Braked({ campaign, page, checks }) {
   const t = own();
   const { recall: recalled, redemptions_stopped: isStopped, stopped_parts: parts = [] } = campaign;
   if (recalled) {
+    const mustRepeat = checks?.findings.some(({ kind }) => kind === 'usable_after_recall');
     return html`
       <div class="warning final">
         <b>${Icon('alert')}${t.recalled}</b>
         <p>${t.because(recalled.reason)}</p>
         <p id="recall-pending">${describeRecall(recalled)}</p>
+        ${mustRepeat && html`<p class="row">${Button('recall')}</p>`}
       </div>`;
   }
   /** @param {Schemas['StoppedPart']} part */
@@ -241,24 +243,4 @@ export function Emergency({ campaign, page }, state) {
       ${temporary && html`<div class="form"><h2>${t.temporary}</h2>${temporary}</div>`}
       <div class="form warning final"><h2>${Icon('alert')}${t.final}</h2>${final}</div>
     </div>`;
-}
-
-/** Counts a recall down in place. Returns what stops that. @param {Campaign} campaign @param {() => unknown} onDone */
-export function followRecall(campaign, onDone) {
-  const recalled = campaign?.recall;
-  if (!campaign || !recalled?.pending) return undefined;
-  const place = find('#recall-pending');
-  const stop = repeat(async () => {
-    const now = await api(`${campaignPath(campaign.id)}?lean=true`).catch(() => undefined);
-    Object.assign(recalled, now?.recall);
-    if (!place?.isConnected) return 1000;
-    place.textContent = describeRecall(recalled);
-    if (!recalled.pending) {
-      stop();
-      say(place.textContent);
-      onDone();
-    }
-    return 1000;
-  });
-  return stop;
 }

@@ -4,7 +4,7 @@ import { api, campaignPath } from './api.js';
 import { problemsOf } from './campaigns-problems.js';
 import { problemText } from './common-words.js';
 import { FindingLine } from './findings.js';
-import { count, Figure, html, Icon } from './html.js';
+import { count, Figure, flag, html, Icon } from './html.js';
 import { paceText } from './pace-words.js';
 import { Plan } from './plan.js';
 import { millis, seconds } from './times.js';
@@ -60,24 +60,27 @@ function Outcome(t, { users, stock, result, error, problem }) {
 const Invitation = (t) =>
   html`<h2>${t.rehearsal}</h2><p>${t.rehearsalLead(count(REHEARSAL_USERS), count(REHEARSAL_SCRIPTS))}</p>`;
 
-export const Rehearsal = (t, rehearsal) => html`
+export const Rehearsal = (t, rehearsal, isRehearsing) => html`
   <section class="rehearse">
     ${rehearsal ? Outcome(t, rehearsal) : Invitation(t)}
-    <button class="button quiet" data-do="rehearse">${rehearsal ? t.again : t.rehearse}</button>
+    <button class="button quiet" data-do="rehearse" ${flag('disabled', isRehearsing)}>
+      ${isRehearsing ? t.running(count(REHEARSAL_USERS)) : rehearsal ? t.again : t.rehearse}
+    </button>
   </section>`;
 
 export async function rehearse(button, t, page) {
   const { data } = page;
-  button.disabled = true;
-  button.textContent = t.running(count(REHEARSAL_USERS));
-  say(button.textContent);
+  data.isRehearsing = true;
+  page.update();
+  say(t.running(count(REHEARSAL_USERS)));
   const request = api(`${campaignPath(data.campaign.id)}/rehearsal`, {
     method: 'POST',
     body: { users: REHEARSAL_USERS, scripts: REHEARSAL_SCRIPTS },
   });
   data.rehearsal = await request.catch((problem) => ({ problem }));
+  data.isRehearsing = false;
   if (page.data !== data) return;
   page.draw();
   say('');
-  find('.rehearse h2').focus();
+  find('.rehearse h2')?.focus();
 }

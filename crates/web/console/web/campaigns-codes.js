@@ -17,7 +17,7 @@ export function Codes(_, { checks, campaign }) {
     <section>
       <h2>${t.title}</h2>
       <p class="soft">${t.lead(count(checks.codes), count(campaign.stock))}</p>
-      <form class="form codes" name="codes">
+      <form class="form codes" name="codes" id="codes-form" data-keep>
         <div class="field">
           <label for="file">${t.file}</label>
           <input id="file" name="file" type="file" accept=".csv,.tsv,.txt,.xlsx">

@@ -1,14 +1,12 @@
 // The draw of an event. Its seed is a public random number that nobody knew while people pressed.
-import { ask, find, redraw, say } from './actions.js';
+import { ask, find, say } from './actions.js';
 import { api, campaignPath, Problem } from './api.js';
 import { problemText } from './common-words.js';
 import { html } from './html.js';
 import { canOperate, me } from './ui.js';
 
-const POLL_MS = 1000;
-
 const SignatureForm = (t, { beacon, seed_url: url, round }) => html`
-  <form class="form seed" name="signature">
+  <form class="form seed" name="signature" id="signature-${round}" data-keep>
     <div class="field">
       <label for="signature">${t.signature}</label>
       <input id="signature" name="signature" required spellcheck="false" autocomplete="off"
@@ -26,10 +24,12 @@ const SignatureForm = (t, { beacon, seed_url: url, round }) => html`
     </div>
   </details>`;
 
-// A long list is drawn in steps, and stays due meanwhile.
-const Drawing = (t) => html`<h2>${t.draw}</h2><p>${t.drawing}</p>`;
+const Drawing = (t) => html`<section id="draw"><h2>${t.draw}</h2><p>${t.drawing}</p></section>`;
 
-export const Draw = (t, { draw }) => html`
+// A long list is drawn in steps, and stays due meanwhile.
+export const Draw = (t, draw, isDrawing) => (isDrawing ? Drawing(t) : DrawState(t, draw));
+
+const DrawState = (t, draw) => html`
   <section id="draw">
     <h2>${t.draw}</h2>
     <p>${t.draws[draw.state](draw, me.draws_by_itself)}</p>
@@ -45,17 +45,12 @@ const signatureIn = (text) => /\b[0-9a-f]{96}\b/i.exec(text)?.[0].toLowerCase();
 const send = (id, body) => api(`${campaignPath(id)}/draw`, { method: 'POST', body });
 
 async function showResult(t, page, campaign) {
-  const { hash } = location;
-  let { draw } = campaign;
+  const { draw } = campaign;
   if (draw?.state === 'due') {
-    redraw('#draw', Drawing(t));
+    page.data.isDrawing = true;
+    page.draw();
     say(t.drawing);
-  }
-  while (draw?.state === 'due') {
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-    // The draw goes on if an answer is lost.
-    ({ draw } = await api(campaignPath(campaign.id)).catch(() => campaign));
-    if (location.hash !== hash) return;
+    return;
   }
   await page.load(true);
   say(t.draws.drawn(draw ?? {}));

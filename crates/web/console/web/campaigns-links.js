@@ -21,7 +21,7 @@ let list;
 function Form() {
   const t = linkWords();
   return html`
-    <form class="form codes" name="links">
+    <form class="form codes" name="links" id="links-form" data-keep>
       <div class="field">
         <label for="customers-file">${t.file}</label>
         <input id="customers-file" name="file" type="file" accept=".csv,.tsv,.txt,.xlsx">
@@ -42,7 +42,7 @@ export function Links({ campaign }) {
       <h2 id="links-title">${t.title}</h2>
       <p class="soft">${campaign.state === 'closed' ? t.obstacles.state : t.lead}</p>
       ${Form()}
-      <div id="links-answer" role="status" tabindex="-1"></div>
+      <div id="links-answer" data-keep role="status" tabindex="-1"></div>
       <p class="row withdraw">
         <button class="plain" data-do="withdrawLinks" value="one">${t.withdrawOne}</button>
         <button class="plain" data-do="withdrawLinks" value="all">${t.withdrawAll}</button>

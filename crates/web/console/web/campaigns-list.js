@@ -53,8 +53,8 @@ export async function readMore(asked, list) {
   });
 }
 
-/** @param {URLSearchParams} asked @returns {Promise<Overview>} */
-export async function readList(asked) {
+/** @param {URLSearchParams} asked @param {number} [rows] as many as the list has shown @returns {Promise<Overview>} */
+export async function readList(asked, rows = 0) {
   const list = await readPage(asked, 0);
   // A state without events has no tab, so nothing would show that it filters the list.
   const state = asked.get('state');
@@ -67,8 +67,10 @@ export async function readList(asked) {
 
   const order = asked.get('sort') ?? '';
   const [, valueOf] = Object.entries(COLUMNS).find(([name]) => name === order.replace('-', '')) ?? [];
-  if (!valueOf || list.matching > SORTABLE) return list;
-  while (list.campaigns.length < list.matching) await readMore(asked, list);
+  const isSorted = valueOf && list.matching <= SORTABLE;
+  while (list.campaigns.length < Math.min(list.matching, isSorted ? SORTABLE : rows)) await readMore(asked, list);
+  if (!isSorted) return list;
+
   const { compare } = new Intl.Collator(document.documentElement.lang, { numeric: true });
   list.campaigns.sort((...pair) => {
     const [a, b] = pair.map((campaign) => valueOf(campaign, list.summaries[campaign.id]));

@@ -1,7 +1,8 @@
 // What keeps an event from working. Overview, Share and Live show the same list.
 /** @import { Campaign, Schemas } from './api-types.js' */
-import { linkTo } from './campaign-texts.js';
+import { params } from './api.js';
 import { words } from './campaigns-words.js';
+import { linkToPlace, placeOf } from './finding-advice.js';
 import { html, Icon } from './html.js';
 import { textInEvent } from './plan.js';
 import { canOperate } from './ui.js';
@@ -17,21 +18,32 @@ const isProblem = ({ kind, subject, severity, accepted }) =>
 
 /** @param {Checked} checked */
 export const problemsOf = ({ campaign, checks }) =>
-  checks.findings
-    .filter((finding) => isProblem(finding) && (campaign.state !== 'closed' || finding.subject))
-    .map((finding) => textInEvent(finding, campaign));
+  checks.findings.filter((finding) => isProblem(finding) && (campaign.state !== 'closed' || finding.subject));
+
+function currentPlace() {
+  const { page } = document.documentElement.dataset;
+  if (page !== 'campaigns') return page;
+  return params().has('published') ? 'share' : (params().get('tab') ?? 'overview');
+}
+
+/** Leads to the other screens on which these problems are resolved. @param {Schemas['Finding'][]} problems @param {string} id */
+function Links(problems, id) {
+  const places = new Set(problems.flatMap((finding) => placeOf(finding) ?? []));
+  const links = [...places].filter((place) => place !== currentPlace()).map((place) => linkToPlace(place, id));
+  const Buttons = links.map(({ href, label }) => html`<a class="button quiet" href="${href}">${label}</a> `);
+  return links.length > 0 && html`<p>${Buttons}</p>`;
+}
 
 /** @param {Checked} checked */
 export function Problems(checked) {
+  const { campaign } = checked;
   const problems = problemsOf(checked);
   if (problems.length === 0) return '';
 
-  const lacksSignIn = checked.checks.findings.some(({ kind }) => kind === 'no_sign_in');
-  const SignIn = html`<p><a class="button quiet" href="${linkTo('editor', checked.campaign.id)}">${own().addSignIn}</a></p>`;
   return html`
     <div class="quote outline problems">
       <h2>${own().fix(problems.length)}</h2>
-      ${problems.map((text) => html`<p class="hint problem">${Icon('alert')}${text}</p>`)}
-      ${lacksSignIn && canOperate() && SignIn}
+      ${problems.map((finding) => html`<p class="hint problem">${Icon('alert')}${textInEvent(finding, campaign)}</p>`)}
+      ${canOperate() && Links(problems, campaign.id)}
     </div>`;
 }

@@ -79,7 +79,6 @@ const ko = {
   checks: '점검',
   ready: '점검을 통과했습니다',
   details: (n) => `개발팀용 점검 내역 (주의 ${n}개)`,
-  addSignIn: '로그인 페이지 입력',
   fix: (n) => `확인할 항목이 ${n}개 있습니다`,
 
   rehearsal: '오픈 리허설',
@@ -235,7 +234,6 @@ const en = {
   checks: 'Checks',
   ready: 'All checks passed',
   details: (n) => `Details for developers (warnings: ${n})`,
-  addSignIn: 'Add the sign-in page',
   fix: (n) => (n === 1 ? '1 issue needs attention' : `${n} issues need attention`),
 
   rehearsal: 'Rehearsal',

@@ -5,8 +5,8 @@ import { askTo } from './campaign-actions.js';
 import { askToBrake } from './campaign-brakes.js';
 import { linkTo } from './campaign-texts.js';
 import { readEvent } from './campaign/data.js';
-import { followEvent } from './campaign/follow.js';
 import { EventPage } from './campaign/page.js';
+import { pauseOf, refreshEvent, runEvent } from './campaign/refresh.js';
 import { changeReport, reportActions } from './campaign/report.js';
 import { askForAddress } from './campaigns-address.js';
 import { rehearse } from './campaigns-checks.js';
@@ -22,7 +22,7 @@ import { mount } from './ui.js';
 
 async function load(asked, shown) {
   const id = asked.get('campaign');
-  if (!id) return { screen: List, ...(await readList(asked)) };
+  if (!id) return { screen: List, ...(await readList(asked, shown?.campaigns?.length)) };
   // The same object, because its late parts are added to it.
   return Object.assign(await readEvent(id, shown?.campaign?.id === id ? shown : undefined), { screen: EventPage });
 }
@@ -99,7 +99,9 @@ mount({
   words,
   load,
   view: (t, data) => html`<main id="main" class="page">${data.screen(t, data)}</main>`,
-  run: (_, t, data, page) => data.campaign && followEvent(t, page),
+  run: (_, t, data, page) => data.campaign && runEvent(page),
+  refresh: (data, isDue, page) => (data.campaign ? refreshEvent(data, isDue, page) : load(params(), data)),
+  pause: (data) => data.campaign && pauseOf(data),
   on: {
     submit(event, t, page) {
       event.preventDefault();

@@ -29,7 +29,7 @@ const words = {
     sessionEnded:
       '로그인이 만료되었거나 키가 폐기되어 로그아웃되었습니다. 키가 맞지 않으면 관리자에게 새 키를 요청해 주세요.',
     restored: (until) => `서버를 백업에서 복원했습니다. ${until} 이후의 기록이 빠졌을 수 있습니다.`,
-    offline: '서버에 연결할 수 없습니다. 연결되면 이어서 표시합니다.',
+    outOfDate: (time) => `서버에 연결할 수 없습니다. 이 화면은 ${time} 기준이며, 연결되면 이어서 표시합니다.`,
     testClock: (time) => `테스트용 서버입니다. 테스트 시계의 시각은 ${time}입니다.`,
     updated: '콘솔이 업데이트되었습니다.',
     reload: '새로고침',
@@ -77,7 +77,7 @@ const words = {
     sessionEnded:
       'Your session has expired, or your key was revoked. If the key fails, ask an administrator for a new one.',
     restored: (until) => `The server was restored from a backup. It may lack what happened after ${until}.`,
-    offline: 'The server cannot be reached. The page continues when it is back.',
+    outOfDate: (time) => `The server cannot be reached. This page is from ${time}, and continues when it is back.`,
     testClock: (time) => `This server is for tests. Its test clock says ${time}.`,
     updated: 'The console was updated.',
     reload: 'Reload',

@@ -28,8 +28,6 @@ const TEXTS = [...Object.values(PAGE_TEXTS), ...PAGE_LISTS, ...PAGE_VALUES, 'tit
 /** A refusal that the editor finds itself. `name` selects its text. @param {string} field */
 export const refusal = (field, name = 'invalid', more = {}) => new Problem(422, { type: name, field, ...more });
 
-/** @param {Problem} problem */
-const isUnanswered = ({ status }) => status === 0 || status >= 500;
 /** @type {(fields: string[], a: Record<string, unknown>, b: Record<string, unknown>) => boolean} */
 const differsIn = (fields, a, b) => fields.some((field) => !isSame(a[field], b[field]));
 
@@ -286,6 +284,16 @@ export class Work {
     return campaignPath(this.campaign?.id ?? '');
   }
 
+  /** Whether a colleague has changed the event. Without unsaved answers, a win that locks some of them counts too. */
+  async isOutdated() {
+    const [known, knownPage] = [this.campaign ?? {}, this.#storedPage];
+    const [campaign, page] = await Promise.all([api(this.#path), api(`${this.#path}/page`)]);
+    // The revision can be that of an own write whose response was lost, or has just arrived.
+    if (this.#unanswered || knownPage !== this.#storedPage) return false;
+    if (revisionOf(campaign) !== revisionOf(known)) return true;
+    return !this.isUnsaved && (!isSame(page, knownPage) || !isSame(campaign.can_change, this.campaign?.can_change));
+  }
+
   // A save has several steps. This keeps the first from happening when a later one would be refused.
   async #checkUnchanged() {
     if (!this.campaign) return;
@@ -309,7 +317,7 @@ export class Work {
     const attempt = async () => {
       this.#unanswered = undefined;
       await send(key).catch((problem) => {
-        if (isUnanswered(problem)) this.#unanswered = attempt;
+        if (problem.isUnanswered) this.#unanswered = attempt;
         throw problem;
       });
     };
@@ -330,7 +338,7 @@ export class Work {
     const definition = (this.#attempt ??= definitionOf(this.answers));
     const body = { ...stated(definition), draft: true };
     const campaign = await api('campaigns', { method: 'POST', body }).catch((problem) => {
-      if (!isUnanswered(problem)) this.#attempt = undefined;
+      if (!problem.isUnanswered) this.#attempt = undefined;
       throw problem.name === 'campaign_conflict' ? refusal('id', 'taken') : problem;
     });
     this.address = `#campaign=${campaign.id}`;

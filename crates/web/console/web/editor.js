@@ -95,6 +95,30 @@ async function load(asked) {
   return { text: asked.get('past'), ...(await loadEvents({ find: asked.get('past'), limit: 20 })) };
 }
 
+// Reads the lists again. An event that has changed elsewhere is loaded again, unless that would lose what was typed.
+async function refresh(work, _, page) {
+  if (!(work instanceof Work)) return load(params());
+  const { campaign } = work;
+  if (!campaign || work.isBusy) return undefined;
+
+  const isOutdated = await work.isOutdated();
+  if (!isOutdated || page.data !== work || work.campaign !== campaign || work.isBusy) return undefined;
+  if (work.isUnsaved) {
+    work.problem ??= { question: '', text: (t) => t.changedElsewhere, isConflict: true };
+    reflect(page.words, work);
+    return undefined;
+  }
+
+  const latest = await loadStored(campaign.id, false);
+  if (page.data !== work || work.isUnsaved || work.isBusy || find('dialog')) return undefined;
+  page.data = Object.assign(latest, { openSections: work.openSections, preview: work.preview });
+  // A field that has the focus would keep its old value.
+  find('#form :focus')?.blur();
+  find('#form').reset();
+  page.draw();
+  return undefined;
+}
+
 const needsPayment = ({ hold }) => Number(hold.amount) > 0;
 
 async function showPlan(work) {
@@ -306,4 +330,7 @@ function run(_, t, work) {
 const view = (t, data) => (data instanceof Work ? Editor : 'text' in data ? Past : Kinds)(t, data);
 
 addEventListener('beforeunload', (event) => current?.isUnsaved && event.preventDefault());
-mount({ words, load, view, run, actions, on: { input, submit }, hasOwnBar: true });
+// A form draws itself.
+const update = (data, page) => data instanceof Work || page.patch();
+
+mount({ words, load, refresh, view, update, run, actions, on: { input, submit }, hasOwnBar: true });

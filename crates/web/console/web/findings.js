@@ -2,20 +2,31 @@
 /** @import { Schemas } from './api-types.js' */
 /** @import { Unit } from './plan-words.js' */
 import { timeWords } from './dates.js';
+import { ADVICE } from './finding-advice.js';
 import { koreanWords } from './finding-words.js';
 import { html, Icon } from './html.js';
 
 /** @typedef {Schemas['Finding']} Finding */
 
-/** `cause` is the server's message, where the words lack it. @param {Finding} finding @param {Unit} [unit] */
-export function wordsOf({ kind, message, fix, value, accepted }, unit) {
-  if (document.documentElement.lang !== 'ko') {
-    const what = value.at ? message.replace(value.at, timeWords(value.at)) : message;
-    return { what, fix: accepted ? 'This was accepted.' : fix, cause: undefined };
+/** The server marks commands as in Markdown. @param {string} text */
+const withQuotes = (text) => text.replace(/`([^`]*)`/g, '“$1”');
+
+/** @param {Finding} finding */
+function englishWords({ kind, message, value }) {
+  const what = withQuotes(value.at ? message.replace(value.at, timeWords(value.at)) : message);
+  const [advice] = ADVICE[kind] ?? [];
+  return { what, fix: advice ?? 'Pass this on to your developers.', forDevelopers: advice === undefined };
+}
+
+/** `cause` has what the server tells developers, if only they can help. @param {Finding} finding @param {Unit} [unit] */
+export function wordsOf(finding, unit) {
+  const { kind, message, fix, value, accepted } = finding;
+  const isKorean = document.documentElement.lang === 'ko';
+  const { forDevelopers, ...words } = isKorean ? koreanWords(kind, value, unit) : englishWords(finding);
+  if (accepted) {
+    return { what: words.what, fix: isKorean ? '확인하고 허용한 항목입니다.' : 'This was accepted.', cause: undefined };
   }
-  const { forDevelopers, ...words } = koreanWords(kind, value, unit);
-  if (accepted) return { what: words.what, fix: '확인하고 허용한 항목입니다.', cause: undefined };
-  return { ...words, cause: forDevelopers ? `${message} ${fix}` : undefined };
+  return { ...words, cause: forDevelopers ? withQuotes(isKorean ? `${message} ${fix}` : fix) : undefined };
 }
 
 /** @param {Finding} finding @param {Unit} [unit] */
@@ -28,10 +39,11 @@ export function findingText(finding, unit) {
 export function FindingLine(finding) {
   const { what, fix } = wordsOf(finding);
   const isKorean = document.documentElement.lang === 'ko';
-  const Original = html`<br><small class="soft" lang="en">${finding.message} ${!finding.accepted && finding.fix}</small>`;
+  const advice = finding.accepted ? '' : withQuotes(finding.fix);
+  const Original = html`<br><small class="soft" lang="en">${withQuotes(finding.message)} ${advice}</small>`;
   return html`
     <li class="${finding.severity === 'critical' && 'bad'}">
       ${Icon('alert')}<code>${finding.kind}</code>
-      <span>${finding.subject && html`<b>${finding.subject}</b>: `}${what} ${isKorean ? Original : fix}</span>
+      <span>${finding.subject && html`<b>${finding.subject}</b>: `}${what} ${isKorean ? Original : advice || fix}</span>
     </li>`;
 }

@@ -35,16 +35,20 @@ function movingNumber(t, live) {
   if (draw && draw.state !== 'drawn' && campaign.state !== 'draft') {
     return {
       label: t.entrants,
-      value: waitlisted,
+      value: draw.entries,
       note: draw.state === 'open' && t.entriesClose(timeWords(draw.until)),
     };
   }
   if (campaign.hold_seconds > 0)
-    return { label: t.paid, value: counts.won, note: t.paying(held, waitlisted, counts.left) };
+    return { label: t.paid, value: live.paid, note: t.paying(held, waitlisted, counts.left) };
 
   const label = round ? t.leftOn(openingNames(campaign).short(round)) : t.left;
   return { label: counts.left_is_bound ? t.atMost(label) : label, value: counts.left };
 }
+
+// Stock that was added after the first sell-out has no part in its time.
+const goneLabel = (t, { campaign, first_sold_out_units: units }) =>
+  (campaign.counts.quantity > units ? t.firstGone : t.gone)(units);
 
 // The large number of each scene, what stands beside it, and a sentence for people who cannot see the chart.
 export const moments = {
@@ -82,9 +86,10 @@ export const moments = {
       chart: `${sellOutText(campaign, round)}. ${stockChart(t, campaign)}`,
     };
   },
-  film(t, { film, live: { first_sold_out_units: units } }) {
+  film(t, { film, live }) {
     const [value, unit] = span(film.end);
-    return { label: t.gone(units), value, unit, chart: t.goneChart(units, spanText(film.end)) };
+    const chart = t.goneChart(live.first_sold_out_units, spanText(film.end));
+    return { label: goneLabel(t, live), value, unit, chart };
   },
   crowd: (t, { crowd, live: { first_sold_out_units: units } }) => ({
     label: (crowd.isCut ? t.pressedFirst : t.pressed)(crowd.total),
@@ -106,7 +111,7 @@ export const moments = {
     }
     const [value, unit] = span(after);
     return {
-      label: t.gone(live.first_sold_out_units),
+      label: goneLabel(t, live),
       value,
       unit,
       lead: ['', isComplete(opening, live.first_sold_out_at) && t.unrecorded],
@@ -205,7 +210,7 @@ export function Technical(t, { checked, live }) {
 
 export const figures = {
   countdown(t, { checked, live: { campaign, watching } }) {
-    const bad = checked && problemsOf(checked).length;
+    const bad = checked && problemsOf(checked).length + Number(Boolean(campaign.redemptions_stopped));
     const inNextRound = campaign.state === 'scheduled' ? campaign.round?.remaining : undefined;
     return [
       campaign.counts.won > 0 && Counts(t, campaign),

@@ -18,7 +18,7 @@ export const hasQueue = ({ pace_per_minute: pace, queued, state }) =>
   Boolean(queued) || (pace !== undefined && state !== 'closed');
 
 /** @param {Campaign} campaign */
-export function QueueFigures({ pace_per_minute: pace, queued = 0 }) {
+function QueueFigures({ pace_per_minute: pace, queued = 0 }) {
   const t = paceWords();
   return html`
     ${Figure({ id: 'queued', label: t.queued, value: count(queued), unit: t.people })}

@@ -10,7 +10,7 @@ import { isWall } from './ui.js';
 // A wall shows the film and the crowd in turns.
 const TURN_MS = 20_000;
 
-export function put(id, text) {
+function put(id, text) {
   const place = find(`#${id}`);
   if (place && place.textContent !== text) place.textContent = text;
 }
@@ -46,7 +46,12 @@ function waiting(canvas, t, data) {
   };
   const timer = setInterval(tick, 200);
   tick();
-  return { ...stock(canvas, t, data), stop: () => clearInterval(timer) };
+  const { redraw } = stock(canvas, t, data);
+  const update = () => {
+    tick();
+    redraw();
+  };
+  return { redraw, update, stop: () => clearInterval(timer) };
 }
 
 function film(canvas, t, data, page) {

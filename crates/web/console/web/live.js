@@ -1,20 +1,20 @@
 // The event as it happens: countdown, the moment itself, the opening in slow motion, the proof.
 import { copy, find, say } from './actions.js';
-import { api, campaignPath, params, Problem, repeat, serverNow, setClock } from './api.js';
+import { api, campaignPath, params, serverNow, setClock } from './api.js';
 import { askTo } from './campaign-actions.js';
 import { linkTo } from './campaign-texts.js';
-import { Problems, problemsOf } from './campaigns-problems.js';
+import { Problems } from './campaigns-problems.js';
 import { flag, html, Icon, Select } from './html.js';
 import { figures, moments, Technical } from './live-figures.js';
-import { changePace, hasQueue, Queue, QueueFigures, SetPace } from './live-pace.js';
-import { put, putHero, scenes, turnTo } from './live-scenes.js';
+import { changePace, hasQueue, Queue, SetPace } from './live-pace.js';
+import { putHero, scenes, turnTo } from './live-scenes.js';
 import { isOver, isProofOutdated, isRace, latestCouponAt, sceneOf, timeToSellOut } from './live-state.js';
-import { readStores, StoreList, StoreSection, storesTitle } from './stores-left.js';
+import { readStores, StoreSection } from './stores-left.js';
 import { words } from './live-words.js';
 import { crowdOf, filmOf, isComplete } from './opening.js';
 import { paceText } from './pace-words.js';
 import { clockTime, day } from './times.js';
-import { canOperate, isWall, mount, setOffline } from './ui.js';
+import { canOperate, isWall, mount } from './ui.js';
 
 // A link for a wall opens only what this page needs.
 const hasPass = params().has('pass');
@@ -22,58 +22,80 @@ const hasPass = params().has('pass');
 const CHECKS_MS = 60_000;
 // Only the checks tell that requests from a topic fail.
 const INTAKE_CHECKS_MS = 5000;
+// The list of events, the schedule and the names of the stores seldom change.
+const NAMES_MS = 60_000;
 
 const path = (data, name) => `${campaignPath(data.id)}/${name}`;
 
+const readEvents = async () => (hasPass ? [] : (await api('overview?limit=50')).campaigns);
+
 async function load(asked) {
-  const { campaigns = [] } = hasPass ? {} : await api('overview?limit=50');
+  const campaigns = await readEvents();
   const id = asked.get('campaign') ?? campaigns[0]?.id;
   if (!id) return {};
   const data = { id, campaigns, view: 'film' };
-  await refresh(data);
+  data.checking = readChecks(data);
+  await readMoment(data);
   return data;
 }
 
 // A pass may not read the checks. They call other systems, so the screen does not wait for them.
-async function refreshChecks(data) {
-  if (hasPass || Date.now() < data.checksDue) return;
-  data.checksDue = Date.now() + CHECKS_MS;
+async function readChecks(data) {
+  if (hasPass) return;
 
   const paths = [campaignPath(data.id), `${campaignPath(data.id)}/checks`, 'ledger'];
   const [campaign, checks, ledger] = await Promise.all(paths.map((one) => api(one))).catch(() => []);
-  if (checks) data.checked = { campaign, checks, ledger };
-  if (campaign?.intake_topic) data.checksDue = Date.now() + INTAKE_CHECKS_MS;
+  // An earlier result must not go on saying that all is good.
+  data.checked = checks && { campaign, checks, ledger };
 }
 
 // The polls leave the definition out. The names of the rounds need their schedule, so it is read once for each round.
-async function readLive(data) {
+async function readLive(data, previous) {
   const sent = Date.now();
   const live = await api(path(data, 'live?lean=true'));
   setClock(live.now, sent, Date.now());
   if (isProofOutdated(live)) delete live.proof;
   if (!live.campaign.round) return live;
 
-  const previous = data.live?.campaign;
   const isSameRound = previous?.round?.opens_at === live.campaign.round.opens_at;
   const { rounds } = isSameRound ? previous : (await api(path(data, 'live'))).campaign;
   return { ...live, campaign: { ...live.campaign, rounds } };
 }
 
 // Reads what has changed. The record of the opening is large, so it is not read before the last coupon has gone.
-async function refresh(data) {
-  refreshChecks(data);
-  const known = data.live?.first_sold_out_at;
-  data.live = await readLive(data);
-  const { campaign, first_sold_out_at: soldOutAt } = data.live;
-  if (soldOutAt !== known) data.opening = data.film = data.crowd = undefined;
-  if (!campaign.next_opening && soldOutAt && isRace(campaign) && !isComplete(data.opening, soldOutAt)) {
-    data.opening = await api(path(data, 'opening'));
-    const hasWins = Date.parse(data.opening.recorded_until) >= Date.parse(soldOutAt);
-    data.film = hasWins ? filmOf(data.opening, timeToSellOut(data.live)) : undefined;
-    data.crowd = hasWins ? crowdOf(data.opening, data.live.first_sold_out_units, timeToSellOut(data.live)) : undefined;
+async function readMoment(data, keepsNames = true) {
+  const live = await readLive(data, keepsNames ? data.live?.campaign : undefined);
+  const { campaign, first_sold_out_at: soldOutAt } = live;
+  let { opening, film, crowd } = soldOutAt === data.live?.first_sold_out_at ? data : {};
+  if (!campaign.next_opening && soldOutAt && isRace(campaign) && !isComplete(opening, soldOutAt)) {
+    opening = await api(path(data, 'opening'));
+    const hasWins = Date.parse(opening.recorded_until) >= Date.parse(soldOutAt);
+    film = hasWins ? filmOf(opening, timeToSellOut(live)) : undefined;
+    crowd = hasWins ? crowdOf(opening, live.first_sold_out_units, timeToSellOut(live)) : undefined;
   }
-  data.stores = await readStores(campaign, data.stores);
+  const stores = await readStores(campaign, keepsNames ? data.stores : undefined);
+
+  // A late part can draw the page at any time, so everything changes at once.
+  Object.assign(data, { live, opening, film, crowd, stores });
   data.scene = sceneOf(data);
+}
+
+// If this changes, the checks can have another result.
+const stageOf = ({ live: { campaign } }) =>
+  [campaign.state, campaign.stock, campaign.redemptions_stopped, campaign.pace_per_minute, campaign.draw?.state].join();
+
+async function refresh(data, isDue, page) {
+  if (!data.live) return load(params());
+
+  const stage = stageOf(data);
+  const readsNames = isDue('names', NAMES_MS);
+  if (readsNames) data.campaigns = await readEvents();
+  await readMoment(data, !readsNames);
+
+  const checksMs = data.checked?.campaign.intake_topic ? INTAKE_CHECKS_MS : CHECKS_MS;
+  if (isDue('checks', stageOf(data) === stage ? checksMs : 0)) page.showLate(readChecks(data));
+  if (mustVerify(data)) page.showLate(verify(data));
+  return undefined;
 }
 
 const showsStores = ({ stores, scene }) => stores?.left.order.length > 0 && ['countdown', 'opening'].includes(scene);
@@ -82,7 +104,7 @@ const Lead = ([first, second] = ['', '']) =>
   html`<p class="lead">${first && html`<b>${first}</b>`} ${second && html`<span>${second}</span>`}</p>`;
 
 const Player = (t, { until }) => html`
-  <div class="controls">
+  <div class="controls" id="player" data-keep>
     <button class="button" id="play">${Icon('play')}<span>${t.play}</span></button>
     <input type="range" id="slider" min="0" max="${until}" step="${until / 480}" aria-label="${t.position}">
     <output id="speed" for="slider"></output>
@@ -103,8 +125,9 @@ function Views(t, { film, crowd, scene }) {
 
 // What developers want to know. It stays open when the page is drawn again.
 function Verify(t, data) {
-  const Again = html`<button class="button quiet" data-do="verify">${Icon('check')}${t.verifyAgain}</button>`;
-  const Proof = html`<div class="controls verify">${canOperate() && Again}<p id="verified">${proofText(t, data.live)}</p></div>`;
+  const Again = html`<button class="button quiet" data-do="verify" ${flag('disabled', data.isVerifying)}>${Icon('check')}${t.verifyAgain}</button>`;
+  const result = data.isVerifying ? t.verifying : proofText(t, data.live);
+  const Proof = html`<div class="controls verify">${canOperate() && Again}<p id="verified">${result}</p></div>`;
   return html`
     <details id="technical" ${flag('open', find('#technical')?.open)}>
       <summary>${t.verify}</summary>
@@ -142,6 +165,16 @@ function Actions(t, { id, campaigns, live: { campaign } }) {
     </div>`;
 }
 
+// What staff have stopped. The numbers of a scene do not show it.
+function Halts(t, { scene, live: { campaign } }) {
+  const { state, recall, redemptions_stopped: isStopped } = campaign;
+  const lines = recall
+    ? [t.recalled(recall.reason)]
+    : [scene !== 'opening' && ['paused', 'closed'].includes(state) && t.states[state], isStopped && t.stopped];
+  const shown = lines.filter(Boolean).map((line) => html`<b>${Icon('alert')} ${line}</b>`);
+  return shown.length > 0 && html`<div class="quote halts" role="status">${shown}</div>`;
+}
+
 const NoEvent = (t) => html`
   <main id="main" class="page">
     <div class="verdict"><h1 tabindex="-1">${t.none}</h1><p>${t.noneLead}</p></div>
@@ -160,14 +193,15 @@ function view(t, data) {
         <h1 tabindex="-1">${title}</h1>
         <p>${(draw ? t.drawnStock : t.stock)(counts.quantity)} ${isFilm && film.from && t.missing(clockTime(film.from))}</p>
         ${!isWall && !hasPass && Actions(t, data)}
+        ${Halts(t, data)}
         ${data.checked && Problems(data.checked)}
         ${hasQueue(data.live.campaign) && Queue(data.live.campaign, canOperate())}
       </header>
       <div class="moment">
         <p class="hero"><span>${label}</span> <b id="hero">${value}</b><small id="unit">${unit}</small></p>
-        ${isFilm ? html`<p class="head"><b id="clock"></b><span id="number"></span></p>` : Lead(lead)}
+        ${isFilm ? html`<p class="head" id="head" data-keep><b id="clock"></b><span id="number"></span></p>` : Lead(lead)}
       </div>
-      <figure><canvas id="chart" role="img" aria-label="${chart}"></canvas></figure>
+      <figure><canvas id="chart" data-keep role="img" aria-label="${chart}"></canvas></figure>
       ${showsStores(data) && StoreSection(data.stores)}
       ${isFilm && Player(t, film)}
       ${isOver(scene) && !isWall && Views(t, data)}
@@ -186,11 +220,19 @@ function mustVerify({ scene, live, verifiedUpTo }) {
 
 async function verify(data) {
   data.verifiedUpTo = latestCouponAt(data.live);
-  data.live.proof = await api(path(data, 'proof'), { method: 'POST' });
+  data.isVerifying = true;
+  try {
+    const proof = await api(path(data, 'proof'), { method: 'POST' });
+    data.live.proof = proof;
+  } finally {
+    data.isVerifying = false;
+  }
 }
 
 // Often while coupons go, and seldom when nothing can change quickly.
 function pauseOf(data) {
+  if (!data.live) return 1000;
+
   const { campaign } = data.live;
   if (mustVerify(data)) return 250;
   if (data.scene === 'countdown') return Date.parse(campaign.next_opening?.at) - serverNow() < 5000 ? 250 : 2000;
@@ -198,92 +240,43 @@ function pauseOf(data) {
   return data.scene === 'behind' || campaign.queued ? 1000 : 5000;
 }
 
-// If this changes, the page is drawn again. Otherwise only its numbers change, so that a film goes on.
-function frameOf({ scene, live: { campaign, latest_round: latest, now }, film, crowd, stores, checked }) {
-  const { state, counts, round, draw } = campaign;
-  return [
-    scene,
-    state,
-    counts.quantity,
-    counts.left_is_bound,
-    latest?.left_is_bound,
-    latest?.first_sold_out_at,
-    // "Today" and "tomorrow" change at midnight.
-    day(now),
-    checked && problemsOf(checked),
-    round?.number,
-    draw?.state,
-    campaign.next_opening?.at,
-    campaign.pace_per_minute,
-    hasQueue(campaign),
-    campaign.pace_per_minute === 0 && campaign.held > 0,
-    film?.presses.length,
-    !crowd,
-    stores?.left.order,
-  ].join();
-}
+// If this changes, the scene starts again. Otherwise only the texts and numbers change, so that a film goes on.
+const frameOf = ({ scene, live, film, crowd }) =>
+  [scene, live?.campaign.state, live?.campaign.next_opening?.at, film?.presses.length, !crowd].join();
 
-function showNumbers(t, data) {
-  const { value, lead, chart } = moments[data.scene](t, data);
+// The scene that is running, and its frame.
+let shown;
+
+// Completes what the markup cannot say.
+function finish(t, data) {
+  const { value, chart } = moments[data.scene](t, data);
   if (value) putHero(value);
   find('#chart').setAttribute('aria-label', chart);
-  find('footer > .figures').innerHTML = html`${figures[data.scene](t, data)}`;
-  if (!isWall) find('#technical dl').innerHTML = html`${Technical(t, data)}`;
-  if (find('.lead')) find('.lead').outerHTML = html`${Lead(lead)}`;
-  put('verified', proofText(t, data.live));
-  if (find('.queue')) find('.queue dl').innerHTML = QueueFigures(data.live.campaign);
-  if (!showsStores(data)) return;
-  put('stores-title', storesTitle(data.stores));
-  find('#stores').innerHTML = html`${StoreList(data.stores)}`;
 }
 
-const waitForEvent = (page) =>
-  repeat(async () => {
-    const { campaigns } = await api('overview?limit=1').catch(() => ({ campaigns: [] }));
-    if (campaigns.length) page.load();
-    return 1000;
-  });
+function update(data, page) {
+  if (frameOf(data) !== shown.frame) return page.draw();
 
-// Returns whether the server has answered.
-async function follow(data, page) {
-  try {
-    await refresh(data);
-    if (mustVerify(data)) await verify(data);
-    setOffline(false);
-    return true;
-  } catch (problem) {
-    if (!(problem instanceof Problem)) throw problem;
-    if (problem.status === 401) page.load();
-    else setOffline(true);
-    return false;
-  }
+  page.patch();
+  if (!data.live) return undefined;
+  finish(page.words, data);
+  return shown.scene.update?.();
 }
 
 function run(app, t, data, page) {
-  if (!data.live) return waitForEvent(page);
-  const [canvas, frame] = [find('#chart'), frameOf(data)];
+  shown = { frame: frameOf(data) };
+  if (!data.live) return undefined;
+
+  const canvas = find('#chart');
   const scene = scenes[data.scene](canvas, t, data, page);
+  shown.scene = scene;
   const size = new ResizeObserver(scene.redraw);
   size.observe(canvas);
-  showNumbers(t, data);
+  finish(t, data);
   say(canvas.getAttribute('aria-label'));
-  let turns = 0;
-  const stop = repeat(async () => {
-    if (turns++ === 0) return pauseOf(data);
-    if (!(await follow(data, page))) return 2000;
-    // The page may have been left meanwhile.
-    if (page.data !== data) return 0;
-    if (frameOf(data) === frame && canvas.isConnected) {
-      showNumbers(t, data);
-      scene.update?.();
-    } else if (!find('dialog')) {
-      // Drawing would close an open question, such as that before a pause.
-      page.draw();
-    }
-    return pauseOf(data);
-  });
+  if (data.checking) page.showLate(data.checking);
+  data.checking = undefined;
   return () => {
-    stop();
     size.disconnect();
     scene.stop?.();
   };
@@ -294,6 +287,9 @@ mount({
   load,
   view,
   run,
+  refresh,
+  pause: pauseOf,
+  update,
   needsSession: !hasPass,
   on: {
     change({ target }) {
@@ -308,13 +304,13 @@ mount({
     wall: () => document.documentElement.requestFullscreen(),
     async ask(button, t, page) {
       if (!(await askTo(button.value, page.data.id))) return;
-      await refresh(page.data);
+      await readMoment(page.data);
       page.draw();
       find('[data-do=ask]')?.focus();
     },
     async pace(button, t, page) {
       if (!(await changePace(button.value, page.data.live.campaign))) return;
-      await refresh(page.data);
+      await readMoment(page.data);
       page.draw();
       (find('[data-do=pace][value=change]') ?? find('h1')).focus();
       say(paceText(page.data.live.campaign.pace_per_minute));
@@ -325,12 +321,14 @@ mount({
       copy(button, address.href, t.linkEnds(day(end)));
     },
     async verify(button, t, page) {
-      button.disabled = true;
-      put('verified', t.verifying);
-      await verify(page.data);
+      const { data } = page;
+      const verification = verify(data);
+      page.update();
+      await verification;
+      if (page.data !== data) return;
       page.draw();
-      find('[data-do=verify]').focus();
-      say(find('#verified').textContent);
+      find('[data-do=verify]')?.focus();
+      say(proofText(t, data.live));
     },
   },
 });

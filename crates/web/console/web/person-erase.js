@@ -1,10 +1,11 @@
 // Erases a user: the question, the wait while the server pauses, and the result.
 import { ask } from './actions.js';
-import { api, campaignPath, Problem, repeat, serverNow } from './api.js';
+import { api, campaignPath, Problem, serverNow } from './api.js';
 import { count, html } from './html.js';
 import { enTime, koTime } from './person-answers.js';
 
-const POLL_MS = 500;
+// The time between two questions for the result.
+export const ERASURE_MS = 500;
 
 const words = {
   ko: {
@@ -154,16 +155,16 @@ export function Erasure({ user, erasure, event }) {
 }
 
 // Asks for the result until there is one. While the server pauses, it answers nothing or 503.
-export const followErasure = (data, page) =>
-  repeat(async () => {
-    const erasure = await api(`erasures/${data.erasure.id}`).catch((problem) => {
-      if (!(problem instanceof Problem)) throw problem;
-      return { state: problem.status === 0 || problem.status >= 500 ? 'running' : 'unknown' };
-    });
-    const event = await openingEvent(erasure);
-    if (erasure.state !== 'running' && page.data === data) {
-      page.data = { user: data.user, erasure, event };
-      page.draw(true);
-    }
-    return POLL_MS;
+export async function refreshErasure(data, page) {
+  if (data.erasure.state !== 'running') return;
+
+  const erasure = await api(`erasures/${data.erasure.id}`).catch((problem) => {
+    if (!(problem instanceof Problem)) throw problem;
+    return { state: problem.isUnanswered ? 'running' : 'unknown' };
   });
+  const event = await openingEvent(erasure);
+  if (erasure.state !== 'running' && page.data === data) {
+    page.data = { user: data.user, erasure, event };
+    page.draw(true);
+  }
+}

@@ -39,7 +39,7 @@ export function Link({ link }, mayChange) {
     </div>`;
   return html`
     <section class="erase">
-      <div><h2>${linkWords().title}</h2><p class="soft">${state}</p><p id="personal-link" role="status"></p></div>
+      <div><h2>${linkWords().title}</h2><p class="soft">${state}</p><p id="personal-link" data-keep role="status"></p></div>
       ${exists && mayChange && Buttons}
     </section>`;
 }

@@ -1,13 +1,13 @@
 // One person in all events: what became of a press, the answer to send, and what support can do.
 import { copy, find, say } from './actions.js';
-import { api, campaignPath, optional, Problem } from './api.js';
+import { api, campaignPath, optional, params, Problem } from './api.js';
 import { askToCancel, isErased, reasonWords, userWords } from './coupon-cancel.js';
 import { askToGrant } from './coupon-grant.js';
 import { grantWords } from './coupon-grant-words.js';
 import { timeWords } from './dates.js';
 import { flag, html, Icon, Select } from './html.js';
 import { answerOf } from './person-answers.js';
-import { askToErase, Erasure, followErasure } from './person-erase.js';
+import { askToErase, Erasure, ERASURE_MS, refreshErasure } from './person-erase.js';
 import { History } from './person-history.js';
 import { hasTrace, judge, newsOf, refusalOf, restoredAt, supportVerdict, withPauses } from './person-judge.js';
 import { Link, linkActions } from './person-link.js';
@@ -89,11 +89,11 @@ async function askedCoupon({ text, found_by: foundBy, campaign: { id }, claims, 
 // The page, once it is drawn.
 let shownPage;
 
-async function load(asked) {
+async function load(asked, shown) {
   const text = asked.get('find')?.trim();
   if (!text) return {};
   // Nobody may act on the previous customer while the answer is on its way.
-  if (shownPage?.data) {
+  if (shownPage?.data && !shown) {
     shownPage.data = { text, isSearching: true };
     shownPage.draw(true);
   }
@@ -107,7 +107,13 @@ async function load(asked) {
   if (!chosen && !hasTrace(data)) return { ...data, isNowhere: true };
   data.asked = await askedCoupon(data, Number(asked.get('rank')));
   data.draws = await drawsOf(data);
-  return { ...data, ...judge(data) };
+  return { ...data, ...judge(data), language: shown?.language };
+}
+
+function refresh(data, isDue, page) {
+  if (data.erasure) return refreshErasure(data, page);
+  // The server limits the lookups of unknown codes, so only a return of the tab repeats one.
+  return data.problem && !isDue('unknown', Infinity) ? undefined : load(params(), data);
 }
 
 const titleOf = ({ id, title }) => title || id;
@@ -129,7 +135,7 @@ const usableOf = (data) =>
     .map(({ code, offer }) => (offer.campaign.id === data.campaign.id ? code : `${code} (${titleOf(offer.campaign)})`));
 
 function Answer(t, data) {
-  const first = data.page?.language === 'en' ? 'en' : 'ko';
+  const first = data.language ?? (data.page?.language === 'en' ? 'en' : 'ko');
   const Tab = ([lang, name]) => html`
     <button data-do="language" value="${lang}" lang="${lang}" aria-pressed="${String(lang === first)}">${name}</button>`;
   const answer = {
@@ -342,12 +348,13 @@ async function grant(page, replaced) {
 mount({
   words,
   load,
+  refresh,
+  pause: ({ erasure }) => (erasure?.state === 'running' ? ERASURE_MS : undefined),
   view,
   run(app, t, data, page) {
     shownPage = page;
     if (!data.text && !data.erasure) find('#query').focus();
     if (!data.isSearching) say(find('h1').textContent);
-    return data.erasure?.state === 'running' && followErasure(data, page);
   },
   on: {
     submit(event, t, page) {
@@ -358,9 +365,9 @@ mount({
       target.id === 'campaign' && go(page, { find: page.data.user, campaign: target.value }),
   },
   actions: {
-    language(button) {
-      for (const other of button.parentElement.children) other.setAttribute('aria-pressed', other === button);
-      for (const text of find('.texts').children) text.hidden = text.lang !== button.value;
+    language({ value }, t, page) {
+      page.data.language = value;
+      page.update();
     },
     answer: (button) => copy(button, find('.texts p:not([hidden])').textContent),
     receipt: (button, t, { data }) => copy(button, data.coupon.receipt),

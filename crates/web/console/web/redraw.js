@@ -7,6 +7,7 @@ import { html } from './html.js';
  * @property {Map<Node, Node>} twins the element on the page for each new one that is, or contains, a kept field
  * @property {Set<Node>} kept the values of `twins`
  * @property {boolean} reusesAll whether the other elements are updated too, and not replaced
+ * @property {Set<Node>} untouched the kept elements whose content stays too
  */
 
 const FIELDS = 'input:not([type=radio], [type=checkbox], [type=range], [readonly]), textarea, select';
@@ -41,6 +42,8 @@ function patchAttributes(old, fresh) {
 
 /** @param {any} old @param {any} fresh @param {Plan} plan */
 function patchElement(old, fresh, plan) {
+  if (plan.untouched.has(old)) return;
+
   const { value, checked } = fresh;
   // A half-typed date has no value yet.
   const isTyping = plan.kept.has(old) || hasFocus(old) || old.validity?.badInput;
@@ -96,12 +99,13 @@ function findTwins(element, content, fields) {
   return twins;
 }
 
-/** @param {Element} element @param {unknown} markup @param {{ keeps: (field: Element) => boolean, reusesAll: boolean }} how */
-function update(element, markup, { keeps, reusesAll }) {
+/** @param {Element} element @param {unknown} markup
+ * @param {{ keeps: (field: Element) => boolean, reusesAll: boolean, untouched?: Element[] }} how */
+function update(element, markup, { keeps, reusesAll, untouched = [] }) {
   const focused = document.activeElement;
   const { content } = Object.assign(document.createElement('template'), { innerHTML: html`${markup}` });
-  const twins = findTwins(element, content, [...element.querySelectorAll(FIELDS)].filter(keeps));
-  patchChildren(element, content, { twins, kept: new Set(twins.values()), reusesAll });
+  const twins = findTwins(element, content, [...element.querySelectorAll(FIELDS)].filter(keeps).concat(untouched));
+  patchChildren(element, content, { twins, kept: new Set(twins.values()), reusesAll, untouched: new Set(untouched) });
   if (focused?.id && !focused.isConnected) document.getElementById(focused.id)?.focus({ preventScroll: true });
 }
 
@@ -112,3 +116,13 @@ export const replaceContent = (element, markup) => update(element, markup, { kee
 /** Changes only what differs, so scroll positions and listeners stay. The markup must have the values of all fields.
  * @param {Element} element @param {unknown} markup */
 export const patch = (element, markup) => update(element, markup, { keeps: hasFocus, reusesAll: true });
+
+/** Brings in what the server has changed, while somebody may be working. Edited fields stay, and so does an element
+ * with an id and `data-keep`, which a script fills.
+ * @param {Element} element @param {unknown} markup */
+export const refreshContent = (element, markup) =>
+  update(element, markup, {
+    keeps: isEdited,
+    reusesAll: true,
+    untouched: [...element.querySelectorAll('[data-keep]')],
+  });

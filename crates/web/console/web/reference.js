@@ -165,4 +165,7 @@ function run(_app, _t, entries) {
 let loaded;
 const load = async () => (loaded ??= await loadEntries());
 
-mount({ words, load, view, run, on: { input: applyFilter }, needsSession: false });
+// Another document comes with another console, which loads the page again.
+const refresh = () => undefined;
+
+mount({ words, load, refresh, view, run, on: { input: applyFilter }, needsSession: false });

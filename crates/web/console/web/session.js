@@ -1,10 +1,9 @@
-// Keeps the session of an open page alive, and ends it in all tabs of the browser.
-import { api, randomKey, repeat } from './api.js';
+// Ends the session in all tabs of the browser.
+import { api, randomKey } from './api.js';
 import { forgetWaiting } from './waiting.js';
 
 // Its value changes with each sign-out.
 const SIGN_OUT = 'dibs.signOut';
-const RENEWAL_MS = 3_600_000;
 
 // Only a new document is free of dialogs, unsaved work and pending responses. The fragment can name a customer.
 function discardPage() {
@@ -26,12 +25,7 @@ const hasSignedOut = () => localStorage.getItem(SIGN_OUT) !== atLoad;
 // This runs before the listeners of the pages, so that unsaved work cannot keep one open.
 addEventListener('beforeunload', (event) => hasSignedOut() && event.stopImmediatePropagation());
 
-/** @param {() => boolean} isSignedIn */
-export function watchSession(isSignedIn) {
+export function watchSignOut() {
   // A page in the back-forward cache gets no `storage` event.
   for (const type of ['storage', 'pageshow']) addEventListener(type, () => hasSignedOut() && discardPage());
-  repeat(async () => {
-    if (isSignedIn()) await api('session').catch(() => undefined);
-    return RENEWAL_MS;
-  });
 }

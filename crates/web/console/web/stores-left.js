@@ -25,7 +25,7 @@ export async function readStores(campaign, known) {
   const stamp = [state, won, stock, round?.number, round?.remaining].join();
   const isBusy = known?.stamp !== stamp && known?.left.order.length;
   if (known && Date.now() - known.at < (isBusy ? BUSY_MS : IDLE_MS)) return known;
-  const left = await api(`${campaignPath(id)}/choices`, { isFresh: true });
+  const left = await api(`${campaignPath(id)}/choices`);
   const hasSameValues = JSON.stringify(left.choices) === JSON.stringify(known?.left.choices ?? {});
   const page = hasSameValues ? known?.page : await optional(`${campaignPath(id)}/page`);
   return { left, page, campaign, stamp, at: Date.now() };
@@ -42,14 +42,14 @@ const titles = {
 };
 
 /** @param {Stores} stores */
-export function storesTitle(stores) {
+function storesTitle(stores) {
   const { campaign, page } = stores;
   const day = campaign.round && openingNames(campaign).short(campaign.round);
   return titles[document.documentElement.lang](keyName(keyOf(stores), page), day);
 }
 
 /** @param {Stores} stores */
-export function StoreList(stores) {
+function StoreList(stores) {
   const [{ left, page }, key] = [stores, keyOf(stores)];
   const paused = new Set(left.paused?.[key]);
   const closed = new Set(left.closed?.[key]);

@@ -1,8 +1,9 @@
 // Shows that the server has a test clock, and follows it.
 import { find } from './actions.js';
-import { api, repeat, serverNow, setAhead } from './api.js';
+import { api, serverNow, setAhead } from './api.js';
 import { common } from './common-words.js';
 import { timeWords } from './dates.js';
+import { Follower } from './follow.js';
 
 const POLL_MS = 2000;
 // How far the test clock is ahead, in ms. `undefined` if the time is real.
@@ -26,8 +27,10 @@ export async function watchTestClock(moved) {
   const first = await read();
   if (first?.test_clock) follow(first);
   else if (first) return;
-  const stop = repeat(async () => {
-    const clock = await read();
+
+  let isReal = false;
+  const turn = async () => {
+    const clock = isReal ? undefined : await read();
     if (clock?.test_clock) {
       if (clock.ahead_ms !== ahead) {
         follow(clock);
@@ -35,9 +38,9 @@ export async function watchTestClock(moved) {
       }
       showTestClock();
     } else if (clock) {
-      stop();
+      isReal = true;
       if (ahead !== undefined) location.reload();
     }
-    return POLL_MS;
-  });
+  };
+  new Follower({ turn, pause: () => (isReal ? Infinity : POLL_MS) }).askWithin(0);
 }

@@ -18,9 +18,6 @@ const inTime = (request) =>
     setTimeout(() => reject(new Problem(0)), ANSWER_MS);
   });
 
-/** After these, a command may have been done or not. @param {Problem} problem */
-const isUnanswered = ({ status }) => status === 0 || status === 408 || status === 429 || status >= 500;
-
 /** @param {string} code */
 const couponPath = (code) => /** @type {'coupons/{code}'} */ (`coupons/${encodeURIComponent(code)}`);
 /** @param {string} campaign */
@@ -72,7 +69,16 @@ async function find(till, code, campaign) {
     // The server no longer knows a renamed store by the till's name for it, but still by its value.
     const here = isOwnStore(coupon.campaign, store) ? store : undefined;
     const verdict = judge(coupon, here ? undefined : store);
-    return { code, campaign: coupon.campaign, coupon, offer, here, order: newOrder(), ...verdict };
+    return {
+      code,
+      campaign: coupon.campaign,
+      coupon,
+      offer,
+      here,
+      order: newOrder(),
+      isLookedUp: verdict.screen !== 'redeemed',
+      ...verdict,
+    };
   } catch (problem) {
     if (!(problem instanceof Problem)) throw problem;
     if (problem.name === 'ambiguous_code') {
@@ -87,7 +93,7 @@ async function find(till, code, campaign) {
 /** @param {Till} till @param {string} code @param {string} campaign */
 export const lookUp = (till, code, campaign) =>
   inTime(find(till, code, campaign)).catch((problem) => {
-    if (!isUnanswered(problem)) throw problem;
+    if (!problem.isUnanswered) throw problem;
     return { screen: 'offline', code, campaign };
   });
 
@@ -97,15 +103,16 @@ export const lookUp = (till, code, campaign) =>
  */
 async function lookUpRefused(till, { code, campaign }, name) {
   const shown = await lookUp(till, code, campaign);
-  return shown.screen === 'redeemed' ? shown : { ...shown, refused: name };
+  return shown.screen === 'redeemed' ? shown : { ...shown, refused: name, isLookedUp: false };
 }
 
 /**
  * A repetition has the same order, so it changes the coupon only once.
- * @param {Till} till @param {Shown} shown @param {'/redeem' | '/unredeem'} name
+ * @param {Till} till @param {Shown} lookedUp @param {'/redeem' | '/unredeem'} name
  * @param {{ order?: string, done: string, unanswered: string }} options
  */
-async function command(till, shown, name, { order, done, unanswered }) {
+async function command(till, lookedUp, name, { order, done, unanswered }) {
+  const shown = { ...lookedUp, isLookedUp: false };
   try {
     const query = queryOf(shown.campaign, name === '/redeem' ? (shown.here ?? till.store) : '');
     const body = { by: placeOf(till), order };
@@ -115,7 +122,7 @@ async function command(till, shown, name, { order, done, unanswered }) {
     return { ...shown, screen: done, coupon };
   } catch (problem) {
     if (!(problem instanceof Problem)) throw problem;
-    if (isUnanswered(problem)) return { ...shown, screen: unanswered };
+    if (problem.isUnanswered) return { ...shown, screen: unanswered };
     if (problem.name === 'sold_out') return { ...shown, screen: 'limit' };
     if (![409, 410, 423].includes(problem.status)) throw problem;
     return lookUpRefused(till, shown, name);

@@ -149,6 +149,7 @@ export function Verdict(t, shown, till) {
     <span class="sign">${Icon(icon)}</span>
     <h1 tabindex="-1">${title}</h1>
     <p class="lead">${lead && html`<b>${lead}</b>`} ${text}</p>
+    ${['yes', 'done'].includes(tone) && coupon.quantity > 1 && html`<p class="units">${t.quantity} <b>${t.units(coupon.quantity)}</b></p>`}
     ${refused && html`<p class="refused">${Icon('alert')}${refused === '/redeem' ? t.notRedeemed : t.notUndone}</p>`}
     ${more}
     ${facts && Facts([...facts, [t.code, coupon?.code ?? code]])}

@@ -62,6 +62,17 @@ async function showAnswer(page, request, ifSignedOut = '') {
 
 const check = (page, code, campaign = '') => showAnswer(page, lookUp(till(), code, campaign));
 
+// Another till, or staff, can change the coupon on the screen. The result of this till's own command stays.
+async function refresh(shown, _, page) {
+  if (!shown.isLookedUp || shown.screen === 'setup') return undefined;
+
+  const fresh = await lookUp(till(), shown.code, shown.campaign);
+  if (fresh.screen === 'offline') throw new Problem(0);
+  if (fresh.screen === shown.screen) return { ...fresh, order: shown.order };
+  if (page.data === shown) await showAnswer(page, fresh);
+  return undefined;
+}
+
 function send(page, command, notDone) {
   // The first attempt may have succeeded, even if its repetition is refused.
   const isRepeated = ['maybeRedeemed', 'maybeUndone'].includes(page.data.screen);
@@ -228,6 +239,7 @@ mount({
   words,
   view,
   run,
+  refresh,
   hasOwnBar: true,
   async load() {
     if (!(await api('session')).signed_in) throw new Problem(401);

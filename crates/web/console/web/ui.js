@@ -1,13 +1,26 @@
-// The frame of every page: menu, language, theme, sign-in, and the cycle of loading and drawing.
+// The frame of every page: menu, language, theme, sign-in, and the cycle of loading, drawing and following.
+/** @import { IsDue } from './follow.js' */
 import { find } from './actions.js';
-import { api, params, Problem, repeat } from './api.js';
+import { api, params, Problem } from './api.js';
 import { common, problemText } from './common-words.js';
+import { Follower } from './follow.js';
 import { flag, html, Icon } from './html.js';
-import { replaceContent, watchTyping } from './redraw.js';
-import { signOut, watchSession } from './session.js';
+import { markCurrent, showOutOfDate } from './out-of-date.js';
+import { refreshContent, replaceContent, watchTyping } from './redraw.js';
+import { signOut, watchSignOut } from './session.js';
 import { guardTaps } from './taps.js';
 import { showTestClock, watchTestClock } from './test-clock.js';
-import { waiting } from './waiting.js';
+import { countWaiting, waiting } from './waiting.js';
+
+// The usual time between two reads of a screen.
+const FOLLOW_MS = 15_000;
+// The shortest time after a failed read.
+const RETRY_MS = 2000;
+// A read that takes longer makes the page out of date.
+const PATIENCE_MS = 10_000;
+// The number in the menu needs a survey, which calls other systems.
+const BADGE_MS = 60_000;
+const VERSION_MS = 60_000;
 
 const root = document.documentElement;
 const app = find('#app');
@@ -18,6 +31,8 @@ export const isWall = query.has('wall');
 // The answer of `/v1/session`.
 export let me;
 let signInDays;
+// The number of open decisions.
+let waitingNumber = 0;
 export const can = (...roles) => roles.includes(me?.role);
 export const canOperate = () => can('operator', 'admin');
 export const canGrant = () => canOperate() || can('support');
@@ -58,7 +73,7 @@ function menu() {
 function MenuItem(name) {
   const t = common();
   const here = root.dataset.page === 'editor' ? 'campaigns' : root.dataset.page;
-  const Badge = html`<span class="badge" hidden><span id="waiting"></span><span class="hidden"> ${t.open}</span></span>`;
+  const Badge = html`<span class="badge" ${flag('hidden', !waitingNumber)}><span id="waiting">${waitingNumber}</span><span class="hidden"> ${t.open}</span></span>`;
   return html`<a href="${name}" ${flag('aria-current="page"', name === here)}>${t[name]}${name === 'attention' && Badge}</a>`;
 }
 
@@ -105,16 +120,19 @@ const Failed = (t, problem) =>
 
 // A line at the top of the page, for what concerns all of it.
 export function notice(text, button = '') {
-  find('.notice')?.remove();
+  find('#notice')?.remove();
   if (!text) return;
   const Reload = button && html`<button class="plain" id="reload">${button}</button>`;
-  app.insertAdjacentHTML('beforebegin', html`<p class="notice" role="status">${Icon('alert')}${text}${Reload}</p>`);
+  app.insertAdjacentHTML(
+    'beforebegin',
+    html`<p class="notice" id="notice" role="status">${Icon('alert')}${text}${Reload}</p>`,
+  );
   find('#reload')?.addEventListener('click', () => location.reload());
 }
-export const setOffline = (isOffline) => notice(isOffline && common().offline);
 
 // The number of open decisions, in the menu.
-export function showWaiting(number) {
+export function showWaiting(number = waitingNumber) {
+  waitingNumber = number;
   const badge = find('.badge');
   if (!badge) return;
   badge.hidden = !number;
@@ -128,16 +146,22 @@ const isInUse = () => find('dialog[open], form:focus-within, [data-unsaved]');
 // answers.
 function watchVersion() {
   let first;
-  repeat(async () => {
-    const answer = await fetch('index.html', { method: 'HEAD', cache: 'no-store' }).catch(() => undefined);
-    const tag = answer?.headers.get('etag');
+  const turn = async () => {
+    const request = { method: 'HEAD', signal: AbortSignal.timeout(PATIENCE_MS) };
+    const tag = (await fetch('index.html', { ...request, cache: 'no-store' })).headers.get('etag');
     first ??= tag;
     if (tag && tag !== first) {
       if (isInUse()) notice(common().updated, common().reload);
       else location.reload();
     }
-    return 60_000;
-  });
+  };
+  new Follower({ turn, pause: () => VERSION_MS }).askWithin(0);
+}
+
+// Actions hold the data while they wait, so it stays the same object.
+function replaceFields(data, fresh) {
+  for (const name of Object.keys(data)) if (!(name in fresh)) delete data[name];
+  Object.assign(data, fresh);
 }
 
 /**
@@ -146,6 +170,9 @@ function watchVersion() {
  * @property {(asked: URLSearchParams, shown?: any) => any} load returns the data for the address. `shown` is the data that it refreshes
  * @property {(t: any, data: any) => any} view returns the markup
  * @property {(app: any, t: any, data: any, page: Page) => any} [run] starts timers and listeners, and can return what stops them
+ * @property {(data: any, isDue: IsDue, page: Page) => any} [refresh] returns newer data, or changes `data`. The default is `load`
+ * @property {(data: any) => number | undefined} [pause] the time until the next refresh, in ms
+ * @property {(data: any, page: Page) => void} [update] shows the refreshed data. The default is `page.patch()`
  * @property {Record<string, (button: any, t: any, page: Page) => any>} [actions] by the `data-do` of their buttons
  * @property {Record<string, (event: any, t: any, page: Page) => any>} [on] by the type of their DOM events
  * @property {boolean} [needsSession]
@@ -158,8 +185,18 @@ class Page {
   data;
   #screen;
   #stop;
+  #markup = '';
   #latest = 0;
-  #clockIsKnown = watchTestClock(() => isInUse() || this.load(false, isInUse));
+  #isLoading = false;
+  #hasFailed = false;
+  // Grows with each drawing. A refresh that began before one may have older data.
+  #drawings = 0;
+  #isRetrying = false;
+  #follower = new Follower({
+    turn: (isDue) => this.#follow(isDue),
+    pause: () => Math.max(this.#isRetrying ? RETRY_MS : 0, (this.data && this.#screen.pause?.(this.data)) ?? FOLLOW_MS),
+  });
+  #clockIsKnown = watchTestClock(() => this.#follower.askForAll());
 
   /** @param {Screen} screen */
   constructor(screen) {
@@ -170,15 +207,45 @@ class Page {
     return this.#screen.words[root.lang];
   }
 
-  draw(moveFocus = false) {
-    const { view, run, hasOwnBar } = this.#screen;
-    this.#show(html`${!isWall && !hasOwnBar && Bar()}${view(this.words, this.data)}`, this.words.title, moveFocus);
-    this.#stop = run?.(app, this.words, this.data, this);
+  get #view() {
+    const { view, hasOwnBar } = this.#screen;
+    return html`${!isWall && !hasOwnBar && Bar()}${view(this.words, this.data)}`;
   }
 
-  /** @param {() => unknown} keepsPage is asked when the data has arrived, because somebody may have begun to type */
-  async load(moveFocus = false, keepsPage = () => false) {
+  draw(moveFocus = false) {
+    this.#show(this.#view, this.words.title, moveFocus);
+    this.#stop = this.#screen.run?.(app, this.words, this.data, this);
+    this.#follower.askWithin(this.#screen.pause?.(this.data) ?? FOLLOW_MS);
+  }
+
+  // Changes only what differs, and leaves timers, the focus and people's work alone.
+  patch() {
+    const markup = this.#view;
+    if (String(markup) === this.#markup) return;
+    this.#markup = String(markup);
+    refreshContent(app, markup);
+  }
+
+  update() {
+    if (!this.data) return;
+    if (this.#screen.update) this.#screen.update(this.data, this);
+    else this.patch();
+  }
+
+  /** Shows a part that the page has not waited for. @param {Promise<unknown>} arrival */
+  async showLate(arrival) {
+    const { data } = this;
+    try {
+      await arrival;
+      if (this.data === data) this.update();
+    } catch (problem) {
+      if (this.data === data) this.#handleFailedRead(problem);
+    }
+  }
+
+  async load(moveFocus = false) {
     const number = ++this.#latest;
+    this.#isLoading = true;
     const hasTyped = watchTyping();
     try {
       if (!me && this.#screen.needsSession) {
@@ -193,12 +260,64 @@ class Page {
       }
       await this.#clockIsKnown;
       const data = await this.#screen.load(params(), moveFocus ? undefined : this.data);
-      if (number !== this.#latest || keepsPage()) return;
+      if (number !== this.#latest) return;
       this.data = data;
       this.draw(moveFocus && !hasTyped());
+      markCurrent();
     } catch (problem) {
       if (number === this.#latest) this.#fail(problem);
+    } finally {
+      if (number === this.#latest) {
+        this.#isLoading = this.#isRetrying = false;
+        this.#follower.restart();
+      }
     }
+  }
+
+  /** One turn of following the server. @param {IsDue} isDue */
+  async #follow(isDue) {
+    const { data } = this;
+    if (this.#isLoading) return;
+    if (!data) return this.#hasFailed ? this.load() : undefined;
+
+    const drawings = this.#drawings;
+    const { load, refresh = () => load(params(), data) } = this.#screen;
+    const isCurrent = () => this.data === data && !this.#isLoading;
+    const patience = setTimeout(() => isCurrent() && showOutOfDate(), PATIENCE_MS);
+    try {
+      const [fresh] = await Promise.all([refresh(data, isDue, this), this.#refreshBar(isDue)]);
+      if (!isCurrent()) return;
+      if (fresh && drawings === this.#drawings) replaceFields(data, fresh);
+      this.update();
+      this.#isRetrying = false;
+      markCurrent();
+    } catch (problem) {
+      if (isCurrent()) this.#handleFailedRead(problem);
+      // The follower must know that the parts of this turn are still due.
+      throw problem;
+    } finally {
+      clearTimeout(patience);
+    }
+  }
+
+  /** Also renews the session, and notices its end on a screen that reads nothing. @param {IsDue} isDue */
+  async #refreshBar(isDue) {
+    if (canOperate() && find('.badge') && isDue('badge', BADGE_MS)) countWaiting().then(showWaiting);
+    if (!this.#screen.needsSession || !isDue('session', FOLLOW_MS)) return;
+
+    const session = await api('session');
+    if (!session.signed_in) throw new Problem(401);
+    // Another tab can have signed in with another key.
+    if (me) me = session;
+  }
+
+  #handleFailedRead(problem) {
+    this.#isRetrying = true;
+    if (!(problem instanceof Problem)) reportError(problem);
+    // The first API key ends the session that has created it, and is shown only once.
+    const mustStay = find('[data-irreplaceable], dialog #no:disabled');
+    if (problem.isUnanswered === false && !mustStay) this.#fail(problem);
+    else showOutOfDate();
   }
 
   async signIn(key) {
@@ -219,6 +338,7 @@ class Page {
       await (this.#screen.actions?.[button.dataset.do] ?? own[button.dataset.do])(button, this.words, this);
     } catch (problem) {
       if (!(problem instanceof Problem)) throw problem;
+      if (problem.status === 401 && !find('[data-irreplaceable]')) return this.#fail(problem);
       notice(problemText(problem));
       button.disabled = false;
     }
@@ -227,6 +347,9 @@ class Page {
   #show(markup, title, moveFocus) {
     if (typeof this.#stop === 'function') this.#stop();
     this.#stop = undefined;
+    this.#hasFailed = false;
+    this.#drawings++;
+    this.#markup = String(markup);
     document.title = `${title} · Dibs`;
     // The focus moves when the screen is another one.
     if (moveFocus) app.innerHTML = markup;
@@ -244,13 +367,24 @@ class Page {
   #fail(problem) {
     if (!(problem instanceof Problem)) throw problem;
     if (problem.status === 401 && this.#screen.needsSession) return this.signInAgain();
+    this.#dropData();
+    const markup = Failed(common(), problem);
+    // The page tries again by itself, which must not move the focus each time.
+    if (String(markup) !== this.#markup) this.#show(markup, common().error, true);
+    this.#hasFailed = true;
+  }
+
+  // A dialog that is removed without closing never continues its action, which would need the data.
+  #dropData() {
     this.data = undefined;
-    this.#show(Failed(common(), problem), common().error, true);
+    for (const dialog of document.querySelectorAll('dialog')) dialog.remove();
+    markCurrent();
   }
 
   /** @param {{ isWrong?: boolean, reason?: unknown }} [options] */
   #askForKey({ isWrong = false, reason } = {}) {
-    me = this.data = undefined;
+    me = undefined;
+    this.#dropData();
     this.#show(SignIn(common(), { isWrong, reason }), common().signIn, true);
     find('#key')?.focus();
     find('.sign-in')?.addEventListener('submit', async (event) => {
@@ -291,7 +425,7 @@ export function mount(screen) {
       (event) => page.data && !event.target.closest('dialog') && handler(event, page.words, page),
     );
   }
-  if (screen.needsSession ?? true) watchSession(() => Boolean(me));
+  if (screen.needsSession ?? true) watchSignOut();
   guardTaps();
   watchVersion();
   page.load();

@@ -46,15 +46,17 @@ export async function titlesOf(open) {
   return new Map(ids.map((id, index) => [id, campaigns[index]?.title]));
 }
 
-// The number for the menu. All pages of a tab share it for a while.
+// Counts the number for the menu. `undefined` if the server does not tell it.
+export async function countWaiting() {
+  const found = await decisions().catch(() => undefined);
+  if (found) remember(found.open.length);
+  return found?.open.length;
+}
+
+// The same, but all pages of a tab share it for a while.
 export async function waiting() {
   const kept = JSON.parse(sessionStorage.getItem('dibs.waiting') ?? 'null');
-  if (kept && Date.now() - kept.at < KEPT_MS) return kept.number;
-  const number = await decisions()
-    .then(({ open }) => open.length)
-    .catch(() => 0);
-  remember(number);
-  return number;
+  return kept && Date.now() - kept.at < KEPT_MS ? kept.number : countWaiting();
 }
 
 export function remember(number) {

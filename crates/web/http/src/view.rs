@@ -114,7 +114,8 @@ fn described(
     let spec = campaign.spec();
     let is_for_staff = audience == Audience::Staff;
     let phase = campaign.display_phase_at(now);
-    let settings = shown_settings(spec, audience, is_lean);
+    let mut settings = shown_settings(spec, audience, is_lean);
+    settings.set(Setting::OpensAt, Time(opening(campaign)).to_string().into());
     let shows_missing = is_for_staff && campaign.awaits_settlement() && !campaign.is_closed();
     let shows_schedule = is_for_staff && !is_lean && settings.get(Setting::Rounds)["daily"].is_null();
 
@@ -168,6 +169,19 @@ fn described(
             .then(|| definition_of(&Stored::new(campaign, now)).into_settings()),
         settings,
     }
+}
+
+/// The first opening. The rules store "at once" as the time 0, which only a draft shows.
+pub(crate) fn opening(campaign: &Campaign) -> Timestamp {
+    let spec = campaign.spec();
+    if spec.draft || spec.opens_at > Timestamp(0) {
+        return spec.opens_at;
+    }
+
+    // The oldest change is the creation, until the history drops it.
+    let oldest_change = campaign.changes().next().map(|change| change.at);
+    let first_win = campaign.nth_win(1).map(|win| win.timestamp);
+    oldest_change.into_iter().chain(first_win).min().unwrap_or(spec.opens_at)
 }
 
 /// The stated settings of a campaign that this audience may see.

@@ -16,7 +16,7 @@ use crate::support::{
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// The settings that name other servers, or files that the operator makes. None of them admits a caller.
-const SURROUNDINGS: &str = "^DIBS_(DATA|LISTEN|KAFKA_LISTEN|LOG|LEDGER.*|SECRET_FILE|GATE|COUPON_TABLE|PUBLIC_TLS_.*|JWT_HMAC_SECRET_BASE64)$";
+const SURROUNDINGS: &str = "^DIBS_(DATA|LISTEN|KAFKA_LISTEN|LOG|LEDGER.*|SECRET_FILE|COUPON_TABLE|PUBLIC_TLS_.*|JWT_HMAC_SECRET_BASE64)$";
 
 /// The routes that a stranger may call. They show nothing about a person, and change nothing.
 const PUBLIC: [&str; 15] = [

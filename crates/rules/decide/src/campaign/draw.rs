@@ -172,6 +172,14 @@ impl Campaign {
         self.draws.entries.keys().map(|user| &**user)
     }
 
+    /// Number of lines in the public list of a round.
+    pub fn entry_count(&self, round: u32) -> u64 {
+        if round == self.draw_number() {
+            return self.draws.entries.len() as u64;
+        }
+        self.draws.earlier.get(&round).map_or(0, |(_, entries)| entries.len() as u64)
+    }
+
     /// The user's line in the public list of the current draw, before and after it. `None` if the user does
     /// not take part.
     pub fn draw_entry(&self, user: &str) -> Option<String> {

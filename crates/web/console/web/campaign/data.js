@@ -16,16 +16,27 @@ import { FIRST_WINNERS, readWinners } from './winners.js';
 /**
  * @typedef {object} Data
  * @property {Campaign} campaign
+ * @property {Campaign} counted the campaign as it was when the report was read
+ * @property {number} [countMs] how long that has taken
  * @property {Schemas['EventPage']} page
  * @property {Schemas['CampaignChanges']} history
  * @property {Link} share
  * @property {Link} [sample]
  * @property {object} [rehearsal]
+ * @property {boolean} [isRehearsing]
+ * @property {boolean} [isDrawing] whether the server has accepted the seed that this page has sent
  * @property {Schemas['CampaignChecks']} [checks] absent until they arrive
  * @property {Report} [report] absent until it arrives
  * @property {{ checks: Promise<void>, report: Promise<void> }} arrivals
  */
-/** @typedef {{ data: Data, load: (moveFocus?: boolean, keepsPage?: () => unknown) => Promise<void>, draw: () => void }} Page */
+/**
+ * @typedef {object} Page
+ * @property {Data} data
+ * @property {(moveFocus?: boolean) => Promise<void>} load
+ * @property {() => void} draw
+ * @property {() => void} update
+ * @property {(arrival: Promise<unknown>) => Promise<void>} showLate
+ */
 
 // Parts that arrive within this time are drawn with the page, so that it does not jump.
 const PATIENCE_MS = 1000;
@@ -54,12 +65,16 @@ async function readReport(campaign, shown) {
   return { results, quantities, list, trend: shown?.trend ?? { scale: 'hour' } };
 }
 
-/** Brings the numbers and the history up to date, in the same object. @param {Data} data */
-export async function refreshEvent(data) {
-  const path = campaignPath(data.campaign.id);
-  const asked = data.report && { ...data.report };
-  const campaign = await api(path);
-  const [history, report] = await Promise.all([api(`${path}/changes`), readReport(campaign, asked)]);
+/** What the table can have rows for. @param {Campaign} campaign */
+const rowsOf = ({ choices, round_count: rounds }) => JSON.stringify([choices, rounds]);
+
+/** Brings the report up to date, in the same object. @param {Data} data */
+export async function recount(data) {
+  const { campaign } = data;
+  // A selection can name a store or a day that the event no longer has.
+  const asked = data.report && rowsOf(campaign) === rowsOf(data.counted) ? { ...data.report } : undefined;
+  const start = performance.now();
+  const report = await readReport(campaign, asked);
 
   // What the person has chosen meanwhile wins.
   const shown = data.report;
@@ -70,7 +85,7 @@ export async function refreshEvent(data) {
     if (shown.list !== asked.list) report.list = shown.list;
     report.trend = shown.trend;
   }
-  Object.assign(data, { campaign, history, report });
+  Object.assign(data, { report, counted: campaign, countMs: performance.now() - start });
 }
 
 /** @param {string} id @param {Data} [shown] @returns {Promise<Data>} */
@@ -91,5 +106,5 @@ export async function readEvent(id, shown) {
     readShare(page),
     Promise.race([Promise.allSettled(Object.values(arrivals)), patience]),
   ]);
-  return Object.assign(data, { campaign, page, history, share, arrivals, sample: shown?.sample });
+  return Object.assign(data, { campaign, counted: campaign, page, history, share, arrivals, sample: shown?.sample });
 }

@@ -53,7 +53,7 @@ export function Details(t, data) {
       ${draft && ActionButton(t, 'delete', id)}
     </p>`;
   return html`
-    ${draw && !draft && Draw(t, { draw })}
+    ${draw && !draft && Draw(t, draw, data.isDrawing)}
     <section class="box">
       <h2>${eventWords().details}</h2>
       <dl class="settings">${rows}</dl>
@@ -72,6 +72,6 @@ export function Readiness(t, data) {
   return html`
     <div class="box">
       ${checks ? Checks(t, data) : html`<p class="soft">${eventWords().checking}</p>`}
-      ${canRehearse && Rehearsal(t, data.rehearsal)}
+      ${canRehearse && Rehearsal(t, data.rehearsal, data.isRehearsing)}
     </div>`;
 }

@@ -18,7 +18,9 @@ import { hasTable, leadsToParts, rowOfTotal } from './table.js';
 import { eventWords } from './words.js';
 
 /** @param {Campaign} campaign */
-export const hasOpened = (campaign) => !campaign.draft && !(Date.parse(firstOpening(campaign)) > serverNow());
+export const hasOpened = (campaign) =>
+  ['open', 'sold_out'].includes(campaign.state) ||
+  (!campaign.draft && !(Date.parse(firstOpening(campaign)) > serverNow()));
 
 /** @param {Campaign} campaign */
 export const timeToOpening = (campaign) =>
@@ -93,10 +95,12 @@ function Won(data, { won, quantity = 0 }) {
   const { campaign, report } = data;
   const { released = 0, lapsed = 0 } = report?.results.quantities.total ?? {};
   const grants = grantsOf(report?.results.total);
+  const entries = awaitsDraw(campaign) ? Math.min(campaign.draw?.entries ?? 0, campaign.waitlisted) : 0;
   const notes = [
     campaign.held && t.held(campaign.held),
     campaign.queued && t.queued(campaign.queued),
-    campaign.waitlisted && (awaitsDraw(campaign) ? t.entered : t.waiting)(campaign.waitlisted),
+    entries && t.entered(entries),
+    campaign.waitlisted > entries && t.waiting(campaign.waitlisted - entries),
     released > lapsed && t.cancelled(released - lapsed),
     lapsed && lapsedText(lapsed, campaign),
     grants > 0 && t.granted(grants),
@@ -166,7 +170,7 @@ function AfterOpening(data) {
   ];
 }
 
-/** The page cannot see when the shop's table changes, so it has a button too. @param {Data} data */
+/** The page reads the shop's table only now and then, so it has a button too. @param {Data} data */
 function Age({ campaign, report }) {
   if (!report || !hasOpened(campaign)) return '';
   const { at, uses_read_at: readAt = at } = report.results;

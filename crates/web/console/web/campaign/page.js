@@ -67,7 +67,7 @@ const Overview = (t, data) => html`
   <div id="readiness">${Readiness(t, data)}</div>`;
 
 /** @param {Data} data */
-export const KnownProblems = ({ campaign, checks }) => checks && Problems({ campaign, checks });
+const KnownProblems = ({ campaign, checks }) => checks && Problems({ campaign, checks });
 
 /** @type {Part} */
 export function EventPage(t, data) {

@@ -8,8 +8,7 @@ import { problemText } from '../common-words.js';
 import { askToCancel } from '../coupon-cancel.js';
 import { html } from '../html.js';
 import { notice } from '../ui.js';
-import { hasWinners, refreshEvent } from './data.js';
-import { Figures } from './figures.js';
+import { hasWinners, recount } from './data.js';
 import { keepPagerFocus } from './pager.js';
 import { changeSelection, tableActions } from './table-controls.js';
 import { hasTable, QuantityTable } from './table.js';
@@ -32,7 +31,7 @@ export function Report({ campaign, page, report }) {
 }
 
 /** @param {unknown} problem */
-export function showFailure(problem) {
+function showFailure(problem) {
   if (!(problem instanceof Problem)) throw problem;
   notice(problemText(problem));
 }
@@ -119,10 +118,9 @@ export const reportActions = {
     // After a rejection, the row may be out of date too.
     await showWinners(page, report.list);
     if (isCancelled) {
-      await refreshEvent(data);
+      await recount(data);
       if (page.data !== data) return;
-      redraw('#figures', Figures(data));
-      redraw('#report', Report(data));
+      page.update();
     }
     (find(`#cancel-${rank}`) ?? find(`#state-${rank}`) ?? find('#find'))?.focus();
   },

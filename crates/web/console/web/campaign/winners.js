@@ -38,13 +38,13 @@ export async function readWinners(id, { filter, cursors }) {
 /** A plain link lets the browser write a million rows to the disk while they arrive. @param {Campaign} campaign @param {Wanted} list */
 export function Excel({ id }, list) {
   const filter = given(list.filter);
-  const isFiltered = Object.keys(filter).length > 0;
   const query = new URLSearchParams({
     lang: document.documentElement.lang,
     zone: zone(),
     as_report: 'true',
-    // Without a filter, the sheet has as many coupons as the summary calls won.
-    ...(isFiltered ? filter : { without_cancelled: 'true' }),
+    ...filter,
+    // Unless a state is chosen, the sheet has as many coupons as the tables call won.
+    ...(!filter.state && { without_cancelled: 'true' }),
   });
   const href = apiUrl(`${campaignPath(id)}/winners.xlsx?${query}`);
   return html`<a class="button quiet" href="${href}" download>${Icon('download')}${eventWords().excel}</a>`;

@@ -11,7 +11,7 @@ use dibs_console::cookie;
 use dibs_flow::Spelling;
 use dibs_keys::{Role, TokenHash};
 use dibs_presses::{PressAnswer, now_us};
-use hyper::{HeaderMap, http::request::Parts};
+use hyper::{HeaderMap, header, http::request::Parts};
 
 use super::{
     link::{self, Link},
@@ -321,6 +321,15 @@ async fn is_from_staff(request: &mut Request) -> bool {
     has_only_session && request.extract_parts().await.is_ok_and(names_user)
 }
 
+/// The console must learn that its session has ended, and not get what the public sees of a campaign. A wall
+/// has no session.
+fn is_console_reading_campaigns(request: &Request) -> bool {
+    let headers = request.headers();
+    headers.contains_key("dibs-console")
+        && !headers.contains_key(header::AUTHORIZATION)
+        && request.uri().path().starts_with("/v1/campaigns")
+}
+
 /// Name of the key that `--admin-key` configures.
 pub const ADMIN_KEY: &str = "admin";
 
@@ -391,6 +400,7 @@ pub async fn authorize(app: &App, access: Access, request: &mut Request) -> Resu
     let access = match access {
         _ if has_pass(app, request) => Access::Anyone,
         Access::User(roles) if is_from_staff(request).await => Access::Key(roles),
+        Access::Anyone if is_console_reading_campaigns(request) => Access::Key(READ),
         _ => access,
     };
     let campaign = campaign_of(request.uri().path()).unwrap_or_default();

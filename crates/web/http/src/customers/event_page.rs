@@ -49,10 +49,10 @@ pub async fn status(State(app): State<Arc<App>>, Path(id): Path<String>) -> Resu
         let backend_only = app.keeps_customers_out(campaign.spec()).then_some(true);
         CampaignStatus { backend_only, ..status_of(campaign, now().max(state.now()), app.page_users()) }
     };
+    shown.page_revision += app.flow.settings().page(&id).0;
     if shown.draw == Some(DrawState::Drawn) {
         shown.draw_verification = app.verifications.verify(app.flow.partition(&id), &id, None);
     }
-    shown.page_revision = Some(app.flow.settings().page(&id).0).filter(|revision| *revision > 0);
     shown.links_only = matches!(app.users, UserSource::Link).then_some(true);
     // Pages set their clocks by this.
     shown.now = Time(now());
@@ -71,7 +71,7 @@ fn status_of(campaign: &Campaign, now: Timestamp, users: Users) -> CampaignStatu
         _ => {
             let number =
                 if phase == Phase::SoldOut { spec.round_at(now) } else { campaign.round_to_show(now) };
-            (number, spec.round_start(number))
+            (number, spec.round_start(number).max(view::opening(campaign)))
         }
     };
 
@@ -112,7 +112,7 @@ fn status_of(campaign: &Campaign, now: Timestamp, users: Users) -> CampaignStatu
         }),
         draw_until: campaign.draw_end_of(number).filter(|end| now < *end).map(Time),
         draw_verification: None,
-        page_revision: None,
+        page_revision: campaign.revision(),
         links_only: None,
         backend_only: None,
         last_win_at: if phase == Phase::SoldOut { last_win_at(campaign) } else { None },
@@ -305,11 +305,11 @@ fn with_event(
     let found = {
         let state = app.flow.partition(id).state();
         let campaign = state.campaign(id).filter(|campaign| !campaign.spec().draft);
-        campaign.map(|campaign| (campaign.spec().title.clone(), rules(campaign)))
+        campaign.map(|campaign| (campaign.spec().title.clone(), rules(campaign), campaign.revision()))
     };
-    let Some((title, mut rules)) = found else { return unknown(app, id, lang) };
+    let Some((title, mut rules, revision)) = found else { return unknown(app, id, lang) };
 
-    rules["page_revision"] = app.flow.settings().page(id).0.into();
+    rules["page_revision"] = (revision + app.flow.settings().page(id).0).into();
     show(&Event {
         id,
         title: &title,

@@ -50,6 +50,7 @@ pub(crate) fn shown(campaign: &Campaign, number: u32) -> Option<Draw> {
         seconds: spec.draw_seconds,
         until: Time(end),
         state,
+        entries: campaign.entry_count(number),
         round: seed_round.number,
         seed_at: Time(seed_round.at),
         seed_url: format!("{url}/public/{}", seed_round.number),

@@ -173,6 +173,9 @@ impl Problem {
             Verdict::InUse => problem.detail(
                 "it is redeemed, or its row in your coupon table is used, expired or gone, or cannot show a cancellation",
             ),
+            Verdict::NotCancellable => problem.detail(
+                "to let customers cancel, set service_cancels to false, or set a cancel_until that has not passed",
+            ),
             Verdict::HoldLimit { at } => {
                 problem.detail(format!("it must be confirmed by {} at the latest", dibs_api::Time(at)))
             }

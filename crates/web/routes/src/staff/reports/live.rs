@@ -41,6 +41,7 @@ struct Progress {
     last_win_at: Option<Time>,
     /// The time of the first sell-out, and the units that were won by then.
     first_sell_out: Option<(Timestamp, u64)>,
+    paid: Option<u64>,
     /// Coupons that the ledger does not have yet.
     waiting: u64,
     /// Offset of the record that has decided the last win.
@@ -61,11 +62,22 @@ impl Progress {
             started_at: campaign.started_at().filter(|at| *at <= now),
             last_win_at: last_win_at(campaign),
             first_sell_out: campaign.first_sell_out(now),
+            paid: (campaign.spec().hold_seconds > 0).then(|| paid_units(campaign)),
             waiting: if is_behind { campaign.summary().coupons.saturating_sub(issued) } else { 0 },
             last_record: campaign.win_by_rank(campaign.ranks()).map_or(0, |win| win.decided),
             latest_issued_at,
         })
     }
+}
+
+/// The won units without the gifts of staff. A replacement counts like the coupon that it stands for.
+fn paid_units(campaign: &Campaign) -> u64 {
+    let is_original =
+        |win: &Win<'_>| campaign.granted(win.rank).is_some_and(|granted| granted.replaces.is_none());
+    let gifts = campaign.granted_wins().filter(is_original);
+    let current = gifts.filter_map(|gift| campaign.win_by_rank(campaign.last_replacement(gift.rank)));
+    let given: u64 = current.filter(Win::counts_as_won).map(|win| u64::from(campaign.quantity(&win))).sum();
+    campaign.won_units().saturating_sub(given)
 }
 
 /// `GET /v1/campaigns/{id}/live`: the campaign with its attempts, response times, ledger backlog and latest
@@ -81,7 +93,7 @@ pub(crate) async fn show(
 
     let now = now();
     let progress = Progress::read(&app, &id, now)?;
-    let Progress { started_at, last_win_at, first_sell_out, .. } = progress;
+    let Progress { started_at, last_win_at, first_sell_out, paid, .. } = progress;
     let attempts = started_at.zip(app.presses.as_ref()).and_then(|(at, presses)| presses.counts(&id, at));
     let ledger = describe_backlog(&app, &id, &progress).await;
 
@@ -93,6 +105,7 @@ pub(crate) async fn show(
         last_win_at,
         first_sold_out_at: first_sell_out.map(|(at, _)| Time(at)),
         first_sold_out_units: first_sell_out.map(|(_, units)| units),
+        paid,
         watching: app.streams.watchers(&id),
         presses: attempts.map(|counts| LivePresses {
             people: counts.people,

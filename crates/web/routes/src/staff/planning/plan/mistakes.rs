@@ -14,6 +14,8 @@ use super::{
 
 /// An opening that is at most this old means "now", in seconds.
 const NOW_SECONDS: u32 = 60;
+/// People write the end of a day as its last minute, 23:59.
+const LAST_MINUTE_SECONDS: u32 = 60;
 
 /// A time that has passed is no mistake if the campaign has run through it as `before`.
 pub(super) fn in_times(spec: &CampaignSpec, before: Option<&CampaignSpec>, now: Timestamp) -> Vec<Finding> {
@@ -94,7 +96,7 @@ fn early_expiry(spec: &CampaignSpec) -> Option<Finding> {
         !has_endless_rounds(spec) && *spec.open_rounds().end() < spec.round_at(Timestamp::NEVER);
     let lost = if loses_rounds {
         "the last round begins"
-    } else if until < end && end != Timestamp::NEVER {
+    } else if until.plus_seconds(LAST_MINUTE_SECONDS) < end && end != Timestamp::NEVER {
         "the campaign closes"
     } else {
         return None;

@@ -46,6 +46,11 @@ fn each_mistake_is_found_and_its_correction_is_not() {
         ("coupons_end_early", until(&closing, "05-31"), until(&closing, "06-01")),
         (
             "coupons_end_early",
+            with(closing.clone(), "valid_until", "2030-05-31T23:58:00Z".into()),
+            with(closing.clone(), "valid_until", "2030-05-31T23:59:00Z".into()),
+        ),
+        (
+            "coupons_end_early",
             until(&daily(&[]), "05-04"),
             until(&json!({"rounds": {"every_seconds": 60}}), "05-04"),
         ),
