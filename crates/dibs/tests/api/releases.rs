@@ -6,6 +6,7 @@ use std::{
     process::Command,
 };
 
+use dibs_log::folder::STAMP_FILE;
 use rustix::process::{Signal, kill_process};
 use serde_json::Value;
 
@@ -32,6 +33,14 @@ fn unpack(release: &Path) -> Release {
     let mut tar = Command::new("tar");
     tar.arg("-C").arg(folder.path()).arg("-xzf").arg(release.join("folders.tar.gz"));
     assert!(tar.status().unwrap().success());
+
+    // Since 0.8.0, a server waits when its files were copied.
+    let data = folder.path().join("data");
+    if data.join(STAMP_FILE).exists() {
+        let declared = run_dibs(&["take-over", "declare", "--moved", "--data", data.to_str().unwrap()]);
+        assert!(declared.status.success(), "{declared:?}");
+    }
+
     let answers = fs::read_to_string(release.join("answers.json")).unwrap();
     Release { folder, answers: serde_json::from_str(&answers).unwrap() }
 }

@@ -14,7 +14,7 @@ use crate::{
     nodes::{claim, wait_for_exact_ledger},
     support::{
         released_answers::expect_answers,
-        server::{ADMIN_KEY, Server},
+        server::{ADMIN_KEY, Server, run_dibs},
     },
 };
 
@@ -58,6 +58,12 @@ async fn continue_logs(variable: &str, dump: &str, place: &str) {
     for release in releases_with(dump) {
         load(&url, "logged", &release.join(dump)).await;
         let log = format!("{url}?{place}");
+        // Since 0.8.0, a log that was loaded from a dump waits for the operator.
+        let data = tempfile::tempdir().unwrap();
+        let declare = ["take-over", "declare", "--moved", "--log", &log, "--secret", SECRET];
+        let declared = run_dibs(&[&declare[..], &["--data", data.path().to_str().unwrap()]].concat());
+        assert!(declared.status.success(), "{declared:?}");
+
         let flags = ["--log", &log, "--secret", SECRET, "--admin-key", ADMIN_KEY, "--partitions", "2"];
         let mut node = Server::start(&[&flags[..], &["--confirm-time", "always"]].concat());
         wait_for_exact_ledger(&node);
