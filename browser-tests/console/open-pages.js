@@ -153,7 +153,7 @@ const ADDRESSES = [
   'access',
 ];
 
-await test('each screen says when the server is away, goes on when it is back, and signs out with its key', async () => {
+await test('each screen says when the server is away, goes on when it is back, and follows the session', async () => {
   const { key } = await server.api('api-keys', { name: 'leaver', role: 'admin' });
   const context = await withClock(key);
   const pages = [];
@@ -175,6 +175,10 @@ await test('each screen says when the server is away, goes on when it is back, a
   await server.api('api-keys/leaver', undefined, 'DELETE');
   await untilAll('.sign-in', 1);
   await untilAll('.who', 0);
+
+  await pages[0].locator('#key').fill(KEY);
+  await press(pages[0], 'Sign in');
+  await untilAll('.sign-in', 0);
   await Promise.all(pages.map((page) => page.finish()));
   await context.close();
 });

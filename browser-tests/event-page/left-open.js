@@ -28,7 +28,9 @@ async function visit(context, id) {
 // Runs in the page. Leaves out the running timer.
 function readScene() {
   const scene = document.querySelector('dibs-button').shadowRoot.querySelector('.scene');
-  return scene.innerText.replace(scene.querySelector('#time')?.innerText ?? '\0', '');
+  const text = scene.innerText.replace(scene.querySelector('#time')?.innerText ?? '\0', '');
+  const links = [...scene.querySelectorAll('a')].map(({ href }) => href);
+  return [document.title, document.querySelector('header').innerText, text, ...links].join('\n');
 }
 const read = (page) => page.evaluate(readScene);
 
@@ -95,6 +97,11 @@ const CASES = {
     change: (id) => claim(server, id, 'lee', { choice: { store: 'Pangyo' } }),
   },
   'staff change the terms': { change: (id) => post(`campaigns/${id}/change`, { per_user_limit: 3, valid_days: 7 }) },
+  'staff correct the shop and its payment page': {
+    rules: { hold_seconds: 600 },
+    prepare: (id) => claim(server, id, 'kim'),
+    change: (id) => server.api(`campaigns/${id}/page`, { shop: 'Corner', pay: 'https://shop.example/pay' }, 'PUT'),
+  },
   'staff move the opening': {
     rules: { opens_at: '2100-01-01T00:00:00Z' },
     change: async (id) => post(`campaigns/${id}/change`, { opens_at: await inSeconds(0) }),
@@ -267,6 +274,11 @@ await test('leaving a waitlist or a draw takes a second tap, and a failure is to
 
     await page.route('**/cancel', (route) => route.abort(), { times: 1 });
     await press(page, 'Yes, leave');
+    await see(page.locator('#leave'), 'We couldn’t confirm that');
+    // The warning draws the scene again.
+    await page.route('**/status', (route) => route.abort(), { times: 1 });
+    await returnTo(page);
+    await see(page.locator('.warning'), 'may be out of date');
     await see(page.locator('#leave'), 'We couldn’t confirm that');
     equal(await waits(), true);
     await press(page, 'Yes, leave');

@@ -169,7 +169,7 @@ fn check_downloads([first_page, second_page]: [&str; 2]) {
 
 #[test]
 fn a_campaign_that_opens_at_once_has_opened_at_its_creation() {
-    let server = start(&["--test-clock", "--links-only"]);
+    let server = start(&["--links-only"]);
     let api = Api::new(&server.address);
     let created = api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
     let at = history(&api, "create")[0]["at"].clone();
@@ -189,7 +189,7 @@ fn a_campaign_that_opens_at_once_has_opened_at_its_creation() {
 
 #[test]
 fn claims_behind_the_entries_of_a_draw_are_no_entries() {
-    let server = start(&["--test-clock", "--links-only"]);
+    let server = start(&["--links-only"]);
     let api = Api::new(&server.address);
     let draw = json!({"id": "c", "stock": 1, "draw_seconds": 600, "waitlist": 9, "opens_at": api.time_in(1)});
     api.post("/v1/campaigns", &draw).expect_status(201);

@@ -24,6 +24,8 @@ const FRESH_MS = 3000;
 const MOVES = ['hashchange', 'popstate', 'pageshow'];
 // A control that a tap has brought up or moved ignores taps for this time.
 const GUARD_MS = 500;
+// The shop's name and logo on the event page.
+const BRAND = 'header > :first-child';
 const CONTROLS = 'a, button, summary, .choice';
 
 // Replaces the content of `view`, except for the field that is being edited and its ancestors.
@@ -128,6 +130,8 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   #symbols = new Map();
   // What each kind of data was last read for.
   #loaded = {};
+  // The message in the open question, after its action has failed.
+  #failure;
   // The kinds of data whose latest read has failed.
   #failed = new Set();
 
@@ -449,12 +453,17 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
     const source = await fetch(`?lang=${this.#words.locale}&revision=${revision}`, { signal: abort.signal })
       .then((response) => response.text())
       .catch(() => '');
-    // Only the element is parsed, because the content security policy rejects the styles of another page.
-    const element = new DOMParser().parseFromString(source.match(/<dibs-button [^>]*>/)?.[0] ?? '', 'text/html');
-    const offer = JSON.parse(element.querySelector('[offer]')?.getAttribute('offer') ?? 'null');
-    const isCurrent = offer?.rules?.page_revision >= revision;
-    if (isCurrent) this.#offer = offer;
-    return isCurrent;
+    // The head is left out, because the content security policy rejects the styles of another page.
+    const page = new DOMParser().parseFromString(source.split('</head>').pop() ?? '', 'text/html');
+    const element = page.querySelector('dibs-button');
+    const offer = JSON.parse(element?.getAttribute('offer') ?? 'null');
+    if (!(offer?.rules?.page_revision >= revision)) return false;
+
+    this.#offer = offer;
+    for (const link of ['pay', 'shop', 'sign-in']) this.setAttribute(link, element?.getAttribute(link) ?? '');
+    document.querySelector(BRAND)?.replaceWith(page.querySelector(BRAND) ?? '');
+    document.title = offer.title;
+    return true;
   }
 
   // What is left of the last choice depends on the others.
@@ -548,6 +557,9 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       if (value) this.#input(part);
       Object.assign(part, position);
     }
+    const failed = root.getElementById(this.#failure?.id)?.querySelector('[open] > .note');
+    if (failed) failed.textContent = this.#failure.message;
+    else this.#failure = undefined;
     if (focused) (root.getElementById(focused.id) ?? root.querySelector('h2')).focus({ preventScroll: true });
     paintSymbols(root);
     this.#guard.update();
@@ -590,6 +602,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   #showFailure(button, message) {
     const question = this.#root.getElementById(button.parentNode.id);
     if (!question) return;
+    this.#failure = { id: question.id, message };
     this.#root.getElementById('say').textContent = question.querySelector('.note').textContent = message;
   }
 

@@ -1,6 +1,7 @@
 // What a coupon is good for, in the words of its event's page.
 import { api, campaignPath, optional } from './api.js';
 import { nameOf, textOf } from './campaign-texts.js';
+import { keyName } from './rules.js';
 
 export async function offerOf(id) {
   const [campaign, page] = await Promise.all([api(campaignPath(id)), optional(`${campaignPath(id)}/page`)]);
@@ -11,7 +12,7 @@ export const benefitOf = ({ campaign, page }) => textOf(page.benefit ?? page.tit
 
 // Pairs such as `매장` and `성수점`.
 export const choicesOf = (page, { choice = {} }) =>
-  Object.entries(choice).map((pair) => pair.map((key) => nameOf(page, key)));
+  Object.entries(choice).map(([key, value]) => [keyName(key, page), nameOf(page, value)]);
 
 // A coupon whose time is over keeps the state `won`, unless it returns to the stock. `expired` is also the state of a
 // reservation that was not paid, which never had a code.

@@ -278,7 +278,11 @@ class Page {
   async #follow(isDue) {
     const { data } = this;
     if (this.#isLoading) return;
-    if (!data) return this.#hasFailed ? this.load() : undefined;
+    if (!data) {
+      // Another tab can have signed in.
+      if (this.#hasFailed || (await api('session')).signed_in) await this.load(!this.#hasFailed);
+      return;
+    }
 
     const drawings = this.#drawings;
     const { load, refresh = () => load(params(), data) } = this.#screen;
