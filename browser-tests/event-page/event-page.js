@@ -366,7 +366,8 @@ async function beginRounds(campaign) {
   const page = await visit(campaign.id, campaign.id);
   await state(page, 'scheduled');
   await server.api(`campaigns/${campaign.id}/change`, { opens_at: later(0) });
-  await comeBack(page);
+  // A return looks up the user, which must not find what the test does next.
+  await Promise.all([page.waitForResponse(/claims\/me$/), comeBack(page)]);
   return page;
 }
 // Rounds are short, so the page itself presses as soon as it can. Returns the answer, and the first state after it.
