@@ -57,7 +57,7 @@ pub(crate) fn run(args: &Common) -> anyhow::Result<()> {
     let mut connection = server.connect()?;
     fs::remove_file(&ballast)?;
     let freed = Instant::now();
-    let probe = Campaign { id: "after".into(), stock: 10, per_user_limit: 1, hold_seconds: 0, waitlist: 0 };
+    let probe = Campaign::plain("after", 10);
     while let Err(error) = probe.create(&mut connection) {
         ensure!(freed.elapsed() < RECOVERY_TIMEOUT, "the server does not recover: {error}");
         thread::sleep(Duration::from_millis(20));

@@ -145,7 +145,7 @@ fn create_everywhere(server: &Server, name: &str) -> anyhow::Result<()> {
     let mut connection = server.connect()?;
     (0..16).try_for_each(|number| {
         let id = format!("{name}-{number}");
-        Campaign { id, stock: 9, per_user_limit: 1, hold_seconds: 0, waitlist: 0 }.create(&mut connection)
+        Campaign::plain(id, 9).create(&mut connection)
     })
 }
 

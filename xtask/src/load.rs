@@ -30,14 +30,20 @@ pub(crate) struct Campaign {
     /// Seconds within which a win must be confirmed. 0 if wins need no confirmation.
     pub(crate) hold_seconds: u32,
     pub(crate) waitlist: u64,
+    /// Whether the load cancels some of its reservations.
+    pub(crate) cancels: bool,
 }
 
 impl Campaign {
+    /// Returns a campaign with one coupon for each user.
+    pub(crate) fn plain(id: impl Into<String>, stock: u64) -> Campaign {
+        Campaign { id: id.into(), stock, per_user_limit: 1, hold_seconds: 0, waitlist: 0, cancels: true }
+    }
+
     /// Returns three kinds of campaigns: plain, with two coupons per user, and with confirmation and a
     /// waitlist.
     pub(crate) fn trio(name: &str, stock: u64) -> Vec<Campaign> {
-        let plain =
-            Campaign { id: format!("plain-{name}"), stock, per_user_limit: 1, hold_seconds: 0, waitlist: 0 };
+        let plain = Campaign::plain(format!("plain-{name}"), stock);
         let two = Campaign { id: format!("two-{name}"), per_user_limit: 2, ..plain.clone() };
         let held = Campaign {
             id: format!("held-{name}"),
@@ -263,7 +269,7 @@ impl Client {
                     self.post(&of_claim("confirm"), Some(&json!({"rank": win.rank, "order": win.rank})));
                 win.code = confirmed.and_then(|reply| Some(reply.body["code"].as_str()?.to_owned()));
             }
-            (None, 10..15) => drop(self.post(&of_claim("cancel"), Some(&which))),
+            (None, 10..15) if campaign.cancels => drop(self.post(&of_claim("cancel"), Some(&which))),
             (Some(code), 0..2) => {
                 let path = format!("/v1/coupons/{code}/redeem?campaign={}", campaign.id);
                 win.is_redeemed = self.post(&path, Some(&json!({"by": "till"}))).is_some();

@@ -27,8 +27,8 @@ pub(crate) fn run(args: &Common) -> anyhow::Result<()> {
     let server = Server::start(&binary, &folder.path().join("data"), &log)?;
     // The stock exceeds the number of claims, so every refusal is wrong.
     let campaigns = [
-        Campaign { id: "plain".into(), stock: 10_000_000, per_user_limit: 1, hold_seconds: 0, waitlist: 0 },
-        Campaign { id: "two".into(), stock: 10_000_000, per_user_limit: 2, hold_seconds: 0, waitlist: 0 },
+        Campaign::plain("plain", 10_000_000),
+        Campaign { per_user_limit: 2, ..Campaign::plain("two", 10_000_000) },
     ];
     let mut connection = server.connect()?;
     campaigns.iter().try_for_each(|c| c.create(&mut connection))?;

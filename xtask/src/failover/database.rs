@@ -151,6 +151,9 @@ fn test(
     let mut campaigns = Campaign::trio(&name, 100_000);
     // This one sells out during the fault.
     campaigns.push(Campaign { id: format!("few-{name}"), stock: 500, ..campaigns[0].clone() });
+    for campaign in &mut campaigns {
+        campaign.cancels = fault.allows_cancel;
+    }
     let mut connection = cluster.node(0).connect()?;
     campaigns.iter().try_for_each(|campaign| campaign.create(&mut connection))?;
     let addresses = cluster.addresses.clone();

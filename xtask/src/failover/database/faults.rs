@@ -22,15 +22,19 @@ pub(super) struct Fault {
     pub(super) is_quick: bool,
     /// Whether every request must succeed at one of two nodes.
     pub(super) is_invisible: bool,
+    /// Whether the load may cancel reservations.
+    pub(super) allows_cancel: bool,
     /// Returns how long the coupons of the victim have waited, if it was away.
     pub(super) run: fn(&mut Cluster) -> anyhow::Result<Option<Duration>>,
 }
 
-const DEFAULT: Fault = Fault { name: "none", is_quick: false, is_invisible: true, run: |_| Ok(None) };
+const DEFAULT: Fault =
+    Fault { name: "none", is_quick: false, is_invisible: true, allows_cancel: true, run: |_| Ok(None) };
 
-/// Its campaigns are created by the earlier release.
+/// Its campaigns are created by the earlier release, whose nodes stop at a `cancel` of a new one
+/// (docs/upgrading.md).
 pub(super) const UPGRADE: Fault =
-    Fault { name: "rolling upgrade of the nodes", run: restart_nodes, ..DEFAULT };
+    Fault { name: "rolling upgrade of the nodes", allows_cancel: false, run: restart_nodes, ..DEFAULT };
 
 pub(super) const FAULTS: [Fault; 9] = [
     DEFAULT,
@@ -52,6 +56,7 @@ pub(super) const FAULTS: [Fault; 9] = [
         is_quick: true,
         is_invisible: false,
         run: fail_over,
+        ..DEFAULT
     },
 ];
 
