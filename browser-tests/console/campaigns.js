@@ -339,6 +339,7 @@ await test('a draw without verification says what is lost, and asks first', asyn
     await amend(page, '**/own/draw', { draw: due });
   });
   await seen(page.getByRole('main'), '추첨 값은 검증되지 않았습니다');
+  await page.locator('#say', { hasText: '추첨을 마쳤습니다' }).waitFor({ state: 'attached' });
   const { draw } = await own.api('campaigns/own');
   equal([draw.seed, draw.verification], [seed, 'not_verified']);
   await page.finish();

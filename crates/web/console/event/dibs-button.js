@@ -132,8 +132,8 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   #loaded = {};
   // The message in the open question, after its action has failed.
   #failure;
-  // The kinds of data whose latest read has failed.
-  #failed = new Set();
+  // Whether the choices could not be read.
+  #lacksChoices = false;
 
   get choice() {
     const text = this.getAttribute('choice');
@@ -385,7 +385,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
       waitOf: (win) => client.waitOf(win),
       hasOtherAccount: visitor.hasOtherAccount,
       isOutOfDate: client.isOutOfDate,
-      lacksChoices: !this.#options && this.#failed.has('choices'),
+      lacksChoices: this.#lacksChoices,
       id: this.getAttribute('campaign'),
       offer,
       links: { pay: this.getAttribute('pay'), shop: this.getAttribute('shop'), signIn },
@@ -397,9 +397,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   async #load(name, reason, read) {
     if (!reason || this.#loaded[name] === reason) return;
     this.#loaded[name] = reason;
-    const isRead = await read();
-    this.#failed[isRead ? 'delete' : 'add'](name);
-    if (!isRead) setTimeout(() => (this.#loaded[name] = ''), 5_000);
+    if (!(await read())) setTimeout(() => (this.#loaded[name] = ''), 5_000);
     if (this.isConnected) this.#draw();
   }
 
@@ -470,6 +468,7 @@ class DibsButton extends (globalThis.HTMLElement ?? Object) {
   async #readChoices({ round, isLaterRound }) {
     const later = isLaterRound && { round };
     const all = await this.client.choices({ ...later });
+    this.#lacksChoices = !all?.order && !this.#options;
     if (!all?.order) return false;
     all.order = inOrder(all.order, all.choices);
     const earlier = all.order.slice(0, -1).map((name) => [name, this.choice?.[name]]);

@@ -8,7 +8,7 @@ import { linkTo, stateOf, stateWords, textOf } from './campaign-texts.js';
 import { count, flag, html, Icon } from './html.js';
 import { countsOf, leftText, nextRoundAt, nextText, rateOf } from './quantities-texts.js';
 import { quantityWords } from './quantities-words.js';
-import { opensAtOnce, periodText } from './rules-rounds.js';
+import { periodText } from './rules-rounds.js';
 import { canOperate } from './ui.js';
 
 /** @typedef {Schemas['Overview']} Overview */
@@ -20,14 +20,12 @@ const SORTABLE = 1000;
 const STATES = ['draft', 'scheduled', 'open', 'paused', 'sold_out', 'closed'];
 const ROW_ACTIONS = /** @type {const} */ ({ draft: 'publish', open: 'pause', paused: 'resume' });
 
-/** A draft that opens at once has no start yet. @param {Campaign} campaign @param {Summary} summary */
-const startOf = (campaign, summary) => (opensAtOnce(campaign) ? summary.started_at : campaign.opens_at);
-
-/** The value by which each column sorts. @satisfies {Record<string, (campaign: Campaign, summary: Summary) => string | number>} */
+/** The value by which each column sorts. @satisfies {Record<string, (campaign: Campaign) => string | number>} */
 const COLUMNS = {
   name: ({ title = '' }) => title,
   state: (campaign) => STATES.indexOf(stateOf(campaign)),
-  period: (campaign, summary) => Date.parse(startOf(campaign, summary) ?? '') || Number.MAX_VALUE,
+  // A draft that opens at once has the time 0.
+  period: ({ opens_at: opening = '' }) => Date.parse(opening) || Number.MAX_VALUE,
   won: (campaign) => countsOf(campaign).won,
   rate(campaign) {
     const { won } = countsOf(campaign);
@@ -73,7 +71,7 @@ export async function readList(asked, rows = 0) {
 
   const { compare } = new Intl.Collator(document.documentElement.lang, { numeric: true });
   list.campaigns.sort((...pair) => {
-    const [a, b] = pair.map((campaign) => valueOf(campaign, list.summaries[campaign.id]));
+    const [a, b] = pair.map(valueOf);
     return (order.startsWith('-') ? -1 : 1) * (typeof a === 'string' ? compare(a, String(b)) : a - Number(b));
   });
   return list;
@@ -91,10 +89,10 @@ function RowAction(t, campaign) {
   return state === 'scheduled' ? Link('editor', t.editor) : ActionButton(t, ROW_ACTIONS[state], id, { suffix });
 }
 
-/** @param {Words} t @param {Campaign} campaign @param {Summary} summary */
-function Period(t, campaign, summary) {
+/** @param {Words} t @param {Campaign} campaign */
+function Period(t, campaign) {
   const next = nextRoundAt(campaign);
-  const text = periodText({ ...campaign, opens_at: startOf(campaign, summary) });
+  const text = periodText(campaign);
   return html`${text || t.whenPublished}${next && html`<small>${nextText(next)}</small>`}`;
 }
 
@@ -130,7 +128,7 @@ const Row = (t, c, summary) => html`
       </div>
     </th>
     <td>${State(t, c)}${Stopped(c)}</td>
-    <td class="period">${Period(t, c, summary)}</td>
+    <td class="period">${Period(t, c)}</td>
     <td class="stock">${Stock(t, c)}</td>
     <td class="rate" data-label="${t.rate}">${Rate(t, c)}</td>
     <td>${RowAction(t, c)}</td>

@@ -32,6 +32,7 @@ import { FIRST_WINNERS, readWinners } from './winners.js';
 /**
  * @typedef {object} Page
  * @property {Data} data
+ * @property {import('../campaign-state.js').Words} words
  * @property {(moveFocus?: boolean) => Promise<void>} load
  * @property {() => void} draw
  * @property {() => void} update

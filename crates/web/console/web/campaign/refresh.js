@@ -2,7 +2,7 @@
 /** @import { Campaign } from '../api-types.js' */
 /** @import { IsDue } from '../follow.js' */
 /** @import { Data, Page } from './data.js' */
-import { find } from '../actions.js';
+import { find, say } from '../actions.js';
 import { api, campaignPath, revisionOf } from '../api.js';
 import { readShare } from '../campaigns-share.js';
 import { recount } from './data.js';
@@ -54,7 +54,10 @@ export async function refreshEvent(data, isDue, page) {
   const isNewStage = stageOf(campaign) !== stageOf(data.counted);
   const isChanged = JSON.stringify(campaign) !== JSON.stringify(data.counted);
   data.campaign = campaign;
-  data.isDrawing &&= campaign.draw?.state === 'due';
+  if (data.isDrawing && campaign.draw?.state !== 'due') {
+    data.isDrawing = false;
+    say(page.words.draws.drawn(campaign.draw ?? {}));
+  }
   if (isDue('texts', isChanged ? 0 : IDLE_MS)) await readTexts(data);
   // The state must not wait for the shop's database.
   page.update();
