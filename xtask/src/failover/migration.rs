@@ -49,6 +49,10 @@ pub(super) fn run(common: &Common) -> anyhow::Result<()> {
     server.stop()?;
     let start = Instant::now();
     complete(migrate(&installation, &data, &cluster))?;
+    let old_log = folder.path().join("restarted.log");
+    let restarted = Server::start_with(&installation.binary, &data, &old_log, &flags);
+    ensure!(restarted.is_err(), "the old server starts beside the nodes");
+    ensure!(std::fs::read_to_string(old_log)?.contains("only a replica"), "it fails for another reason");
     installation.start_nodes(3)?;
     println!("handed over in {:.1?}", start.elapsed());
     judge.check_all(installation.node(0))?;

@@ -1,7 +1,12 @@
 //! Remembers which log the data directory copies. A replica must never continue from another log.
 
+use std::fmt::Display;
+
 use dibs_flow::CLAIMS_TOPIC;
-use dibs_log::{Store, folder::COPIED_TOPICS_FILE};
+use dibs_log::{
+    Store,
+    folder::{COPIED_TOPICS_FILE, MOVED_FILE},
+};
 use uuid::Uuid;
 
 use crate::ClusterError;
@@ -25,6 +30,11 @@ pub(crate) fn prepare(store: &Store, topics: &[CopiedTopic]) -> Result<(), Clust
         None => store.put_file(COPIED_TOPICS_FILE, current.as_bytes()).map_err(ClusterError::copy)?,
     }
     create_topics(store, topics)
+}
+
+/// Keeps a single server from starting on a folder. It would give out the same coupons as the nodes.
+pub(crate) fn mark_as_copy(store: &Store, place_of_log: impl Display) -> Result<(), ClusterError> {
+    store.put_file(MOVED_FILE, place_of_log.to_string().as_bytes()).map_err(ClusterError::copy)
 }
 
 /// Creates the topics that the folder lacks.

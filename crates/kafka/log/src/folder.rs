@@ -80,7 +80,8 @@ pub const COUPON_TABLE_FILE: &str = "coupon-table.used";
 pub const TAIL_KEY_FILE: &str = "tail.key";
 /// Exists after another server has taken over, until a ledger proves to belong to the log.
 pub const REPLACED_FILE: &str = "replaced";
-/// Exists while the log belongs to the nodes on a database, and this folder is only a copy. It has that URL.
+/// Exists while the log belongs to the nodes of a cluster, and this folder is only a copy. It says where the
+/// log is.
 pub const MOVED_FILE: &str = "moved";
 /// The protections of the latest start or reload.
 pub const PROTECTIONS_FILE: &str = "protections";

@@ -8,12 +8,7 @@ use std::{
 };
 
 use dibs_flow::{CLAIMS_TOPIC, Flow, remove_snapshots};
-use dibs_log::{
-    AppendError, PartitionLog, Store,
-    batch::BatchHeader,
-    folder::{COPIED_POSITION_FILE, MOVED_FILE},
-};
-use dibs_sql::DatabaseUrl;
+use dibs_log::{AppendError, PartitionLog, Store, batch::BatchHeader, folder::COPIED_POSITION_FILE};
 use tokio::time::timeout;
 
 use super::{
@@ -235,11 +230,6 @@ impl LocalCopy {
         writer.flush(storage).await?;
         Ok(records)
     }
-}
-
-/// Keeps a single server from starting on a folder. It would give out the same coupons as the nodes.
-pub(super) fn mark_as_copy(store: &Store, url: &DatabaseUrl) -> Result<(), ClusterError> {
-    store.put_file(MOVED_FILE, url.to_string().as_bytes()).map_err(ClusterError::copy)
 }
 
 /// Reads what a log has at the offset of a batch. `None` if the log ends before it.

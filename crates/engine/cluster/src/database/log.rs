@@ -23,7 +23,6 @@ use uuid::Uuid;
 use super::{
     admission::Admission,
     block::Layout,
-    copy::mark_as_copy,
     follower::{Follower, Inputs, Request},
     intake::NoIntakeTopics,
     member::Member,
@@ -290,7 +289,7 @@ async fn connect(store: Arc<Store>, config: DatabaseLogConfig) -> Result<(Databa
     create_if_missing(&mut tables, &store, &config).await?;
 
     if store.topic(CLAIMS_TOPIC).is_none() || identity::copied_id(&store)?.is_some() {
-        mark_as_copy(&store, &database.url)?;
+        identity::mark_as_copy(&store, &database.url)?;
     }
     let (mut log, mut node) = DatabaseLog::join(
         store.clone(),

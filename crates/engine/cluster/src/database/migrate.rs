@@ -19,7 +19,7 @@ use uuid::Uuid;
 use super::{
     admission::Admission,
     block::{Layout, PartitionIndex},
-    copy::{LocalCopy, mark_as_copy, own_batch, save_position},
+    copy::{LocalCopy, own_batch, save_position},
     reader::Position,
     session::Database,
     storage::{LogState, LogStorage, random_id},
@@ -76,7 +76,7 @@ pub fn copy_to_database<'a>(
         writer.flush(&mut tables).await?;
 
         if is_complete {
-            mark_as_copy(store, &database.url)?;
+            identity::mark_as_copy(store, &database.url)?;
             if head.state == LogState::Moved {
                 let place = tables.find_places().await?.current;
                 tables.store_place(place).await?;
@@ -161,7 +161,7 @@ pub fn copy_from_database<'a>(
         let mut tables = Tables::new(database);
         let head = tables.head().await?;
         if store.topics().is_empty() {
-            mark_as_copy(store, &database.url)?;
+            identity::mark_as_copy(store, &database.url)?;
         }
 
         let mut copy = LocalCopy::open(store, head)?;

@@ -58,8 +58,9 @@ pub fn copy_to_cluster(
             }
         }
 
-        // From now on the brokers set the times, as nodes need it.
         if is_complete {
+            identity::mark_as_copy(store, "Kafka")?;
+            // From now on the brokers set the times, as nodes need it.
             for topic in created {
                 let change = ConfigChange::Set(topics::TIMESTAMP_TYPE.to_owned(), "LogAppendTime".to_owned());
                 cluster.alter_topic_configs(&topic.name, &[change]).await?;
