@@ -213,7 +213,7 @@ fn table(sagas: &[Saga]) -> String {
             or_dash(&saga.describe_error()),
         ]
     };
-    format_table(&["ID", "STATE", "STEP", "STARTED", "ERROR"], &Vec::from_iter(sagas.iter().map(row)))
+    format_table(&["ID", "STATE", "STEP", "STARTED", "LAST ERROR"], &Vec::from_iter(sagas.iter().map(row)))
 }
 
 fn detail(entry: &SagaStep) -> String {

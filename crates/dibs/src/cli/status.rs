@@ -74,7 +74,10 @@ fn fetch(api: &ApiClient) -> anyhow::Result<Status> {
             }
             status.campaigns = Some(current);
         }
-        Err(error) if error.is::<Refused>() => status.attention.push(FindingKind::NotReady.with(error)),
+        Err(error) if error.is::<Refused>() => {
+            status.ready = false;
+            status.attention.push(FindingKind::NotReady.with(error));
+        }
         Err(error) => return Err(error),
     }
     Ok(status)

@@ -93,6 +93,16 @@ impl CodeFile {
     pub fn codes(&self) -> impl Iterator<Item = &str> {
         self.codes.iter().map(|(_, code)| code.as_str())
     }
+
+    /// Names the first lines that repeat a code, of `count` in all.
+    fn list_repeated_lines(&self, count: usize) -> String {
+        let repeated = self.left_out.iter().filter(|row| row.reason == "repeated");
+        let mut lines = Vec::from_iter(repeated.map(|row| format!("line {}", row.line)));
+        if lines.len() < count {
+            lines.push("…".to_owned());
+        }
+        lines.join(", ")
+    }
 }
 
 impl fmt::Display for CodeFile {
@@ -114,7 +124,7 @@ impl fmt::Display for CodeFile {
             ("header", last) => format!("lines 1 to {last} (header)"),
             ("total", _) => format!("rows of totals: {count}"),
             ("empty", _) => format!("rows without a code: {count}"),
-            _ => format!("repeated codes: {count}"),
+            _ => format!("repeated codes: {count} ({})", self.list_repeated_lines(*count)),
         };
         let left_out: Vec<String> = self.left_out_counts.iter().map(describe).collect();
         if left_out.is_empty() { Ok(()) } else { write!(f, ". Left out: {}", left_out.join(", ")) }

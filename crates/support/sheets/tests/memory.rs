@@ -119,7 +119,7 @@ fn each_shape_of_a_text_has_a_limit() {
     under_cap("each_shape_of_a_text_has_a_limit", || {
         let wide = format!("A-1{}B-1\n", ",".repeat(255));
         let cases: [(Run<'_>, &str); 6] = [
-            (("A1\n", 3_000_000), "repeated codes: 2999999"),
+            (("A1\n", 3_000_000), "repeated codes: 2999999 (line 2, line 3"),
             ((&wide, 50_000), "several columns"),
             ((",", 16 * MIB), "1 MiB in one row"),
             (("A1,", 1_000), "256 columns"),

@@ -267,7 +267,7 @@ fn a_file_that_is_cut_anywhere_gives_no_part_of_a_code() {
 fn codes_need_no_digits_and_can_be_repeated() {
     assert_eq!(
         read("APPLE\nPEAR\nAPPLE").as_deref(),
-        Ok("APPLE PEAR | 2 codes, from APPLE to PEAR. Left out: repeated codes: 1")
+        Ok("APPLE PEAR | 2 codes, from APPLE to PEAR. Left out: repeated codes: 1 (line 3)")
     );
     assert_eq!(read("P-1").as_deref(), Ok("P-1 | one code: P-1"));
 }
