@@ -25,6 +25,7 @@ use dibs_routes::{
     BeaconProbe, CheckFailed, DeadLetterBrokers, ErasureQueue, Host, LedgerProbe, Machine, RowError,
     ShopTable, SimulatedOpening, Unavailable,
 };
+use dibs_saga::Definition;
 
 use crate::{
     beacon::BeaconClient,
@@ -42,7 +43,7 @@ pub(crate) fn build_host(
     config: &ServerConfig,
     ledger: ServerLedger,
     log_in_database: Option<&DatabaseLog>,
-    saga_names: &[String],
+    saga_definitions: &[Definition],
     erasures: Arc<ErasureQueue>,
     broker: Option<&Broker>,
 ) -> Host {
@@ -72,7 +73,7 @@ pub(crate) fn build_host(
         dead_letter_brokers,
         refused_events,
         sagas: None,
-        saga_names: saga_names.to_vec(),
+        saga_definitions: saga_definitions.to_vec(),
         erasures,
         accepted: config.accepted.clone(),
         has_retention: config.retention.is_some(),

@@ -127,14 +127,14 @@ impl Services {
             None => local_topics.clone(),
         };
 
-        let saga_names = sagas.as_ref().map_or(&[][..], |(names, ..)| names);
+        let saga_definitions = sagas.as_ref().map_or(&[][..], |(definitions, ..)| definitions);
         let server_ledger = ServerLedger { ledger: ledger.clone(), flow: flow.clone(), risks };
         let host = build_host(
             settings,
             &config,
             server_ledger,
             log_in_database,
-            saga_names,
+            saga_definitions,
             erasures,
             broker.as_ref(),
         );
@@ -421,8 +421,8 @@ async fn start_broker(
     Ok((Some(broker), ClientConfig::in_process(move || built_in.connect()), anonymous))
 }
 
-/// Names of the definitions, the sagas, and their task.
-type RunningSagas = (Vec<String>, Sagas, JoinHandle<()>);
+/// The definitions, the sagas, and their task.
+type RunningSagas = (Vec<Definition>, Sagas, JoinHandle<()>);
 
 /// Starts the sagas. `None` without definitions.
 async fn start_sagas(
@@ -436,10 +436,9 @@ async fn start_sagas(
         return Ok(None);
     }
 
-    let names = definitions.iter().map(|definition| definition.name.to_string()).collect();
     let config = SagaConfig {
         connect: topics.connector(),
-        definitions,
+        definitions: definitions.clone(),
         event_topics: config.events.as_ref().map(EventsConfig::topics).unwrap_or_default(),
         is_earlier_event: is_earlier_event(flow),
         cancel_coupon: cancel_coupon(flow.clone()),
@@ -448,7 +447,7 @@ async fn start_sagas(
         health: flow.health().clone(),
     };
     let (sagas, running) = dibs_saga::runtime::start(config, stopped).await.context(InvalidConfig)?;
-    Ok(Some((names, sagas, running)))
+    Ok(Some((definitions, sagas, running)))
 }
 
 /// Fails if the ledger can never be written. Examples are a file that is no database, tables of a newer

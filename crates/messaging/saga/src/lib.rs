@@ -12,7 +12,8 @@
 //!
 //! In reading order:
 //!
-//! - [`Definition`]: what a saga does. `draw` makes a diagram of it.
+//! - [`Definition`]: what a saga does. `draw` makes a diagram of it, and `selection` compares its start
+//!   with a campaign.
 //! - [`ReplyRules`]: what a success, a rejection and an error look like. `reply` classifies a reply with
 //!   them.
 //! - [`LogRecord`]: the records of `dibs.sagas`.
@@ -38,6 +39,7 @@ mod reply_rules;
 mod reply_times;
 pub mod runtime;
 mod saga;
+mod selection;
 mod snapshot;
 mod stored;
 mod texts;
@@ -52,6 +54,7 @@ pub use query::{CommandQueue, Cursor, Filter, History, HistoryEntry, PausedTopic
 pub use record::{Action, CORRELATION_HEADER, LogRecord, check_id};
 pub use replica::Replica;
 pub use reply_rules::{ReplyPattern, ReplyProtocol, ReplyRules};
+pub use selection::find_unselected_field;
 pub use snapshot::SnapshotError;
 pub use stored::{Direction, EventKind, Task};
 pub use texts::{ConvertText, TextPlace};

@@ -46,6 +46,7 @@ export const ADVICE = {
   opening_passed: ['Check the date.', 'editor'],
   customers_confirm: ['Let only your payment server confirm.', 'editor'],
   customers_cancel: ['Let only your shop cancel, or set a deadline.', 'editor'],
+  starts_no_saga: ['Check the value with your developers before the first win.', 'editor'],
   coupons_end_early: ['Let them last longer.', 'editor'],
   rounds_after_end: ['To open them, remove the closing time or set a later one.', 'editor'],
   except_outside: ['Check its year and month.', 'editor'],

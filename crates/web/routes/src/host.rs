@@ -20,7 +20,7 @@ use dibs_flow::{
 };
 use dibs_model::{CampaignSpec, Offset, Rank, Timestamp};
 use dibs_relay::RefusedEvents;
-use dibs_saga::runtime::Sagas;
+use dibs_saga::{Definition, runtime::Sagas};
 use tokio::sync::Mutex;
 
 pub use self::{
@@ -56,8 +56,8 @@ pub struct Host {
     pub refused_events: Option<RefusedEvents>,
     /// `None` if the server runs no sagas.
     pub sagas: Option<Sagas>,
-    /// Names of the saga definitions.
-    pub saga_names: Vec<String>,
+    /// The sagas of this server's file.
+    pub saga_definitions: Vec<Definition>,
     /// Takes the users to erase.
     pub erasures: Arc<ErasureQueue>,
     /// The hazards that the server's settings accept.

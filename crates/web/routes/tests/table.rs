@@ -153,7 +153,7 @@ fn unused_host() -> Host {
         dead_letter_brokers: dibs_routes::DeadLetterBrokers::OfLog,
         refused_events: None,
         sagas: None,
-        saga_names: Vec::new(),
+        saga_definitions: Vec::new(),
         erasures: Arc::default(),
         accepted: Vec::new(),
         has_retention: false,

@@ -257,6 +257,24 @@ fn a_stopped_service_is_a_finding() {
 }
 
 #[test]
+fn data_that_starts_no_saga_is_a_finding() {
+    let fulfil = documented_definition("saga.md");
+    let shop = Shop::start(&format!("{fulfil}\n{}", fulfil.replace("fulfil", "gift")));
+    let create = |id: &str, data| {
+        let campaign = json!({"id": id, "stock": 1, "data": data});
+        shop.api.post("/v1/campaigns", &campaign).expect_status(201).to_string()
+    };
+    for (id, data) in [("free", json!({"policy": 1})), ("paid", json!({"saga": "gift"}))] {
+        assert!(!create(id, data).contains("starts_no_saga"), "{id}");
+    }
+
+    assert!(create("mug", json!({"saga": "gfit"})).contains("starts_no_saga"));
+    let seen = see(&shop.server, Kind::StartsNoSaga).saying("data.saga");
+    shop.api.post("/v1/campaigns/mug/change", &json!({"data": {"saga": "gift"}})).expect_status(200);
+    seen.ends(&shop.server);
+}
+
+#[test]
 fn a_saga_that_is_late_and_then_gives_up_is_a_finding() {
     let steps =
         "[{ name = 'ship', command = 'parcels', timeout = '1h', retries = 0, reply.success.field = 'ok' }]";

@@ -322,6 +322,9 @@ kinds! {
         CustomersCancel("customers_cancel", Info)
             "Customers can cancel a paid coupon themselves, at any time."
             "To prevent that, set a deadline in cancel_until, or let only your shop cancel: `\"service_cancels\": true` (--service-cancels)."
+        StartsNoSaga("starts_no_saga", Info)
+            "Sagas select campaigns by a field of data, and this campaign's value starts none of them."
+            "Compare it with start.campaigns in the file of the sagas. After the first win, it cannot change."
         CouponsEndEarly("coupons_end_early", Info)
             "Coupons expire before the campaign ends, and nobody can win after that."
             "Let them last longer (valid_until)."

@@ -171,7 +171,7 @@ pub(crate) async fn show(
 pub(crate) async fn started_by(app: &RouteState, key: &str) -> Result<Vec<Saga>, Problem> {
     let Some(sagas) = &app.host.sagas else { return Ok(Vec::new()) };
     let mut found = Vec::new();
-    for name in &app.host.saga_names {
+    for name in app.host.saga_definitions.iter().map(|definition| &definition.name) {
         let key = key.strip_prefix(&format!("{name}:")).unwrap_or(key);
         found.extend(
             sagas.history(&format!("{name}:{key}")).await.map_err(failed)?.as_ref().map(with_history),

@@ -144,9 +144,11 @@ pub(super) async fn prepare(
         app.apply_acceptance(finding);
     }
 
-    // What is wrong with the shop's table is shown even to a caller who skips the dry run.
-    let is_urgent =
-        found.iter().any(|finding| finding.needs_attention() || finding.kind == FindingKind::CannotReturn);
+    // What is wrong with the shop's table or sagas is shown even to a caller who skips the dry run.
+    let is_urgent = found.iter().any(|finding| {
+        finding.needs_attention()
+            || [FindingKind::CannotReturn, FindingKind::StartsNoSaga].contains(&finding.kind)
+    });
     let is_held_back = dibs_takeover::is_held_back(&app.flow, id, &spec);
     let id = id.to_owned();
     let compute = move |total| {

@@ -31,7 +31,15 @@ pub(super) fn find(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<Findi
     if app.flow.partition(id).state().is_checkout_in_shop() {
         found.extend(not_enforced(spec));
     }
+    found.extend(starts_no_saga(app, spec));
     found
+}
+
+fn starts_no_saga(app: &RouteState, spec: &CampaignSpec) -> Option<Finding> {
+    let data = serde_json::from_str(&spec.data).ok()?;
+    let field = dibs_saga::find_unselected_field(&app.host.saga_definitions, &data)?;
+    let found = Kind::StartsNoSaga.with(format!("no saga selects its {field}"));
+    Some(found.valued(Value { field: Some(field.into()), ..Value::default() }))
 }
 
 /// Returns what customers can do with a reservation and its coupon, without the shop that takes the payment.
