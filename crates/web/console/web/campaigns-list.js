@@ -71,7 +71,7 @@ export async function readList(asked, rows = 0) {
 
   const { compare } = new Intl.Collator(document.documentElement.lang, { numeric: true });
   list.campaigns.sort((...pair) => {
-    const [a, b] = pair.map(valueOf);
+    const [a, b] = pair.map((campaign) => valueOf(campaign));
     return (order.startsWith('-') ? -1 : 1) * (typeof a === 'string' ? compare(a, String(b)) : a - Number(b));
   });
   return list;

@@ -116,7 +116,7 @@ const ko = {
       bySelf
         ? '응모가 마감되어 곧 자동으로 추첨합니다. 몇 분이 지나도 그대로이면 아래에서 직접 추첨해 주세요.'
         : '응모가 마감되었습니다. 아무도 미리 알 수 없는 추첨 값을 넣으면 당첨자가 정해집니다.',
-    drawn: ({ verification }) =>
+    drawn: ({ verification = '' }) =>
       `추첨을 마쳤습니다. ${
         {
           verified: 'drand의 서명을 검증했습니다.',
@@ -270,7 +270,7 @@ const en = {
       bySelf
         ? 'Entries are closed, and the draw will run shortly. If it has not started in a few minutes, run it below.'
         : 'Entries are closed. Winners are picked using a public random number that no one could predict.',
-    drawn: ({ verification }) =>
+    drawn: ({ verification = '' }) =>
       `The draw is complete. ${
         {
           verified: 'Verified: the random number was signed by drand.',
