@@ -45,8 +45,8 @@ pub(crate) struct Args {
     /// Number of rounds. Each runs all backends, in a random order
     #[arg(long, default_value_t = 11, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
-    /// Measure only the speed, and only of these backends. The ratios refer to redis-script, or else to the
-    /// first one
+    /// Measure only these backends. The ratios refer to redis-script, or else to the first one. With redis,
+    /// faults are measured too
     #[arg(long, value_delimiter = ',', value_name = "BACKEND")]
     only: Vec<Backend>,
     /// Path of the dibs binary [default: built now, in the release profile]
@@ -75,7 +75,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     if let Some(file) = &args.chart {
         std::fs::write(file, chart::draw(&bars))?;
     }
-    if !args.only.is_empty() {
+    if !backends.contains(&Backend::Redis) {
         return Ok(());
     }
 
