@@ -174,7 +174,9 @@ fn test(
     let result = loads.into_iter().map(Load::stop).reduce(LoadResult::merge).expect("there are nodes");
     let waited = waited?.map_or(String::new(), |waited| format!("{waited:.1?}"));
     let wins = result.wins.iter().filter(|win| win.is_new).count();
-    println!("| {} | {wins} | {:.2?} | {waited} | {failed} |", fault.name, longest_gap(&result));
+    // A suspended node tells its winners late, long after the last campaign has sold out.
+    let gap = longest_gap(&result, &campaigns[..campaigns.len() - 1]);
+    println!("| {} | {wins} | {gap:.2?} | {waited} | {failed} |", fault.name);
     ensure!(failed == 0 || !fault.is_invisible, "{failed} claims have failed at two nodes");
     judge.check_all_issued(cluster.node(number % NODES), &campaigns, result, random)
 }

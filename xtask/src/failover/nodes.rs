@@ -110,7 +110,7 @@ fn test(
     // Clients that claim for the same user at the same time share a win.
     let wins: HashSet<_> =
         result.wins.iter().filter(|w| w.is_new).map(|w| (w.claim.campaign.id.clone(), w.rank)).collect();
-    let (wins, gap) = (wins.len(), longest_gap(&result));
+    let (wins, gap) = (wins.len(), longest_gap(&result, &campaigns));
     // Asks a node that did not acknowledge most of the wins.
     let other = installation.node(number % installation.node_count());
     judge.check_all_issued(other, &campaigns, result, random)?;
@@ -122,11 +122,12 @@ fn test(
     Ok(())
 }
 
-/// The longest time between two wins of a campaign. Leaves out campaigns with reservations, because their
-/// stock is mostly reserved.
-pub(super) fn longest_gap(result: &LoadResult) -> Duration {
+/// The longest time between two wins of one of these campaigns. Leaves out those with reservations, because
+/// their stock is mostly reserved.
+pub(super) fn longest_gap(result: &LoadResult, campaigns: &[Campaign]) -> Duration {
+    let counts = |id: &str| campaigns.iter().any(|campaign| campaign.id == id && campaign.hold_seconds == 0);
     let mut times: HashMap<&str, Vec<Instant>> = HashMap::new();
-    for win in result.wins.iter().filter(|win| win.is_new && win.claim.campaign.hold_seconds == 0) {
+    for win in result.wins.iter().filter(|win| win.is_new && counts(&win.claim.campaign.id)) {
         times.entry(&win.claim.campaign.id).or_default().push(win.at);
     }
     let longest = |times: &mut Vec<Instant>| {
