@@ -70,12 +70,11 @@ fn value_of(setting: Setting, step: i64) -> Option<Value> {
         Setting::Data => json!({"policy": 1, "added": true}),
         Setting::Zone => json!("Asia/Seoul"),
         Setting::StoreChoice => json!("store"),
-        Setting::ClaimAgainAfterCancel
-        | Setting::CustomersClaim
-        | Setting::ServiceCancels
-        | Setting::ServiceConfirms => {
+        Setting::ClaimAgainAfterCancel | Setting::ServiceCancels | Setting::ServiceConfirms => {
             json!(step % 2 == 0)
         }
+        // The users claim for themselves, and the status would report their rejections.
+        Setting::CustomersClaim => json!(true),
         Setting::Require | Setting::PacePerMinute => Value::Null,
         fixed => {
             let info = fixed.info();
