@@ -76,6 +76,16 @@ def wait_until_healthy(setup: Setup, node: str) -> None:
     wait_until(lambda: setup.inspect(node).health == "healthy", f"the health check of {node} passes")
 
 
+def wait_until_both_nodes_take_customers(setup: Setup, campaign: str) -> None:
+    """The other node learns of a change from the log."""
+
+    def is_open() -> bool:
+        shown = (setup.dibs(node, "campaign", "show", campaign, "--json") for node in setup.nodes)
+        return all(json.loads(text).get("customers_claim") for text in shown)
+
+    wait_until(is_open, f"all nodes let customers claim in {campaign}")
+
+
 # Checks
 
 
@@ -123,6 +133,9 @@ def the_health_check_passes_with_tls(setup: Setup) -> None:
 
 
 def only_a_customer_with_a_jwt_wins(setup: Setup) -> None:
+    setup.dibs("dibs1", "campaign", "change", "summer", "--customers-claim")
+    wait_until_both_nodes_take_customers(setup, "summer")
+
     page = Page(setup.deploy / "secrets")
     expect(page.claim("summer", "kim"), "kim has not won")
     status, body = page.post_claim("summer", user=None)
@@ -169,9 +182,8 @@ def kill_under_claims(setup: Setup, campaign: str) -> list[Win]:
 
 
 def a_killed_node_loses_no_win(setup: Setup) -> None:
-    setup.dibs("dibs2", "campaign", "create", "rush", "--stock", str(STOCK))
-    # The other node learns of the campaign from the log.
-    wait_until(lambda: setup.dibs("dibs1", "campaign", "show", "rush"), "dibs1 knows the campaign")
+    setup.dibs("dibs2", "campaign", "create", "rush", "--stock", str(STOCK), "--customers-claim")
+    wait_until_both_nodes_take_customers(setup, "rush")
 
     wins = kill_under_claims(setup, "rush")
     ranks = sorted(win.rank for win in wins)

@@ -82,6 +82,8 @@ class Image:
         listing = subprocess.run(["ldd", *programs], capture_output=True, text=True, check=False).stdout
         for library in set(re.findall(r"(/\S+) \(0x", listing)):
             shutil.copy(library, self.place(library))
+        # It leads to libraries outside the default folders, such as those of a newer compiler.
+        shutil.copy("/etc/ld.so.cache", self.place("/etc/ld.so.cache"))
 
     def add_programs(self, *names: str) -> None:
         for name in names:
