@@ -16,7 +16,7 @@ const typed: Record<Exclude<keyof Dibs, keyof EventTarget>, true> = {
   campaign: true, answer: true, lost: true, retryAt: true, state: true, canClaim: true, now: true, start: true, stop: true,
   status: true, claim: true, win: true, nextRoundAt: true, choose: true, choices: true, wins: true, confirm: true, cancel: true,
   token: true, stateOf: true, symbols: true, leave: true, startOver: true, mustAsk: true, timelessToken: true,
-  waitOf: true, choiceOpensAt: true, isUnreachable: true, isOutOfDate: true, couponInterval: true,
+  waitOf: true, choiceOpensAt: true, isUnreachable: true, isOutOfDate: true, couponInterval: true, pressed: true, returns: true,
 };
 const existing = [...Object.keys(summer), ...Object.getOwnPropertyNames(Dibs.prototype)].filter((name) => name !== 'constructor');
 if (existing.sort().join() !== Object.keys(typed).sort().join()) throw new Error(`the members are ${existing}`);

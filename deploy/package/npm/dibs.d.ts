@@ -167,6 +167,8 @@ export class Dibs extends EventTarget {
   lost: number;
   /** Time of the next try, as `performance.now()`. */
   retryAt?: number;
+  /** Number of times that the tab has come back, and the client has asked again. */
+  returns: number;
   /** Whether to ask for the user although this browser has done so before. */
   mustAsk: boolean;
   /** A token that a server with a test clock has accepted long after its expiry. */
@@ -178,6 +180,8 @@ export class Dibs extends EventTarget {
   get isUnreachable(): boolean;
   /** Average milliseconds between two reads of a coupon. It grows while the coupon is shown. */
   get couponInterval(): number;
+  /** The choice and quantity of a claim that has no response yet. They can be those of an earlier visit. */
+  get pressed(): Wish | undefined;
   /** The state of a win at the server's time. */
   stateOf(win: Win): State;
   /** Estimated milliseconds until the turn of a queued win. `Infinity` while the pace is 0. */
