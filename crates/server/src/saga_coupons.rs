@@ -90,6 +90,10 @@ pub(crate) fn read_coupons(flow: Arc<Flow>) -> ReadCoupons {
         Box::pin(async move {
             flow.replayed().await;
             flow.catch_up(None).await.map_err(|error| error.to_string())?;
+            for partition in flow.partitions() {
+                partition.catch_up_with_issuer().await;
+            }
+
             let read =
                 |coupon| if is_lost(&flow, coupon) { CouponState::Lost } else { state_of(&flow, coupon) };
             Ok(coupons.iter().map(read).collect())

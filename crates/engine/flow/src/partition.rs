@@ -274,6 +274,12 @@ impl Partition {
         reach_end(&**cluster, CLAIMS_TOPIC, self.number, decided).await
     }
 
+    /// Waits until the state has every record that the issuer can have read, and so every win that an event
+    /// names. [`Partition::catch_up`] does not on a single server, because a press that waits loses its place.
+    pub async fn catch_up_with_issuer(&self) {
+        self.decided(self.high_watermark()).await;
+    }
+
     /// Makes the partition ready as soon as the state has every record that the cluster has now.
     pub async fn become_ready(&self) {
         let Some(cluster) = &self.cluster else { return };

@@ -1,9 +1,13 @@
-//! The order of claims at the gate. The test takes the steps of the decider itself.
+//! The order of claims at the gate, and of reads. The test takes the steps of the decider itself.
 
-use std::{pin::Pin, sync::Arc, time::Duration};
+use std::{
+    pin::{Pin, pin},
+    sync::Arc,
+    time::Duration,
+};
 
 use dibs_decide::Claim;
-use dibs_flow::{ClaimOutcome, CommandError, Decider, Flow, FlowConfig, Partition, gate::SLACK};
+use dibs_flow::{ClaimOutcome, CommandError, Decider, Flow, FlowConfig, Partition, gate::SLACK, now};
 use dibs_keys::Secret;
 use dibs_log::{MemoryStorage, Store, StoreConfig};
 use dibs_model::{CampaignSpec, Command, Verdict};
@@ -57,4 +61,21 @@ async fn a_claim_that_has_waited_too_long_is_never_appended() {
     assert_eq!(press(&partition, "kim", String::new()).await, Err(CommandError::Overloaded));
     decider.step().unwrap();
     assert_eq!(partition.in_flight(), 0);
+}
+
+/// The issuer reads the log by itself, so a saga can learn of a win before the decider has it.
+#[tokio::test(start_paused = true)]
+async fn a_read_can_wait_for_the_records_that_the_issuer_sees() {
+    let store = Store::open(Arc::new(MemoryStorage::new(1)), StoreConfig::default()).unwrap();
+    let flow = Flow::open(Arc::new(store), &Secret::new([1; 32]), &FlowConfig::default()).unwrap();
+    let partition = flow.partition("c");
+    let mut decider = Decider::new(partition.clone());
+    drop(partition.send("c", &Command::Create(Box::new(CampaignSpec::new("c", 3))), "").unwrap());
+    partition.log().commit(now().0).unwrap();
+
+    let mut read = pin!(partition.catch_up_with_issuer());
+    assert!(read.as_mut().now_or_never().is_none());
+    decider.step().unwrap();
+    read.await;
+    assert!(partition.state().campaign("c").is_some());
 }
