@@ -6,7 +6,7 @@ use std::{
     process::Command,
 };
 
-use dibs_log::folder::STAMP_FILE;
+use dibs_log::folder::{LAST_SEEN, STAMP_FILE};
 use rustix::process::{Signal, kill_process};
 use serde_json::Value;
 
@@ -34,8 +34,11 @@ fn unpack(release: &Path) -> Release {
     tar.arg("-C").arg(folder.path()).arg("-xzf").arg(release.join("folders.tar.gz"));
     assert!(tar.status().unwrap().success());
 
-    // Since 0.8.0, a server waits when its files were copied.
+    // Two weeks after a fixture was made, Dibs would suspect the clock.
     let data = folder.path().join("data");
+    drop(fs::remove_file(data.join(LAST_SEEN)));
+
+    // Since 0.8.0, a server waits when its files were copied.
     if data.join(STAMP_FILE).exists() {
         let declared = run_dibs(&["take-over", "declare", "--moved", "--data", data.to_str().unwrap()]);
         assert!(declared.status.success(), "{declared:?}");
@@ -80,7 +83,7 @@ fn a_server_gives_the_answers_of_earlier_releases() {
         let step = "{ name = 'wait', command = 'nobody', compensate = false, reply.success.field = 'ok' }";
         fs::write(&sagas, format!("[saga.other]\nstep = [{step}]")).unwrap();
         // Events and records of users are older than a week.
-        let args = ["--admin-key", ADMIN_KEY, "--sagas", sagas.to_str().unwrap(), "--confirm-time", "always"];
+        let args = ["--admin-key", ADMIN_KEY, "--sagas", sagas.to_str().unwrap()];
         let kafka = ["--kafka-listen", "127.0.0.1:0", "--kafka-set", "log.retention.ms=-1"];
         let mut server = Server::start_in(&data, &[&args[..], &kafka].concat());
         wait_until("the issuer has read the ledger", || {
