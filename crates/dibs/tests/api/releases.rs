@@ -6,13 +6,14 @@ use std::{
     process::Command,
 };
 
-use dibs_log::folder::{LAST_SEEN, STAMP_FILE};
+use dibs_log::folder::STAMP_FILE;
 use rustix::process::{Signal, kill_process};
 use serde_json::Value;
 
 use crate::support::{
     commands::erase,
     contract::Api,
+    folders::unpack_release,
     http::Connection,
     released_answers::{contains, expect_answers},
     server::{ADMIN_KEY, Server, dibs_command, files_with, run_dibs, wait_until},
@@ -29,16 +30,10 @@ fn all_folders() -> PathBuf {
 }
 
 fn unpack(release: &Path) -> Release {
-    let folder = tempfile::tempdir().unwrap();
-    let mut tar = Command::new("tar");
-    tar.arg("-C").arg(folder.path()).arg("-xzf").arg(release.join("folders.tar.gz"));
-    assert!(tar.status().unwrap().success());
-
-    // Two weeks after a fixture was made, Dibs would suspect the clock.
-    let data = folder.path().join("data");
-    drop(fs::remove_file(data.join(LAST_SEEN)));
+    let folder = unpack_release(release);
 
     // Since 0.8.0, a server waits when its files were copied.
+    let data = folder.path().join("data");
     if data.join(STAMP_FILE).exists() {
         let declared = run_dibs(&["take-over", "declare", "--moved", "--data", data.to_str().unwrap()]);
         assert!(declared.status.success(), "{declared:?}");

@@ -13,6 +13,7 @@ use crate::{
     database_log::SECRET,
     nodes::{claim, wait_for_exact_ledger},
     support::{
+        folders::unpack_release,
         released_answers::expect_answers,
         server::{ADMIN_KEY, Server, run_dibs},
     },
@@ -92,10 +93,7 @@ async fn audit_releases(variable: &str, dump: &str, place: &str) {
         let selected =
             db.query_texts(&coupons_where("user_id = '박' OR campaign_id = 'closed'")).await.unwrap();
         assert!(selected.len() >= 2, "{selected:?}");
-        let folder = tempfile::tempdir().unwrap();
-        let mut tar = Command::new("tar");
-        tar.arg("-C").arg(folder.path()).arg("-xzf").arg(release.join("folders.tar.gz"));
-        assert!(tar.status().unwrap().success());
+        let folder = unpack_release(&release);
         for command in [&["audit"][..], &["erase", "--user", "박", "--campaign", "closed"], &["audit"]] {
             let output = Command::new(env!("CARGO_BIN_EXE_dibs"))
                 .env_clear()

@@ -4,13 +4,15 @@ use std::{
     fs::{self, File},
     os::unix::fs::FileExt,
     path::Path,
+    process::Command,
     sync::Arc,
 };
 
 use dibs_flow::{CLAIMS_TOPIC, OWN_RECORD};
 use dibs_keys::Secret;
-use dibs_log::{DiskStorage, Store, StoreConfig};
+use dibs_log::{DiskStorage, Store, StoreConfig, folder::LAST_SEEN};
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use super::{
     checks::create_campaign,
@@ -20,6 +22,18 @@ use super::{
 
 /// 21 seconds before round 1000, in ms.
 pub(crate) const OPENING: i64 = 1_692_806_343_000;
+
+/// Unpacks the folders of a release in `tests/releases`.
+pub(crate) fn unpack_release(release: &Path) -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    let mut tar = Command::new("tar");
+    tar.arg("-C").arg(folder.path()).arg("-xzf").arg(release.join("folders.tar.gz"));
+    assert!(tar.status().unwrap().success());
+
+    // Two weeks after they were made, Dibs would suspect the clock. The first releases lack this file.
+    drop(fs::remove_file(folder.path().join("data").join(LAST_SEEN)));
+    folder
+}
 
 /// Fills a data directory with campaign `c` and five of its ten coupons, one redeemed and one cancelled.
 /// Returns the wins.

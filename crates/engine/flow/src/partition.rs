@@ -275,7 +275,7 @@ impl Partition {
     }
 
     /// Waits until the state has every record that the issuer can have read, and so every win that an event
-    /// names. [`Partition::catch_up`] does not on a single server, because a press that waits loses its place.
+    /// names. [`Partition::catch_up`] does not on a single server, because a waiting press loses its place.
     pub async fn catch_up_with_issuer(&self) {
         self.decided(self.high_watermark()).await;
     }
