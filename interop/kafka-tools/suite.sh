@@ -70,7 +70,7 @@ check "configs of the broker, deleted" 'Completed' configs --alter $one --delete
 check "configs of all brokers, deleted" 'Completed' configs --alter --entity-type brokers --entity-default --delete-config log.retention.ms,background.threads
 check "configs of a group" 'Completed' configs --alter --entity-type groups --entity-name "$t-g" --add-config consumer.session.timeout.ms=50000
 check "configs of a group, described" 'consumer.session.timeout.ms=50000 .*DYNAMIC_GROUP_CONFIG' configs --describe --entity-type groups --entity-name "$t-g"
-check "configs of a group, out of bounds" 'group.consumer.min.session.timeout.ms' configs --alter --entity-type groups --entity-name "$t-g" --add-config consumer.session.timeout.ms=1
+check "configs of a group, out of bounds" 'must be in the range 45000 to 60000' configs --alter --entity-type groups --entity-name "$t-g" --add-config consumer.session.timeout.ms=1
 check "configs of a group, deleted" 'Completed' configs --alter --entity-type groups --entity-name "$t-g" --delete-config consumer.session.timeout.ms
 check "configs delete" 'Completed' configs --alter --entity-type topics --entity-name "$t" --delete-config max.message.bytes
 check "get offsets" "$t:0:" kafka org.apache.kafka.tools.GetOffsetShell --bootstrap-server "$b" --topic "$t"

@@ -77,15 +77,10 @@ pub(crate) fn check_group(overrides: &TopicConfig, broker: &ConsumerGroupConfig)
     Ok(())
 }
 
-/// Checks a group's value against the broker's bounds. The message names the broker's setting: the lower
-/// bound of `consumer.session.timeout.ms` is `group.consumer.min.session.timeout.ms`.
+/// Checks a group's value against the broker's bounds.
 fn check_bounds(name: &str, value: i64, (min, max): (i64, i64)) -> Result<(), String> {
-    let (kind, what) = name.split_once('.').unwrap_or_default();
-    if value < min {
-        return Err(format!("{name} must be greater than or equal to group.{kind}.min.{what}"));
-    }
-    if value > max {
-        return Err(format!("{name} must be less than or equal to group.{kind}.max.{what}"));
+    if !(min..=max).contains(&value) {
+        return Err(format!("{name} must be in the range {min} to {max} inclusive."));
     }
     Ok(())
 }
@@ -108,9 +103,9 @@ mod tests {
             let why = check(pairs).unwrap_err();
             assert!(why.contains(word), "{why}");
         };
-        wrong(&[(SESSION, "1")], "group.consumer.min.session.timeout.ms");
-        wrong(&[(SESSION, "60001")], "group.consumer.max.session.timeout.ms");
-        wrong(&[(HEARTBEAT, "4999")], "group.consumer.min.heartbeat.interval.ms");
+        wrong(&[(SESSION, "1")], "session.timeout.ms must be in the range 45000 to 60000");
+        wrong(&[(SESSION, "60001")], "session.timeout.ms must be in the range");
+        wrong(&[(HEARTBEAT, "4999")], "heartbeat.interval.ms must be in the range 5000 to");
         wrong(&[(HEARTBEAT, "soon")], "Not a number of type INT");
         wrong(&[("nope", "1")], "Unknown group config name: nope");
     }
