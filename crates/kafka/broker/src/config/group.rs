@@ -104,8 +104,8 @@ mod tests {
             assert!(why.contains(word), "{why}");
         };
         wrong(&[(SESSION, "1")], "session.timeout.ms must be in the range 45000 to 60000");
-        wrong(&[(SESSION, "60001")], "session.timeout.ms must be in the range");
-        wrong(&[(HEARTBEAT, "4999")], "heartbeat.interval.ms must be in the range 5000 to");
+        wrong(&[(SESSION, "60001")], "session.timeout.ms must be in the range 45000 to 60000");
+        wrong(&[(HEARTBEAT, "4999")], "heartbeat.interval.ms must be in the range 5000 to 15000");
         wrong(&[(HEARTBEAT, "soon")], "Not a number of type INT");
         wrong(&[("nope", "1")], "Unknown group config name: nope");
     }
