@@ -77,8 +77,8 @@ fn a_server_gives_the_answers_of_earlier_releases() {
         let sagas = data.join("sagas.toml");
         let step = "{ name = 'wait', command = 'nobody', compensate = false, reply.success.field = 'ok' }";
         fs::write(&sagas, format!("[saga.other]\nstep = [{step}]")).unwrap();
-        // Events and records of users are older than a week.
         let args = ["--admin-key", ADMIN_KEY, "--sagas", sagas.to_str().unwrap()];
+        // Events and records of users are older than a week.
         let kafka = ["--kafka-listen", "127.0.0.1:0", "--kafka-set", "log.retention.ms=-1"];
         let mut server = Server::start_in(&data, &[&args[..], &kafka].concat());
         wait_until("the issuer has read the ledger", || {

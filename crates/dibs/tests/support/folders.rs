@@ -30,7 +30,7 @@ pub(crate) fn unpack_release(release: &Path) -> TempDir {
     tar.arg("-C").arg(folder.path()).arg("-xzf").arg(release.join("folders.tar.gz"));
     assert!(tar.status().unwrap().success());
 
-    // Two weeks after they were made, Dibs would suspect the clock. The first releases lack this file.
+    // Dibs suspects a wrong clock if the last run is over 14 days old. Early releases did not record it.
     drop(fs::remove_file(folder.path().join("data").join(LAST_SEEN)));
     folder
 }

@@ -434,7 +434,7 @@ impl Flow {
     }
 
     /// Waits until the state of a campaign's partition, or of all for `None`, has every record that is in the
-    /// log now. Other nodes may have appended and answered some. Without a cluster the state always has them.
+    /// log now. See [`Partition::catch_up`].
     pub async fn catch_up(&self, campaign: Option<&str>) -> Result<(), CommandError> {
         match campaign {
             Some(campaign) => self.partition(campaign).catch_up().await,

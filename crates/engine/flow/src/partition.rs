@@ -264,7 +264,10 @@ impl Partition {
     }
 
     /// Waits until the state has every record that is in the log now. Other nodes may have appended some that
-    /// they have answered already. Without a cluster the state always has them.
+    /// they have answered already.
+    ///
+    /// Without a cluster it returns at once, because the state has every answered record. A claim that waited
+    /// here would lose its place. After a coupon event, use [`Partition::catch_up_with_issuer`] too.
     pub async fn catch_up(&self) -> Result<(), CommandError> {
         let Some(cluster) = &self.cluster else { return Ok(()) };
         let decided = async |end| {
@@ -274,8 +277,8 @@ impl Partition {
         reach_end(&**cluster, CLAIMS_TOPIC, self.number, decided).await
     }
 
-    /// Waits until the state has every record that the issuer can have read, and so every win that an event
-    /// names. [`Partition::catch_up`] does not on a single server, because a waiting press loses its place.
+    /// Waits until the state has every committed record. The issuer reads the log by itself, so it can
+    /// publish a coupon before the state has its win.
     pub async fn catch_up_with_issuer(&self) {
         self.decided(self.high_watermark()).await;
     }
