@@ -26,6 +26,7 @@ mod coupons;
 mod dated;
 mod definition;
 mod draw;
+mod ended_wins;
 mod forecast;
 mod futility;
 mod grants;
@@ -89,6 +90,7 @@ use self::{
     dated::Dated,
     definition::Definition,
     draw::Draws,
+    ended_wins::NewlyEnded,
     grants::Grants,
     history::History,
     limits::Counters,
@@ -160,6 +162,7 @@ pub struct Campaign {
     recall: Recall,
     sell_outs: SellOuts,
     outlook: Outlook,
+    newly_ended: NewlyEnded,
 }
 
 encode_fields!(Campaign {
@@ -196,7 +199,8 @@ encode_fields!(Campaign {
     parts,
     recall,
     sell_outs,
-    outlook
+    outlook,
+    newly_ended
 } then Campaign::with_counters);
 
 impl Campaign {
@@ -244,6 +248,7 @@ impl Campaign {
             recall: Recall::default(),
             sell_outs: SellOuts::default(),
             outlook: Outlook::default(),
+            newly_ended: NewlyEnded::default(),
         };
 
         campaign.recount();

@@ -9,7 +9,7 @@ use alloc::{
 use core::ops::Bound;
 
 use dibs_model::{
-    CampaignId, CampaignSpec, Command, Offset, Round, Timestamp, Verdict,
+    CampaignId, CampaignSpec, Command, Offset, Rank, Round, Timestamp, Verdict,
     limits::{EARLY_REMOVALS, MAX_CLOCK_SKEW_MS, MIN_OUTAGE_MS},
 };
 use hashbrown::HashMap;
@@ -65,6 +65,8 @@ pub struct State {
     withdrawing: BTreeSet<CampaignIndex>,
     /// Campaigns that [have deadlines](Campaign::has_deadlines).
     with_deadlines: BTreeSet<CampaignIndex>,
+    /// See [`State::ended_wins`].
+    ended_wins: Vec<(CampaignIndex, Rank)>,
     /// Start and end of the latest gap between records that is long enough to be an outage. An `outage`
     /// command consumes it.
     pub(crate) silence: Option<(Timestamp, Timestamp)>,
@@ -92,6 +94,7 @@ impl State {
             is_checkout_in_shop: false,
             withdrawing: BTreeSet::new(),
             with_deadlines: BTreeSet::new(),
+            ended_wins: Vec::new(),
             silence: None,
             seed,
         }
@@ -181,6 +184,7 @@ impl State {
         set_member(&mut self.withdrawing, index, campaign.is_withdrawing());
         set_member(&mut self.with_deadlines, index, campaign.has_deadlines());
         set_member(&mut self.with_intake, index, campaign.spec().intake.is_some());
+        self.ended_wins.extend(campaign.take_newly_ended().into_iter().map(|rank| (index, rank)));
 
         if campaign.is_deleted() {
             self.free_id(index);
@@ -270,6 +274,8 @@ impl State {
         set_member(&mut self.withdrawing, index, campaign.is_withdrawing());
         set_member(&mut self.with_deadlines, index, campaign.has_deadlines());
         set_member(&mut self.with_intake, index, campaign.spec().intake.is_some());
+        let ended = campaign.wins_after(0).filter(|win| !win.status.is_live());
+        self.ended_wins.extend(ended.map(|win| (index, win.rank)));
 
         self.campaigns.push(Listing::new(campaign));
         index
@@ -339,6 +345,16 @@ impl State {
     /// Campaigns that have [withdrawals](Campaign::withdrawals).
     pub fn withdrawing(&self) -> impl Iterator<Item = &Campaign> {
         self.withdrawing.iter().map(|index| self.at(*index))
+    }
+
+    /// The wins that were cancelled or have expired, themselves or as their replacements. It skips the first
+    /// `known` ones.
+    ///
+    /// The list only grows, so a reader can follow it at the cost of its news. It can repeat a win, or name
+    /// one that was only replaced or is recovered since. Its order does not survive a snapshot.
+    pub fn ended_wins(&self, known: usize) -> impl Iterator<Item = (&CampaignId, Rank)> {
+        let news = self.ended_wins.get(known..).unwrap_or_default();
+        news.iter().map(|(index, rank)| (self.campaigns[*index as usize].id(), *rank))
     }
 
     /// Campaigns that have an intake topic.

@@ -92,6 +92,11 @@ impl Campaign {
         rank
     }
 
+    /// The rank of a win, followed by those of the coupons that it has replaced, directly or not.
+    pub fn with_replaced_ranks(&self, rank: Rank) -> impl Iterator<Item = Rank> {
+        core::iter::successors(Some(rank), |rank| self.granted(*rank)?.replaces)
+    }
+
     /// Whether the owner has got a new coupon in place of this one. Only the new one counts towards limits.
     pub(super) fn is_reissued(&self, win: &Win<'_>) -> bool {
         self.replaced_by(win.rank)

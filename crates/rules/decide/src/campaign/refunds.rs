@@ -36,8 +36,7 @@ impl Campaign {
     /// The order that has paid for a coupon, or for one that it replaces. After a transfer, that is the order
     /// of an earlier owner, so only the shop may see it.
     pub fn paying_order(&self, rank: Rank) -> Option<&str> {
-        let mut ranks = core::iter::successors(Some(rank), |rank| self.granted(*rank)?.replaces);
-        ranks.find_map(|rank| self.confirming_order(rank))
+        self.with_replaced_ranks(rank).find_map(|rank| self.confirming_order(rank))
     }
 
     /// The user's win that this order has paid for, or for which it was refunded.

@@ -294,6 +294,7 @@ impl Campaign {
         self.count(rank);
         self.wake_counters_of(rank);
         self.withhold_if_lost(rank, issued);
+        self.note_end(rank);
 
         if !was_queued {
             emit(Event::Release { rank, issued });
