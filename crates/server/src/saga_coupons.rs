@@ -5,10 +5,15 @@ use std::sync::Arc;
 use dibs_decide::{Campaign, Status, Win};
 use dibs_flow::{Answer, Flow, Spelling};
 use dibs_model::{CampaignId, Canceller, Command, UserId, Verdict, alias::is_alias};
-use dibs_saga::runtime::{CancelCoupon, CancelError, Coupon, CouponState, ReadCoupons};
+use dibs_saga::{
+    Coupon, CouponState,
+    runtime::{CancelCoupon, CancelError, ListEndedWins, ReadCoupons},
+};
 
 /// Who cancels the coupons of failed sagas. The log records it like the name of an API key.
 const SAGA_ACTOR: &str = "saga";
+/// Ended wins of one partition that are listed under one lock.
+const WINS_AT_ONCE: usize = 1_000;
 
 /// Returns the function that gives up the coupon of a failed saga.
 pub(crate) fn cancel_coupon(flow: Arc<Flow>) -> CancelCoupon {
@@ -83,7 +88,22 @@ fn is_lost(flow: &Flow, coupon: &Coupon) -> bool {
     win.is_none_or(|win| claimed_at.is_some_and(|at| at != win.timestamp.0))
 }
 
-/// Returns the function that tells which coupons are cancelled.
+/// Returns the function that lists the wins that may have ended.
+pub(crate) fn list_ended_wins(flow: Arc<Flow>) -> ListEndedWins {
+    Arc::new(move |position| {
+        position.resize(flow.partitions().len(), 0);
+        let mut ended = Vec::new();
+        for (partition, known) in flow.partitions().iter().zip(position) {
+            for (campaign, rank) in partition.state().ended_wins(*known).take(WINS_AT_ONCE) {
+                ended.push((campaign.to_string(), rank));
+                *known += 1;
+            }
+        }
+        ended
+    })
+}
+
+/// Returns the function that tells what has become of coupons.
 pub(crate) fn read_coupons(flow: Arc<Flow>) -> ReadCoupons {
     Arc::new(move |coupons| {
         let flow = flow.clone();
@@ -108,7 +128,14 @@ fn state_of(flow: &Flow, coupon: &Coupon) -> CouponState {
 
     let current = campaign.win_by_rank(campaign.last_replacement(win.rank)).unwrap_or(win);
     match current.status {
-        Status::Cancelled => CouponState::Cancelled,
+        _ if campaign.is_withdrawing_rank(current.rank) => CouponState::Withdrawing,
+        Status::Cancelled => {
+            let cancellation = campaign.cancellation(current.rank);
+            CouponState::Cancelled {
+                at: cancellation.map_or(0, |cancellation| cancellation.at.0.cast_unsigned()),
+                by: cancellation.and_then(|cancellation| cancellation.by).map(Canceller::name),
+            }
+        }
         Status::Expired => CouponState::Expired,
         _ if current.rank == coupon.rank => CouponState::NotCancelled,
         _ => CouponState::ReplacedBy(current.rank),

@@ -37,7 +37,7 @@ use crate::{
     memory,
     migration::is_earlier_event,
     presses::PressThread,
-    saga_coupons::{can_read_coupons, cancel_coupon, read_coupons},
+    saga_coupons::{can_read_coupons, cancel_coupon, list_ended_wins, read_coupons},
     shared_log::SharedLog,
     stamp,
     take_over::{SharedLedger, TakeOver, prepare_folder, save_receipts},
@@ -414,7 +414,7 @@ async fn start_broker(
         config
             .sagas
             .iter()
-            .flat_map(Definition::command_topics)
+            .flat_map(Definition::target_topics)
             .for_each(|topic| broker.add_placeholder(topic));
     }
     let built_in = broker.in_process();
@@ -443,6 +443,7 @@ async fn start_sagas(
         is_earlier_event: is_earlier_event(flow),
         cancel_coupon: cancel_coupon(flow.clone()),
         read_coupons: read_coupons(flow.clone()),
+        list_ended_wins: list_ended_wins(flow.clone()),
         can_read_coupons: can_read_coupons(flow.clone()),
         health: flow.health().clone(),
     };

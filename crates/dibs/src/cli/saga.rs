@@ -235,6 +235,9 @@ fn print_history(saga: &Saga) {
     };
     let rows: Vec<_> = saga.history.iter().flatten().map(row).collect();
     print!("{}", format_table(&["TIME", "STEP", "DIRECTION", "EVENT", "DETAIL"], &rows));
+    if let Some(attempts) = saga.omitted_attempts {
+        println!("{attempts} further attempts are not shown");
+    }
     if let (Some(true), Some(step)) = (saga.unknown_outcome, &saga.step) {
         println!(
             "Wait until the service of {step} has handled its backlog. Undo what it has done, and run `dibs saga done {}`. \

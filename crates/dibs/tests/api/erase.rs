@@ -18,6 +18,7 @@ const SAGAS: &str = r#"
 [saga.fulfil]
 start = { topic = "dibs.coupons", type = "issued", campaigns.field = "campaign", grants = true, replacements = true }
 reply.success.field = "ok"
+outcome = "orders.outcomes"
 step = [{ name = "charge", command = "payments.commands", compensate = false, timeout = "1h" }]
 "#;
 
@@ -55,6 +56,11 @@ fn an_erased_user_is_in_no_file_and_everything_else_holds() {
     api.claim("c", STAYS).expect_status(201);
     wait_until("the commands of the sagas", || {
         (!files_with(&data.join("payments.commands-0"), STAYS).is_empty()).then_some(())
+    });
+    api.post("/v1/sagas", &json!({"action": "done", "state": "running"})).expect_status(200);
+    wait_until("their outcomes", || {
+        let has_outcome = |user| !files_with(&data.join("orders.outcomes-0"), user).is_empty();
+        (has_outcome(GONE) && has_outcome(STAYS)).then_some(())
     });
     assert!(erase(&data, &["--user", GONE, "--dry-run"], 3).contains("dry run"));
     assert!(server.stop().success());

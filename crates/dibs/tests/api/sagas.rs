@@ -1,7 +1,10 @@
 //! Tests of sagas in a server: the API, the command line, and the coupon of a failed saga.
 
 mod accounts;
+mod books;
+mod outages;
 mod queues;
+mod services;
 mod starts;
 mod wins;
 

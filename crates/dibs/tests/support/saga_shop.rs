@@ -1,11 +1,12 @@
 //! A server with sagas and a test clock, and access to its topics.
 
-use std::path::Path;
+use std::{path::Path, time::Duration};
 
 use dibs_client::{
     TopicPartition, TopicReader,
     batch::{BatchBuilder, Failure, Header, Record},
 };
+use rusqlite::Connection;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -20,6 +21,18 @@ use super::{
 pub(crate) const EVENTS: &str = "dibs.coupons";
 /// Cause of the records that the shop's consumers dead-letter.
 const CAUSE: &str = "shop.Failure";
+const MAPPING: &str = r#"
+table = "wallet"
+key = ["code"]
+checkout_updates_conditionally = true
+columns = { code = "code", member = "user", state = { issued = "ISSUED", used = "USED", cancelled = "GONE" } }
+"#;
+
+fn open_database(folder: &TempDir) -> Connection {
+    let database = Connection::open(folder.path().join("data/ledger.db")).unwrap();
+    database.busy_timeout(Duration::from_secs(60)).unwrap();
+    database
+}
 
 pub(crate) fn read_repository_file(path: &str) -> String {
     std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)).unwrap()
@@ -52,11 +65,31 @@ impl Shop {
         Shop::start_in(tempfile::tempdir().unwrap(), definition)
     }
 
+    /// Its checkout uses coupons in the table `wallet`, so each cancellation waits for that.
+    pub(crate) fn start_with_table(definition: &str) -> Shop {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::create_dir(folder.path().join("data")).unwrap();
+        open_database(&folder)
+            .execute_batch("CREATE TABLE wallet (code TEXT UNIQUE, member TEXT, state TEXT)")
+            .unwrap();
+        std::fs::write(folder.path().join("table.toml"), MAPPING).unwrap();
+        Shop::start_in(folder, definition)
+    }
+
+    /// The database of the ledger and the table.
+    pub(crate) fn database(&self) -> Connection {
+        open_database(&self.folder)
+    }
+
     fn start_in(folder: TempDir, definition: &str) -> Shop {
         let file = folder.path().join("sagas.toml");
         std::fs::write(&file, definition).unwrap();
         let sagas = ["--sagas", file.to_str().unwrap(), "--accept", "saga_compensation_undeclared"];
-        let flags = [&KAFKA[..], &["--test-clock"], &sagas].concat();
+        let mut flags = [&KAFKA[..], &["--test-clock"], &sagas].concat();
+        let mapping = folder.path().join("table.toml");
+        if mapping.exists() {
+            flags.extend(["--coupon-table", mapping.to_str().unwrap()]);
+        }
         let mut server = Server::start_in(&folder.path().join("data"), &flags);
         let api = Api::new(&server.address);
         server.wait_until_ready();
@@ -119,6 +152,13 @@ impl Shop {
         self.producer.runtime.block_on(self.producer.cluster.write_batch(target, batch.into())).unwrap();
     }
 
+    /// The values of a topic's records, in their order.
+    pub(crate) fn values(&self, topic: &str) -> Vec<Value> {
+        let mut values = Vec::new();
+        self.read(topic, |_, record| values.push(value(record)));
+        values
+    }
+
     /// The correlation id and the reply partition of each command in a topic, in its order.
     pub(crate) fn commands(&self, topic: &str) -> Vec<(Vec<u8>, i32)> {
         let mut commands = Vec::new();
@@ -130,10 +170,15 @@ impl Shop {
     }
 
     /// Replies to one of [`Shop::commands`] that its customer has paid.
-    pub(crate) fn reply_paid(&self, (correlation, partition): &(Vec<u8>, i32)) {
+    pub(crate) fn reply_paid(&self, command: &(Vec<u8>, i32)) {
+        self.reply(command, &json!({"status": "PAID"}));
+    }
+
+    /// Replies to one of [`Shop::commands`].
+    pub(crate) fn reply(&self, (correlation, partition): &(Vec<u8>, i32), reply: &Value) {
         let mut batch = BatchBuilder::new();
         let headers = [Header { name: "kafka_correlationId", value: Some(correlation) }];
-        batch.push_at_with(0, None, Some(br#"{"status":"PAID"}"#), &headers);
+        batch.push_at_with(0, None, Some(reply.to_string().as_bytes()), &headers);
         self.write(&TopicPartition::new("dibs.sagas", *partition), batch.finish(0));
     }
 

@@ -20,8 +20,8 @@ use dibs_client::{
 };
 use dibs_log::{DiskStorage, Store, StoreConfig};
 use dibs_saga::{
-    Filter, SagaState, parse_definitions,
-    runtime::{CouponState, SagaConfig, Sagas, start},
+    CouponState, Filter, SagaState, parse_definitions,
+    runtime::{SagaConfig, Sagas, start},
 };
 use tokio::{
     sync::watch,
@@ -71,6 +71,7 @@ fn main() -> anyhow::Result<()> {
             connect: Arc::new(move || Cluster::connect(client.clone())),
             event_topics: Vec::new(),
             is_earlier_event: Arc::new(|_| false),
+            list_ended_wins: Arc::new(|_| Vec::new()),
             can_read_coupons: Arc::new(|| true),
             definitions: parse_definitions(DEFINITION)?,
             read_coupons: Arc::new(|coupons| {

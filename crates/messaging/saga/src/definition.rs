@@ -25,6 +25,12 @@ const MAX_NAME: usize = 40;
 const MAX_PERIOD_MS: u64 = 3_650 * 86_400_000;
 /// How long finished sagas are kept by default: 30 days. A replayed event would run a forgotten saga again.
 const DEFAULT_KEEP: Period = Period(30 * 86_400_000);
+/// What 0.9.0 and earlier releases have stored for an omitted `retries`.
+const EARLIER_RETRIES: u32 = 3;
+/// The same for `compensate_retries`.
+const EARLIER_COMPENSATE_RETRIES: u32 = 10;
+/// Retries of a step without `retries` that the default of `expected` allows for.
+const EXPECTED_RETRIES: u32 = 3;
 
 /// What a saga does. A running saga keeps the version that it started with.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -48,6 +54,12 @@ pub struct Definition {
     pub expected: Period,
     /// Whether a failed saga gives up its coupon, so that the next user on the waitlist gets it.
     pub cancels_coupon: bool,
+    /// Topic that gets an event when a saga is completed, is compensated or needs attention.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outcome: Option<Topic>,
+    /// False in the stored definitions of 0.9.0 and earlier, which have a number for each omitted `retries`.
+    #[serde(default)]
+    pub(crate) waits_by_default: bool,
 }
 
 /// The events that start a saga.
@@ -139,12 +151,11 @@ pub struct Step {
     /// How long a reply may take.
     #[serde(default = "Step::default_timeout")]
     pub timeout: Period,
-    /// How often a command is repeated after errors and timeouts, before the saga is compensated.
-    #[serde(default = "Step::default_retries")]
-    pub retries: u32,
-    /// How often a compensation is repeated, before a person must look at the saga.
-    #[serde(default = "Step::default_compensate_retries")]
-    pub compensate_retries: u32,
+    /// How often a command is repeated after errors and timeouts, before the saga is compensated. With
+    /// `None`, the saga waits for its service.
+    pub retries: Option<u32>,
+    /// How often a compensation is repeated, before a person must look at the saga. With `None`, it waits.
+    pub compensate_retries: Option<u32>,
     /// Consecutive steps with the same group run in parallel.
     #[serde(default)]
     pub group: Option<Name>,
@@ -174,14 +185,6 @@ impl Step {
 
     fn default_timeout() -> Period {
         Period(30_000)
-    }
-
-    fn default_retries() -> u32 {
-        3
-    }
-
-    fn default_compensate_retries() -> u32 {
-        10
     }
 }
 
@@ -314,6 +317,7 @@ struct SagaTable {
     keep: Option<Period>,
     expected: Option<Period>,
     failed: Option<FailedTable>,
+    outcome: Option<Spanned<Topic>>,
 }
 
 fn first_version() -> Spanned<u32> {
@@ -375,11 +379,12 @@ impl SagaTable {
 
         // By default, a saga is overdue after the time that all its steps need to time out on every attempt.
         let steps: Vec<Step> = self.step.into_iter().map(Spanned::into_inner).collect();
-        let step_times =
-            steps.iter().map(|step| step.timeout.ms().saturating_mul(u64::from(step.retries) + 1));
+        let attempts = |step: &Step| u64::from(step.retries.unwrap_or(EXPECTED_RETRIES)) + 1;
+        let step_times = steps.iter().map(|step| step.timeout.ms().saturating_mul(attempts(step)));
         let longest_ms = step_times.fold(0, u64::saturating_add).min(MAX_PERIOD_MS);
 
-        Ok(Definition {
+        let outcome_at = self.outcome.as_ref().map_or(at, Spanned::span);
+        let definition = Definition {
             name,
             version: self.version.into_inner(),
             start: self.start.map(Spanned::into_inner),
@@ -388,8 +393,12 @@ impl SagaTable {
             omits_keep: self.keep.is_none(),
             expected: self.expected.unwrap_or(Period(longest_ms)),
             cancels_coupon: self.failed.is_some_and(|failed| failed.coupon.is_some()),
+            outcome: self.outcome.map(Spanned::into_inner),
+            waits_by_default: true,
             steps,
-        })
+        };
+        definition.validate_outcome().map_err(|reason| (outcome_at, reason))?;
+        Ok(definition)
     }
 }
 
@@ -398,7 +407,31 @@ impl Definition {
     /// the stored one may have had another default.
     pub(crate) fn matches_stored(&self, stored: &Definition) -> bool {
         let keep = if self.omits_keep { stored.keep } else { self.keep };
-        *stored == Definition { keep, omits_keep: false, ..self.clone() }
+        let mut own = Definition { keep, omits_keep: false, ..self.clone() };
+
+        // The new default needs a new version, so that an unchanged file alters no saga.
+        if !stored.waits_by_default {
+            own.waits_by_default = false;
+            for step in &mut own.steps {
+                step.retries.get_or_insert(EARLIER_RETRIES);
+                step.compensate_retries.get_or_insert(EARLIER_COMPENSATE_RETRIES);
+            }
+        }
+        *stored == own
+    }
+
+    /// Whether a step waits by this definition of a file, but gives up by its stored form.
+    pub(crate) fn waits_unlike(&self, stored: &Definition) -> bool {
+        !stored.waits_by_default && self.matches_stored(stored) && self.steps != stored.steps
+    }
+
+    fn validate_outcome(&self) -> Result<(), String> {
+        let Some(outcome) = self.outcome.as_deref() else { return Ok(()) };
+        let start_topic = self.start.iter().map(|start| &*start.topic);
+        if start_topic.chain(self.command_topics()).any(|topic| topic == outcome) {
+            return Err(format!("the outcome needs a topic of its own, but the saga also uses {outcome}"));
+        }
+        Ok(())
     }
 
     /// The steps that run one after the other, as ranges of step numbers. Steps of one range run in parallel.
@@ -415,8 +448,13 @@ impl Definition {
     }
 
     /// The topics of its commands and compensations, with repetitions.
-    pub fn command_topics(&self) -> impl Iterator<Item = &str> {
+    fn command_topics(&self) -> impl Iterator<Item = &str> {
         self.steps.iter().flat_map(|step| step.compensation_topic().into_iter().chain([&*step.command]))
+    }
+
+    /// The topics to which it writes, with repetitions: those of its commands, and that of its outcome.
+    pub fn target_topics(&self) -> impl Iterator<Item = &str> {
+        self.command_topics().chain(self.outcome.as_deref())
     }
 
     /// The rules for the replies to a step and to its compensation, with all that they inherit.
@@ -506,7 +544,7 @@ coupon = "cancel"
 
     /// Otherwise the start would report an unchanged file as changed.
     #[test]
-    fn a_released_definition_keeps_its_stored_form() {
+    fn a_released_definition_matches_its_file() {
         let stored = concat!(
             r#"{"name":"s","version":1,"start":null,"steps":[{"name":"a","command":"t","compensate":null,"#,
             r#""timeout":"30s","retries":3,"compensate_retries":10,"group":null}],"reply":{"#,
@@ -515,10 +553,19 @@ coupon = "cancel"
         );
         let file = "[saga.s]\nreply = { error = { header = 'x' } }\nstep = [{ name = 'a', command = 't' }]";
         let parse = |keep: &str| parse_definitions(&format!("{file}\n{keep}")).unwrap().remove(0);
-        assert_eq!(serde_json::to_string(&parse("keep = '1h'")).unwrap(), stored);
+        assert!(parse("").waits_unlike(&serde_json::from_str(stored).unwrap()));
         for (keep, matches) in [("", true), ("keep = '1h'", true), ("keep = '30d'", false)] {
             assert_eq!(parse(keep).matches_stored(&serde_json::from_str(stored).unwrap()), matches, "{keep}");
         }
+    }
+
+    #[test]
+    fn deleting_written_retries_is_a_change() {
+        let parse = |text: &str| parse_definitions(text).unwrap().remove(0);
+        let written = parse(&VALID.replace("timeout = \"2h\"", "timeout = \"2h\"\nretries = 3"));
+        let stored = serde_json::from_str(&serde_json::to_string(&written).unwrap()).unwrap();
+        assert!(written.matches_stored(&stored));
+        assert!(!parse(VALID).matches_stored(&stored));
     }
 
     #[test]
@@ -560,6 +607,8 @@ coupon = "cancel"
             ("\"issued\"", "\"issued\", campaigns = [\"mug\"]", 4, "takes one matcher"),
             ("\"issued\"", "\"issued\", campaigns = { field = \"id\" }", 4, "takes one matcher"),
             ("\"issued\"", "\"redeemed\", grants = false", 4, "only to the type issued"),
+            ("version = 3", "outcome = \"shipping.commands\"", 3, "a topic of its own"),
+            ("version = 3", "outcome = \"dibs.coupons\"", 3, "a topic of its own"),
             ("version = 3", "version = 0", 3, "begin with 1"),
             ("coupon = \"cancel\"", "coupon = \"keep\"", 24, "unknown variant"),
             ("[saga.fulfil]", "[saga.fulfil", 2, ""),

@@ -19,7 +19,8 @@
 //! - [`LogRecord`]: the records of `dibs.sagas`.
 //! - [`Machine`]: all sagas of one partition. `saga` has the rules of one saga, `stored` its bytes, `holds`
 //!   the paused topics, and `queues` the commands that wait for a reply. `reply_times` tells which of them
-//!   wait for their turn. `texts` replaces inputs and replies for an erasure.
+//!   wait for their turn. `failures` has those that wait for a broken service, and `wins` finds the sagas of a
+//!   win. `texts` replaces inputs and replies for an erasure.
 //! - [`Replica`]: a machine on a node, which sends commands only while the node runs the partition.
 //! - [`runtime`]: reads the log, sends commands, and takes snapshots.
 //!
@@ -28,6 +29,7 @@
 mod command;
 mod definition;
 mod draw;
+mod failures;
 mod holds;
 mod machine;
 mod query;
@@ -42,15 +44,20 @@ mod saga;
 mod selection;
 mod snapshot;
 mod stored;
+mod table;
 mod texts;
 mod timeline;
+mod version;
+mod wins;
 
 pub use command::{Command, Target};
 pub use definition::{
     Compensation, Definition, DefinitionError, Name, Period, StartEvent, Step, Topic, parse_definitions,
 };
 pub use machine::Machine;
-pub use query::{CommandQueue, Cursor, Filter, History, HistoryEntry, PausedTopic, Summary};
+pub use query::{
+    CommandQueue, Cursor, Filter, History, HistoryEntry, PausedTopic, Summary, Trouble, Troubled,
+};
 pub use record::{Action, CORRELATION_HEADER, LogRecord, check_id};
 pub use replica::Replica;
 pub use reply_rules::{ReplyPattern, ReplyProtocol, ReplyRules};
@@ -58,6 +65,7 @@ pub use selection::find_unselected_field;
 pub use snapshot::SnapshotError;
 pub use stored::{Direction, EventKind, Task};
 pub use texts::{ConvertText, TextPlace};
+pub use wins::{Coupon, CouponState, Follower};
 
 /// The log of all sagas. Services reply to it.
 pub const SAGAS_TOPIC: &str = "dibs.sagas";
@@ -80,8 +88,8 @@ pub enum SagaState {
     Completed,
     /// All steps are undone.
     Compensated,
-    /// A compensation has failed, a step without one has an unknown outcome, or a restore has lost its win.
-    /// An operator must decide.
+    /// A compensation has failed, a step without one has an unknown outcome, or its win has expired or was
+    /// lost in a restore. An operator must decide.
     NeedsAttention,
 }
 

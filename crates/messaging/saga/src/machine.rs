@@ -1,26 +1,23 @@
 //! All sagas of one partition of `dibs.sagas`.
 
-use std::{
-    collections::BTreeSet,
-    hash::{BuildHasher, RandomState},
-    ops::RangeInclusive,
-    sync::{Arc, OnceLock},
-};
+use std::{collections::BTreeSet, ops::RangeInclusive, sync::Arc};
 
 use dibs_client::batch::Record;
-use hashbrown::HashTable;
 
 use crate::{
     Command, Definition, LogRecord,
     definition::MAX_STEPS,
+    failures::{Failures, RETRIES_PER_SUCCESS},
     holds::Holds,
     queues::{FirstReply, QueuedCommand, Queues},
-    record::{Correlation, Input},
+    record::{Correlation, Input, WinNews},
     reply::{Reply, RulesVersion},
     reply_times::{self, ReplyTimes},
-    saga::{Awaited, Saga, Version},
+    saga::{Awaited, Failing, Saga},
     stored::{EventKind, Mark, StoredSaga, Task},
-    timeline::Timeline,
+    table::Table,
+    version::Version,
+    wins::Wins,
 };
 
 /// Maximum number of sagas that one record changes because of their timeouts. The others follow with the next
@@ -40,6 +37,8 @@ pub struct Machine {
     pub(crate) queues: Queues,
     pub(crate) reply_times: ReplyTimes,
     pub(crate) holds: Holds,
+    pub(crate) failures: Failures,
+    pub(crate) wins: Wins,
     pub(crate) rules: RulesVersion,
     /// Offset after the last record.
     pub(crate) next_offset: u64,
@@ -63,6 +62,25 @@ fn queued(command: &Awaited<'_>, row: u32) -> QueuedCommand {
     QueuedCommand { sent_at: command.sent_at, row, step: command.task.step }
 }
 
+/// What the indexes of the machine have of one saga.
+#[derive(Default)]
+struct Indexed<'v> {
+    awaited: Vec<Awaited<'v>>,
+    failing: Vec<Failing<'v>>,
+    gave_up_at: Option<u64>,
+}
+
+impl<'v> Indexed<'v> {
+    /// `version` is the saga's own, and lets it change while the result exists.
+    fn of(saga: &Saga, version: &'v Version) -> Indexed<'v> {
+        Indexed {
+            awaited: saga.awaited(version),
+            failing: saga.failing(version),
+            gave_up_at: saga.gave_up_at(),
+        }
+    }
+}
+
 /// Where the commands go. `None` on a node that does not run the partition.
 type Out<'a> = Option<&'a mut Vec<Command>>;
 
@@ -79,12 +97,8 @@ impl Machine {
             None => {}
             Some(Input::Define(definition)) => self.define(*definition),
             Some(Input::Start { saga, id, input }) => self.start(saga, id, input, out),
-            Some(Input::WinLost(id)) => {
-                if let Some(row) = self.table.find(id) {
-                    self.change(row, out, |saga, machine| saga.stop(machine.now));
-                }
-            }
-            Some(Input::Upgrade(rules)) => self.rules = self.rules.max(rules),
+            Some(Input::Win { id, news }) => self.follow_news(id, news, out),
+            Some(Input::Upgrade { rules, since }) => self.upgrade(rules, since),
             Some(Input::Tick(replies)) => self.tick(replies, out),
             Some(Input::Pause(topic)) => self.holds.pause(topic),
             Some(Input::Resume(topic)) => self.holds.resume(topic, self.now),
@@ -95,13 +109,6 @@ impl Machine {
             }
             Some(Input::Replace { place, text }) => self.replace_text(place, text),
             Some(Input::Reply(correlation)) => self.reply(&correlation, record, out),
-            Some(Input::WinCancelled { command, is_unsent }) => {
-                if let Some(row) = self.table.find(command.id) {
-                    self.change(row, out, |saga, machine| {
-                        saga.follow_cancellation(machine.now, &command, is_unsent)
-                    });
-                }
-            }
         }
     }
 
@@ -124,6 +131,11 @@ impl Machine {
     /// When the machine needs the next [`LogRecord::tick`](crate::LogRecord::tick), in ms. `None` if nothing
     /// waits.
     pub fn due(&self) -> Option<u64> {
+        [self.due_without_probes(), self.failures.probe_due()].into_iter().flatten().min()
+    }
+
+    /// The same, apart from the probes, which recur for as long as a service is broken.
+    pub(crate) fn due_without_probes(&self) -> Option<u64> {
         [self.next_timer().map(|(due, _)| due), self.holds.due()].into_iter().flatten().min()
     }
 
@@ -170,12 +182,20 @@ impl Machine {
         self.versions.iter().rposition(|version| &*version.definition.name == name)
     }
 
-    /// Commands that may not have been sent, because they were caused by records at `offset` or later. For a
+    /// Commands and outcomes that may not have been sent, because they were caused by records at `offset` or later. For a
     /// node that takes over the partition.
     pub fn unanswered_since(&self, offset: u64, out: &mut Vec<Command>) {
         for bytes in self.table.rows.iter().filter(|bytes| !bytes.is_empty()) {
             let header = StoredSaga(bytes).header();
-            if header.changed >= offset && !header.state.is_final() {
+            if header.changed < offset {
+                continue;
+            }
+
+            // An outcome has the saga as it was then, so that its id always has the same content.
+            let outcomes = StoredSaga(bytes).outcomes().into_iter().filter(|(at, _)| *at >= offset);
+            out.extend(outcomes.filter_map(|(at, earlier)| Command::outcome(&self.open(earlier), at)));
+
+            if !header.state.is_final() {
                 let saga = self.open(bytes);
                 let tasks = saga.unanswered().into_iter();
                 out.extend(tasks.map(|(task, attempt)| Command::new(&saga, task, attempt, header.changed)));
@@ -185,6 +205,9 @@ impl Machine {
 
     /// Whether a command is still open. A command that could not be sent for some time may be out of date.
     pub fn is_open(&self, command: &Command) -> bool {
+        if command.is_outcome() {
+            return true;
+        }
         let Some(row) = self.table.find(&command.saga) else { return false };
         let saga = self.open(self.table.get(row));
         let mut open = saga.unanswered().into_iter();
@@ -198,6 +221,18 @@ impl Machine {
         let mut copy = Vec::with_capacity(bytes.len() + 64);
         copy.extend_from_slice(bytes);
         Saga::open(self.versions[usize::from(definition)].clone(), copy)
+    }
+
+    /// The JSON that a saga started with.
+    pub(crate) fn input_of(&self, saga: StoredSaga<'_>) -> Vec<u8> {
+        saga.input(&self.versions[usize::from(saga.header().definition)].dictionary)
+    }
+
+    fn upgrade(&mut self, rules: RulesVersion, since: Option<u64>) {
+        self.rules = self.rules.max(rules);
+        if self.rules >= RulesVersion::V6 {
+            self.wins.followed_since.get_or_insert(since.unwrap_or(self.now));
+        }
     }
 
     fn define(&mut self, definition: Definition) {
@@ -223,10 +258,25 @@ impl Machine {
         }
         let saga = Saga::new(version.clone(), definition as u16, self.now, id, input);
         let row = self.table.insert(saga.bytes.clone().into_boxed_slice());
-        self.store(row, saga, &[], out);
+        self.wins.add(row, input);
+        self.store(row, saga, &Indexed::default(), out);
     }
 
-    fn reply(&mut self, correlation: &Correlation<'_>, record: &Record<'_>, out: Out<'_>) {
+    fn follow_news(&mut self, id: &str, news: WinNews<'_>, out: Out<'_>) {
+        let Some(row) = self.table.find(id) else { return };
+        self.change(row, out, |saga, Machine { now, holds, .. }| match news {
+            WinNews::Lost => saga.follow_loss(*now),
+            WinNews::Expired => saga.follow_expiry(),
+            WinNews::Kept => saga.follow_kept_win(*now, holds),
+            WinNews::Cancelled { by } => saga.follow_cancellation(*now, by),
+            WinNews::Withheld { command, is_unsent } => saga.withhold(*now, &command, is_unsent),
+            WinNews::WithheldAndCancelled { command, is_unsent } => {
+                saga.refuse_command(*now, &command, is_unsent);
+            }
+        });
+    }
+
+    fn reply(&mut self, correlation: &Correlation<'_>, record: &Record<'_>, mut out: Out<'_>) {
         let Some(row) = self.table.find(correlation.id) else { return };
         let definition = StoredSaga(self.table.get(row)).header().definition;
         let version = self.versions[usize::from(definition)].clone();
@@ -236,18 +286,35 @@ impl Machine {
         let reply = Reply::new(record, self.rules);
         let topic = version.topic(task).filter(|_| self.rules >= RulesVersion::V5);
         let mut sent_at = None;
-        self.change(row, out, |saga, machine| {
+        let mut has_recovered = false;
+        self.change(row, out.as_deref_mut(), |saga, machine| {
+            let is_retry = saga.awaits_retry(task, correlation.attempt);
             sent_at = topic.and_then(|_| saga.unanswered_since(task, correlation.attempt));
             saga.reply(machine.now, task, correlation.attempt, &reply);
             if sent_at.is_some() {
                 saga.mark_answered(task, correlation.attempt);
             }
+            has_recovered = is_retry && saga.is_decided(task);
         });
 
-        // This comes last. Otherwise the command's own reply would count as waiting for its turn.
+        // This follows the change. Otherwise the command's own reply would count as waiting for its turn.
         if let Some((topic, sent_at)) = topic.zip(sent_at) {
             self.queues.add_reply(topic, sent_at, self.now);
             self.reply_times.add(topic, sent_at, self.now);
+        }
+
+        if has_recovered && let Some(topic) = topic {
+            self.retry_waiting(topic, RETRIES_PER_SUCCESS, out);
+        }
+    }
+
+    /// Sends the next commands that wait for the service of a topic, up to `count`.
+    fn retry_waiting(&mut self, topic: &str, count: usize, mut out: Out<'_>) {
+        for _ in 0..count {
+            let Some((row, task)) = self.failures.next_waiting(topic) else { return };
+            self.change(row, out.as_deref_mut(), |saga, machine| {
+                saga.dispatch(machine.now, task, &machine.holds)
+            });
         }
     }
 
@@ -270,11 +337,15 @@ impl Machine {
             });
         }
 
+        for topic in self.failures.take_due_probes(self.now) {
+            self.retry_waiting(&topic, 1, out.as_deref_mut());
+        }
+
         for _ in 0..SAGAS_PER_TICK {
             let Some((_, row)) = self.next_timer().filter(|(due, _)| *due <= self.now) else { return };
             if StoredSaga(self.table.get(row)).header().state.is_final() {
                 self.timers.pop_first();
-                self.table.remove(row);
+                self.forget(row);
             } else {
                 self.change(row, out.as_deref_mut(), |saga, machine| {
                     saga.expire(machine.now, &machine.holds, &machine.queues);
@@ -283,15 +354,26 @@ impl Machine {
         }
     }
 
+    /// Removes a finished saga.
+    fn forget(&mut self, row: u32) {
+        let bytes = self.table.get(row);
+        let gave_up_at = self.open(bytes).gave_up_at();
+        let input = self.input_of(StoredSaga(bytes));
+
+        self.failures.replace_gave_up(row, gave_up_at, None);
+        self.wins.remove(row, &input);
+        self.table.remove(row);
+    }
+
     /// Changes a saga, then sends the commands that follow.
     fn change(&mut self, row: u32, out: Out<'_>, change: impl FnOnce(&mut Saga, &Machine)) {
         let mut saga = self.open(self.table.get(row));
         let version = saga.version.clone();
-        let awaited = saga.awaited(&version);
+        let before = Indexed::of(&saga, &version);
         change(&mut saga, self);
 
-        if saga.has_new_events {
-            self.store(row, saga, &awaited, out);
+        if saga.has_changed {
+            self.store(row, saga, &before, out);
         } else if saga.bytes.len() > self.table.get(row).len() {
             // A mark changes no state.
             self.table.replace(row, saga.bytes.into_boxed_slice());
@@ -299,16 +381,22 @@ impl Machine {
     }
 
     /// Lets a changed saga take its next steps, and puts it back into its `row` of the table. Adds the
-    /// commands to send to `out`, which is `None` on a node that does not run the partition. `awaited` are
-    /// the saga's queued commands before the change.
-    fn store(&mut self, row: u32, mut saga: Saga, awaited: &[Awaited<'_>], mut out: Out<'_>) {
+    /// commands to send to `out`, which is `None` on a node that does not run the partition.
+    fn store(&mut self, row: u32, mut saga: Saga, before: &Indexed<'_>, mut out: Out<'_>) {
         if self.rules >= RulesVersion::V4 {
             saga.mark_unknown_outcomes(self.now);
         }
+        saga.stop_if_expired(self.now);
         saga.proceed(self.now, &self.holds);
-        self.update_queues(row, &mut saga, awaited);
+        self.update_indexes(row, &mut saga, before);
 
         let offset = self.next_offset - 1;
+        if saga.mark_outcome(offset)
+            && let Some(out) = &mut out
+        {
+            out.extend(Command::outcome(&saga, offset));
+        }
+
         // A command is held if its topic is paused. The saga is then noted under that topic, and nothing is
         // sent.
         for (kind, task) in std::mem::take(&mut saga.dispatched) {
@@ -331,11 +419,18 @@ impl Machine {
         self.table.replace(row, bytes);
     }
 
-    /// Replaces the commands that a saga had in the queues `before` by those that it awaits now.
-    fn update_queues(&mut self, row: u32, saga: &mut Saga, before: &[Awaited<'_>]) {
+    /// Replaces what the queues and the other indexes had of a saga `before` by what it has now.
+    fn update_indexes(&mut self, row: u32, saga: &mut Saga, before: &Indexed<'_>) {
         let version = saga.version.clone();
-        let awaited = saga.awaited(&version);
+        let after = Indexed::of(saga, &version);
 
+        self.update_queues(row, saga, &before.awaited, &after.awaited);
+        self.failures.replace(self.now, row, &before.failing, &after.failing);
+        self.failures.replace_gave_up(row, before.gave_up_at, saga.gave_up_at());
+        self.wins.set_withheld(row, saga.is_withheld());
+    }
+
+    fn update_queues(&mut self, row: u32, saga: &mut Saga, before: &[Awaited<'_>], awaited: &[Awaited<'_>]) {
         for ended in before.iter().filter(|command| !awaited.contains(command)) {
             self.queues.remove(ended.topic, ended.timeout, queued(ended, row));
             let waited = ended.waited(&self.queues);
@@ -343,117 +438,24 @@ impl Machine {
                 saga.mark(ended.task, Mark::Waited(waited));
             }
         }
-        for command in &awaited {
+        for command in awaited {
             self.queues.add(command.topic, command.timeout, queued(command, row));
         }
     }
 
-    /// Restores the timers and the queued commands from the sagas.
-    pub(crate) fn restore_timers(&mut self) {
+    /// Restores the timers and the indexes from the sagas.
+    pub(crate) fn restore_indexes(&mut self) {
         for row in 0..self.table.rows.len() as u32 {
             if self.table.get(row).is_empty() {
                 continue;
             }
             let mut saga = self.open(self.table.get(row));
-            self.update_queues(row, &mut saga, &[]);
+            self.update_indexes(row, &mut saga, &Indexed::default());
+            let input = self.input_of(StoredSaga(&saga.bytes));
+            self.wins.add(row, &input);
             if saga.timer != u64::MAX {
                 self.timers.insert(timer(saga.timer, row));
             }
         }
-    }
-}
-
-/// Sagas by number and by id. Numbers are part of the state: they order sagas that are due at the same time.
-#[derive(Default)]
-pub(crate) struct Table {
-    /// Empty bytes mark a free number.
-    pub(crate) rows: Vec<Box<[u8]>>,
-    pub(crate) free: Vec<u32>,
-    by_id: HashTable<u32>,
-    hasher: RandomState,
-    /// Made for the first list, and kept up to date from then on.
-    timeline: OnceLock<Timeline>,
-}
-
-impl Table {
-    /// Restores a table. Returns `None` if `free` does not match the rows.
-    pub(crate) fn restore(rows: Vec<Box<[u8]>>, free: Vec<u32>) -> Option<Table> {
-        let empty = rows.iter().filter(|bytes| bytes.is_empty()).count();
-        let is_free = |row: &u32| rows.get(*row as usize).is_some_and(|bytes| bytes.is_empty());
-        let distinct: BTreeSet<&u32> = free.iter().collect();
-        if empty != free.len() || distinct.len() != free.len() || !free.iter().all(is_free) {
-            return None;
-        }
-        let mut table = Table { rows, free, ..Table::default() };
-        for row in 0..table.rows.len() as u32 {
-            if !table.get(row).is_empty() {
-                table.index(row);
-            }
-        }
-        Some(table)
-    }
-
-    pub(crate) fn timeline(&self) -> &Timeline {
-        self.timeline.get_or_init(|| {
-            let sagas = (0..).zip(&self.rows).filter(|(_, bytes)| !bytes.is_empty());
-            let mut sagas: Vec<_> = sagas.map(|(row, bytes)| (row, StoredSaga(bytes).header())).collect();
-            sagas.sort_unstable_by_key(|(_, header)| header.started);
-            let mut timeline = Timeline::default();
-            sagas.into_iter().for_each(|(row, header)| timeline.push(row, header));
-            timeline
-        })
-    }
-
-    pub(crate) fn find(&self, id: &str) -> Option<u32> {
-        let hash = self.hasher.hash_one(id.as_bytes());
-        self.by_id.find(hash, |row| StoredSaga(self.get(*row)).id_bytes() == id.as_bytes()).copied()
-    }
-
-    pub(crate) fn get(&self, row: u32) -> &[u8] {
-        self.rows.get(row as usize).map_or(&[], |bytes| bytes)
-    }
-
-    fn insert(&mut self, bytes: Box<[u8]>) -> u32 {
-        let row = match self.free.pop() {
-            Some(row) => {
-                self.rows[row as usize] = bytes;
-                row
-            }
-            None => {
-                self.rows.push(bytes);
-                self.rows.len() as u32 - 1
-            }
-        };
-        self.index(row);
-        if let Some(timeline) = self.timeline.get_mut() {
-            timeline.push(row, StoredSaga(&self.rows[row as usize]).header());
-        }
-        row
-    }
-
-    fn index(&mut self, row: u32) {
-        let Self { rows, hasher, by_id, .. } = self;
-        let hash = |row: &u32| hasher.hash_one(StoredSaga(&rows[*row as usize]).id_bytes());
-        by_id.insert_unique(hash(&row), row, hash);
-    }
-
-    /// Replaces the bytes of a saga. The id stays the same.
-    fn replace(&mut self, row: u32, bytes: Box<[u8]>) {
-        if let Some(timeline) = self.timeline.get_mut() {
-            timeline.change(StoredSaga(&self.rows[row as usize]).header(), StoredSaga(&bytes).header());
-        }
-        self.rows[row as usize] = bytes;
-    }
-
-    fn remove(&mut self, row: u32) {
-        let hash = self.hasher.hash_one(StoredSaga(self.get(row)).id_bytes());
-        if let Ok(entry) = self.by_id.find_entry(hash, |other| *other == row) {
-            entry.remove();
-        }
-        if let Some(timeline) = self.timeline.get_mut() {
-            timeline.remove(row, StoredSaga(&self.rows[row as usize]).header());
-        }
-        self.rows[row as usize] = Box::default();
-        self.free.push(row);
     }
 }

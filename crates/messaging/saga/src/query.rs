@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use crate::{
     Action, Machine, SagaState,
-    saga::Version,
-    stored::{Direction, Event, EventKind, Header, StoredSaga},
+    saga::{Saga, WIN_CANCELLED},
+    stored::{Direction, Event, EventKind, Header, StoredSaga, Task},
     timeline::{Class, class_of},
+    version::Version,
 };
 
 /// Selects sagas. Empty fields select all.
@@ -56,7 +57,7 @@ pub struct Summary {
     pub error: Option<String>,
     /// Whether it needs attention because `step` has an unknown outcome and no compensation.
     pub has_unknown_outcome: bool,
-    /// What the service has said about that step since: its success, or else its latest reply.
+    /// What the service has said about that step: its success, or else its latest late reply.
     pub late_reply: Option<HistoryEntry>,
 }
 
@@ -74,8 +75,10 @@ pub struct History {
     pub summary: Summary,
     /// The JSON that it started with.
     pub input: String,
-    /// All events, in order.
+    /// The events, in order.
     pub entries: Vec<HistoryEntry>,
+    /// Number of attempts that `entries` leaves out, of commands that were repeated very often.
+    pub omitted_attempts: u64,
 }
 
 /// One event in a [`History`].
@@ -109,9 +112,43 @@ pub struct CommandQueue {
     pub commands: usize,
     /// When the oldest was sent, in ms, and the id of its saga.
     pub oldest: Option<(u64, String)>,
-    /// By the names of a saga and of its step, the commands that were repeated after a timeout. It leaves
-    /// out those that only wait for their turn.
-    pub timed_out: BTreeMap<(String, String), usize>,
+    /// Those that have timed out or have had two errors. `None` if there are none.
+    pub failing: Option<Troubled>,
+}
+
+/// Some sagas that have the same trouble.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Troubled {
+    /// Their number.
+    pub count: usize,
+    /// The first of them, in the order in which they got into it.
+    pub first: Vec<Trouble>,
+}
+
+/// The failure of one saga's command.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Trouble {
+    /// Since when, in ms.
+    pub since: u64,
+    /// Id of the saga.
+    pub saga: String,
+    /// Name of the step.
+    pub step: String,
+    /// The last error or timeout of the command.
+    pub error: String,
+}
+
+impl Troubled {
+    /// Maximum length of `first`.
+    pub const NAMED: usize = 5;
+
+    /// Adds the sagas of one partition. `sagas` is in the order of time.
+    fn add(&mut self, count: usize, sagas: impl Iterator<Item = Trouble>) {
+        self.count += count;
+        self.first.extend(sagas.take(Troubled::NAMED));
+        self.first.sort();
+        self.first.truncate(Troubled::NAMED);
+    }
 }
 
 impl Machine {
@@ -181,8 +218,11 @@ impl Machine {
         let header = saga.header();
         let version = &self.versions[usize::from(header.definition)];
         let unknown = unknown_step(version, header.state, header.step);
-        let late_reply = unknown
-            .and_then(|step| saga.late_replies(step).max_by_key(|event| event.kind == EventKind::Done));
+        let late_reply = unknown.and_then(|step| {
+            let is_success =
+                |event: &Event<'_>| event.task == Task::execute(step) && event.kind == EventKind::Done;
+            saga.events().find(is_success).or_else(|| saga.late_replies(step).last())
+        });
         Summary {
             id: saga.id().to_owned(),
             saga: version.definition.name.to_string(),
@@ -205,6 +245,7 @@ impl Machine {
             summary: self.summary(saga),
             input: String::from_utf8_lossy(&saga.input(&version.dictionary)).into_owned(),
             entries: saga.events().map(|event| history_entry(version, event)).collect(),
+            omitted_attempts: saga.omitted_attempts(),
         })
     }
 
@@ -225,14 +266,27 @@ impl Machine {
     /// Counts the unfinished sagas that are older than expected, by name. The time in which their commands
     /// have waited for their turn does not count. `now` is in ms.
     pub fn count_overdue(&self, now: u64) -> BTreeMap<String, u32> {
+        self.count_overdue_if(now, |_| true)
+    }
+
+    /// The same without the sagas that [`CommandQueue::failing`] explains.
+    pub(crate) fn count_overdue_without_failures(&self, now: u64) -> BTreeMap<String, u32> {
+        self.count_overdue_if(now, |saga| saga.failing(&saga.version).iter().all(|task| task.since.is_none()))
+    }
+
+    fn count_overdue_if(&self, now: u64, counts_saga: impl Fn(&Saga) -> bool) -> BTreeMap<String, u32> {
         let mut counts: BTreeMap<String, u32> =
             self.versions.iter().map(|version| (version.definition.name.to_string(), 0)).collect();
         for bytes in self.table.rows.iter().filter(|bytes| !bytes.is_empty()) {
             let header = StoredSaga(bytes).header();
             let definition = &self.versions[usize::from(header.definition)].definition;
             let late_ms = now.saturating_sub(header.started.saturating_add(definition.expected.ms()));
+            if header.state.is_final() || late_ms == 0 {
+                continue;
+            }
 
-            if !header.state.is_final() && late_ms > 0 && late_ms > self.open(bytes).waited(&self.queues) {
+            let saga = self.open(bytes);
+            if late_ms > saga.waited(&self.queues) && counts_saga(&saga) {
                 counts.entry(definition.name.to_string()).and_modify(|count| *count += 1);
             }
         }
@@ -244,28 +298,50 @@ impl Machine {
         for (topic, commands) in self.queues.by_topic() {
             let queue = queues.entry(topic.to_owned()).or_default();
             for command in commands {
-                let stored = StoredSaga(self.table.get(command.row));
-                queue.commands += 1;
-                if queue.oldest.as_ref().is_none_or(|(sent_at, _)| command.sent_at < *sent_at) {
-                    queue.oldest = Some((command.sent_at, stored.id().to_owned()));
-                }
-                if let Some(step) = self.find_timed_out_step(stored, command.step) {
-                    *queue.timed_out.entry(step).or_default() += 1;
-                }
+                self.add_to_queue(queue, command.sent_at, command.row);
+            }
+        }
+
+        for (topic, failures) in self.failures.by_topic() {
+            let queue = queues.entry(topic.to_owned()).or_default();
+            for command in &failures.waiting {
+                self.add_to_queue(queue, command.failed_at, command.row);
+            }
+            if !failures.reported.is_empty() {
+                let sagas =
+                    failures.reported.iter().map(|(since, row, task)| self.trouble(*since, *row, *task));
+                queue.failing.get_or_insert_default().add(failures.reported.len(), sagas);
             }
         }
     }
 
-    /// The names of a saga and of its step, if that is repeated after a timeout and no reply has come since.
-    fn find_timed_out_step(&self, stored: StoredSaga<'_>, step: u8) -> Option<(String, String)> {
-        if stored.header().state == SagaState::Running {
-            return None;
+    fn add_to_queue(&self, queue: &mut CommandQueue, since: u64, row: u32) {
+        queue.commands += 1;
+        if queue.oldest.as_ref().is_none_or(|(oldest, _)| since < *oldest) {
+            queue.oldest = Some((since, StoredSaga(self.table.get(row)).id().to_owned()));
         }
-        let saga = self.open(stored.0);
-        let version = &*saga.version;
-        let command = saga.awaited(version).into_iter().find(|command| command.task.step == step)?;
-        let is_silent = saga.has_timed_out(command.task) && command.waited(&self.queues) == 0;
-        is_silent.then(|| (version.definition.name.to_string(), version.step_name(step).to_owned()))
+    }
+
+    /// Adds the sagas that have used up the retries of a step from a time on, in ms.
+    pub fn add_given_up(&self, since: u64, given_up: &mut Troubled) {
+        let sagas = self.failures.gave_up_since(since);
+        let describe = |(at, row): (u64, u32)| {
+            let event =
+                StoredSaga(self.table.get(row)).events().find(|event| event.kind == EventKind::GaveUp)?;
+            Some(self.trouble(at, row, event.task))
+        };
+        given_up.add(sagas.clone().count(), sagas.filter_map(describe));
+    }
+
+    fn trouble(&self, since: u64, row: u32, task: Task) -> Trouble {
+        let saga = StoredSaga(self.table.get(row));
+        let version = &self.versions[usize::from(saga.header().definition)];
+        Trouble {
+            since,
+            saga: saga.id().to_owned(),
+            step: version.step_name(task.step).to_owned(),
+            error: find_last_error(saga.events().filter(|event| event.task == task)).unwrap_or_default(),
+        }
     }
 
     fn headers(&self) -> impl Iterator<Item = Header> {
@@ -295,8 +371,13 @@ fn history_entry(version: &Version, event: Event<'_>) -> HistoryEntry {
 }
 
 fn last_error(saga: StoredSaga<'_>) -> Option<String> {
-    let errors = saga.events().filter_map(|event| match event.kind {
+    find_last_error(saga.events())
+}
+
+fn find_last_error<'a>(events: impl Iterator<Item = Event<'a>>) -> Option<String> {
+    let errors = events.filter_map(|event| match event.kind {
         EventKind::Refused | EventKind::Failed | EventKind::Stopped => Some(event.text),
+        EventKind::WinCancelled => Some(WIN_CANCELLED),
         EventKind::TimedOut => Some(b"no reply in time"),
         _ => None,
     });

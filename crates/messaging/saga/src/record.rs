@@ -16,9 +16,9 @@ const OPERATOR_HEADER: &str = "dibs-operator";
 const TEXT_HEADER: &str = "dibs-text";
 /// Kind of the record that asks for a snapshot.
 const SNAPSHOT: &str = "snapshot";
-/// Kind of the record that says that a command was withheld, because its win was cancelled.
-const WIN_CANCELLED: &str = "win-cancelled";
-/// Its value if no service can have that command.
+/// Has the time from which cancellations undo sagas, in a record that upgrades the rules.
+const SINCE_HEADER: &str = "dibs-since";
+/// Value of the record of a withheld command, if no service can have that command.
 const UNSENT: &[u8] = b"unsent";
 /// Header of commands and replies that says which command a reply answers.
 pub const CORRELATION_HEADER: &str = "kafka_correlationId";
@@ -111,6 +111,11 @@ impl LogRecord {
         LogRecord::new("upgrade", "", serde_json::to_vec(&RulesVersion::LATEST).expect("a version is JSON"))
     }
 
+    /// The same, for a release that has run since this time, in ms. Otherwise the record's time counts.
+    pub fn upgrade_since(started: u64) -> LogRecord {
+        LogRecord::upgrade().with(SINCE_HEADER, &started.to_string())
+    }
+
     /// Starts a saga. `input` is JSON. If the id exists, nothing happens.
     pub fn start(saga: &str, id: &str, input: Vec<u8>) -> LogRecord {
         LogRecord::new("start", id, input).with(SAGA_HEADER, saga)
@@ -119,6 +124,21 @@ impl LogRecord {
     /// Stops a saga, because a restored log lacks its win.
     pub fn win_lost(id: &str) -> LogRecord {
         LogRecord::new("win-lost", id, Vec::new())
+    }
+
+    /// Stops a saga before it goes on, because its win has expired.
+    pub fn win_expired(id: &str) -> LogRecord {
+        LogRecord::new("win-expired", id, Vec::new())
+    }
+
+    /// Undoes a saga, because its win was cancelled. `by` names the canceller, and may be empty.
+    pub fn win_cancelled(id: &str, by: &str) -> LogRecord {
+        LogRecord::new("win-cancelled", id, by.into())
+    }
+
+    /// Sends the withheld commands of a saga, because its win stays.
+    pub fn win_kept(id: &str) -> LogRecord {
+        LogRecord::new("win-kept", id, Vec::new())
     }
 
     /// Says that time has passed. The machine compares the record's timestamp with its timeouts.
@@ -139,11 +159,11 @@ impl LogRecord {
         LogRecord::new(action.name(), id, Vec::new()).with(OPERATOR_HEADER, operator)
     }
 
-    /// Says that a command is not sent, because the win of its saga was cancelled. `may_have_left` says
-    /// whether its service may have it already.
-    pub fn win_cancelled(id: &str, correlation: &str, may_have_left: bool) -> LogRecord {
+    /// Says that a command is not sent, because the win of its saga has ended or may end. `may_have_left`
+    /// says whether its service may have it already.
+    pub fn withheld(id: &str, correlation: &str, may_have_left: bool) -> LogRecord {
         let value = if may_have_left { Vec::new() } else { UNSENT.to_vec() };
-        LogRecord::new(WIN_CANCELLED, id, value).with(CORRELATION_HEADER, correlation)
+        LogRecord::new("withheld", id, value).with(CORRELATION_HEADER, correlation)
     }
 
     /// Holds all commands to a topic.
@@ -184,15 +204,33 @@ impl LogRecord {
 pub(crate) enum Input<'a> {
     Define(Box<Definition>),
     Start { saga: &'a str, id: &'a str, input: &'a [u8] },
-    WinLost(&'a str),
-    Upgrade(RulesVersion),
+    Win { id: &'a str, news: WinNews<'a> },
+    Upgrade { rules: RulesVersion, since: Option<u64> },
     Tick(Vec<FirstReply>),
     Act { action: Action, id: &'a str, operator: &'a [u8] },
     Pause(&'a str),
     Resume(&'a str),
     Replace { place: TextPlace<'a>, text: &'a [u8] },
     Reply(Correlation<'a>),
-    WinCancelled { command: Correlation<'a>, is_unsent: bool },
+}
+
+/// What a record says about the win of a saga.
+pub(crate) enum WinNews<'a> {
+    Lost,
+    Expired,
+    Kept,
+    Cancelled {
+        by: &'a [u8],
+    },
+    Withheld {
+        command: Correlation<'a>,
+        is_unsent: bool,
+    },
+    /// 0.9.0 wrote one record for both a withheld command and its cancellation.
+    WithheldAndCancelled {
+        command: Correlation<'a>,
+        is_unsent: bool,
+    },
 }
 
 impl<'a> Input<'a> {
@@ -203,12 +241,14 @@ impl<'a> Input<'a> {
         let mut saga = None;
         let mut operator = None;
         let mut correlation = None;
+        let mut since = None;
         for header in record.headers.iter() {
             match header.name {
                 KIND_HEADER => kind = header.value,
                 SAGA_HEADER => saga = header.value,
                 OPERATOR_HEADER => operator = header.value,
                 CORRELATION_HEADER => correlation = header.value,
+                SINCE_HEADER => since = header.value,
                 _ => {}
             }
         }
@@ -221,6 +261,10 @@ impl<'a> Input<'a> {
         let Some(kind) = text(kind) else {
             return Correlation::parse(text(correlation)?).map(Input::Reply);
         };
+
+        let win = |news| Some(Input::Win { id: key?, news });
+        let command = || Correlation::parse(text(correlation)?);
+        let is_unsent = value == UNSENT;
 
         Some(match kind {
             "define" => Input::Define(serde_json::from_slice(value).ok()?),
@@ -241,15 +285,21 @@ impl<'a> Input<'a> {
                     text: value,
                 }
             }
-            "upgrade" => Input::Upgrade(serde_json::from_slice(value).ok()?),
-            "tick" => Input::Tick(serde_json::from_slice(value).unwrap_or_default()),
-            WIN_CANCELLED => Input::WinCancelled {
-                command: Correlation::parse(text(correlation)?)?,
-                is_unsent: value == UNSENT,
+            "upgrade" => Input::Upgrade {
+                rules: serde_json::from_slice(value).ok()?,
+                since: text(since).and_then(|since| since.parse().ok()),
             },
+            "tick" => Input::Tick(serde_json::from_slice(value).unwrap_or_default()),
             "pause" => Input::Pause(key?),
             "resume" => Input::Resume(key?),
-            "win-lost" => Input::WinLost(key?),
+            "withheld" => win(WinNews::Withheld { command: command()?, is_unsent })?,
+            "win-cancelled" if correlation.is_some() => {
+                win(WinNews::WithheldAndCancelled { command: command()?, is_unsent })?
+            }
+            "win-cancelled" => win(WinNews::Cancelled { by: value })?,
+            "win-expired" => win(WinNews::Expired)?,
+            "win-kept" => win(WinNews::Kept)?,
+            "win-lost" => win(WinNews::Lost)?,
             // The remaining kinds are the actions of operators.
             _ => {
                 let action = Action::ALL.into_iter().find(|action| action.name() == kind)?;

@@ -34,10 +34,12 @@ pub(crate) enum RulesVersion {
     V4,
     /// A command's timeout starts again when an earlier command to its topic gets its first reply.
     V5,
+    /// A cancellation undoes a saga at any time, and a saga can wait without a limit.
+    V6,
 }
 
 impl RulesVersion {
-    pub(crate) const LATEST: RulesVersion = RulesVersion::V5;
+    pub(crate) const LATEST: RulesVersion = RulesVersion::V6;
 }
 
 /// How a service answered.

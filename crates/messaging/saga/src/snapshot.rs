@@ -5,17 +5,18 @@ use serde::{Deserialize, Serialize};
 use crate::{
     Definition, Machine,
     holds::Holds,
-    machine::Table,
     queues::FirstReply,
     reply::RulesVersion,
     reply_times::ReplyTimes,
-    saga::Version,
     stored::{Reader, StoredSaga, put_field},
+    table::Table,
+    version::Version,
 };
 
 /// Version of the format. Increase it with every change of the layout or of the meaning of events. Format 1
-/// has no unknown outcomes, format 2 no queues, and format 3 no stopped sagas. All are read as they are.
-const FORMAT: u32 = 4;
+/// has no unknown outcomes, format 2 no queues, format 3 no stopped sagas, and format 4 no probes. All are
+/// read as they are.
+const FORMAT: u32 = 5;
 
 /// Why a snapshot cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -43,6 +44,9 @@ struct Head {
     /// It changes the meaning of no record, so it needs no format of its own.
     #[serde(default)]
     reply_times: ReplyTimes,
+    #[serde(default)]
+    next_probe: u64,
+    wins_followed_since: Option<u64>,
     free: Vec<u32>,
 }
 
@@ -70,6 +74,8 @@ impl Machine {
             rules: self.rules,
             replies: self.queues.replies(),
             reply_times: self.reply_times.clone(),
+            next_probe: self.failures.next_probe,
+            wins_followed_since: self.wins.followed_since,
             free: self.table.free.clone(),
         };
 
@@ -140,7 +146,9 @@ impl Machine {
             ..Machine::default()
         };
         machine.queues.restore_replies(head.replies);
-        machine.restore_timers();
+        machine.restore_indexes();
+        machine.failures.next_probe = head.next_probe;
+        machine.wins.followed_since = head.wins_followed_since;
         Ok(machine)
     }
 }

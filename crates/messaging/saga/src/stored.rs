@@ -1,7 +1,9 @@
 //! A saga in memory and in snapshots: one block of bytes with its input and everything that has happened to
 //! it.
 //!
-//! The state is computed from the events. So a waiting saga needs little memory, and its history is complete.
+//! The state is computed from the events. So a waiting saga needs little memory, and it has its history.
+
+mod omission;
 
 use crate::SagaState;
 
@@ -40,6 +42,21 @@ pub struct Task {
     pub direction: Direction,
 }
 
+impl Task {
+    pub(crate) fn execute(step: u8) -> Task {
+        Task { step, direction: Direction::Execute }
+    }
+
+    pub(crate) fn compensate(step: u8) -> Task {
+        Task { step, direction: Direction::Compensate }
+    }
+
+    /// Its place in a list that has two items for each step.
+    pub(crate) fn index(self) -> usize {
+        usize::from(self.step) * 2 + self.direction as usize
+    }
+}
+
 /// What can happen in a saga.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
@@ -66,13 +83,17 @@ pub enum EventKind {
     DoneByOperator,
     /// An operator ended the saga, so that it is compensated.
     Aborted,
-    /// A restored log lacks the saga's win, so it sends nothing more.
+    /// The saga's win has expired, or a restored log lacks it. So the saga sends nothing more.
     Stopped,
-    /// An operator lets a stopped saga go on.
+    /// An operator or a cancellation lets a stopped saga go on.
     Resumed,
+    /// The attempt was not delivered, because its win has ended or may end.
+    Withheld,
+    /// The win was cancelled, so the saga is compensated.
+    WinCancelled = WIN_CANCELLED,
 }
 
-const KINDS: [EventKind; 13] = [
+const KINDS: [EventKind; 14] = [
     EventKind::Sent,
     EventKind::Held,
     EventKind::Done,
@@ -86,6 +107,7 @@ const KINDS: [EventKind; 13] = [
     EventKind::Aborted,
     EventKind::Stopped,
     EventKind::Resumed,
+    EventKind::Withheld,
 ];
 
 impl EventKind {
@@ -105,6 +127,8 @@ impl EventKind {
             EventKind::Aborted => "aborted",
             EventKind::Stopped => "stopped",
             EventKind::Resumed => "resumed",
+            EventKind::Withheld => "withheld",
+            EventKind::WinCancelled => "win_cancelled",
         }
     }
 }
@@ -119,17 +143,27 @@ pub(crate) struct Event<'a> {
     /// To which command.
     pub task: Task,
     /// The reply of a command that was done, the reason of a rejection or an error, or the name of the
-    /// operator.
+    /// operator or the canceller.
     pub text: &'a [u8],
 }
 
-/// What a saga remembers of a command beside its events. It has no time, and the history does not show it.
+/// What a saga remembers beside its events. It has no time, and the history does not show it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mark {
     /// The attempt with this number has had a reply.
     Answered(u64),
     /// An attempt has waited for its turn for this time, in ms.
     Waited(u64),
+    /// This many attempts were withheld before a service could get them.
+    Unsent(u64),
+    /// This many `Sent` events stood here.
+    OmittedAttempts(u64),
+    /// This many other events of those attempts stood here.
+    OmittedEvents(u64),
+    /// The saga's win has expired.
+    WinExpired,
+    /// The record with this offset has brought the saga into a state that its outcome topic is told of.
+    Outcome(u64),
 }
 
 /// One part of a saga's bytes, after its input.
@@ -245,6 +279,23 @@ impl<'a> StoredSaga<'a> {
         Entries { at, reader: if is_complete { reader } else { Reader(&[]) } }
     }
 
+    /// The bytes before the entries.
+    fn head(self) -> &'a [u8] {
+        &self.0[..self.0.len() - self.entries().reader.0.len()]
+    }
+
+    /// For each outcome, the offset of its record, and the bytes that the saga had then.
+    pub(crate) fn outcomes(self) -> Vec<(u64, &'a [u8])> {
+        let mut outcomes = Vec::new();
+        let mut entries = self.entries();
+        while let Some(entry) = entries.next() {
+            if let Entry::Mark(_, Mark::Outcome(offset)) = entry {
+                outcomes.push((offset, &self.0[..self.0.len() - entries.reader.0.len()]));
+            }
+        }
+        outcomes
+    }
+
     /// The replies to a step that arrived after the compensation had begun.
     pub(crate) fn late_replies(self, step: u8) -> impl Iterator<Item = Event<'a>> {
         let later = self.events().skip_while(|event| event.task.direction == Direction::Execute);
@@ -278,8 +329,16 @@ impl<'a> Iterator for Entries<'a> {
         let entry = match head & KIND_BITS {
             ANSWERED => Entry::Mark(task, Mark::Answered(number)),
             WAITED => Entry::Mark(task, Mark::Waited(number)),
+            UNSENT => Entry::Mark(task, Mark::Unsent(number)),
+            OMITTED_ATTEMPTS => Entry::Mark(task, Mark::OmittedAttempts(number)),
+            OMITTED_EVENTS => Entry::Mark(task, Mark::OmittedEvents(number)),
+            WIN_EXPIRED => Entry::Mark(task, Mark::WinExpired),
+            OUTCOME => Entry::Mark(task, Mark::Outcome(number)),
             kind => {
-                let kind = *KINDS.get(usize::from(kind))?;
+                let kind = match kind {
+                    WIN_CANCELLED => EventKind::WinCancelled,
+                    _ => *KINDS.get(usize::from(kind))?,
+                };
                 let text = if head & HAS_TEXT == 0 { &[][..] } else { reader.field()? };
                 self.at = self.at.saturating_add(number);
                 Entry::Event(Event { at: self.at, kind, task, text })
@@ -291,9 +350,15 @@ impl<'a> Iterator for Entries<'a> {
 }
 
 /// The first byte of an entry has the number of an [`EventKind`] or of a mark in these bits.
-const KIND_BITS: u8 = 0x0f;
+const KIND_BITS: u8 = 0x4f;
 const ANSWERED: u8 = 0x0e;
 const WAITED: u8 = 0x0f;
+const WIN_CANCELLED: u8 = 0x40;
+const UNSENT: u8 = 0x41;
+const OMITTED_ATTEMPTS: u8 = 0x42;
+const OMITTED_EVENTS: u8 = 0x43;
+const WIN_EXPIRED: u8 = 0x44;
+const OUTCOME: u8 = 0x45;
 const COMPENSATES: u8 = 0x10;
 const HAS_TEXT: u8 = 0x20;
 
@@ -303,6 +368,11 @@ pub(crate) fn put_mark(bytes: &mut Vec<u8>, task: Task, mark: Mark) {
     let (kind, number) = match mark {
         Mark::Answered(attempt) => (ANSWERED, attempt),
         Mark::Waited(ms) => (WAITED, ms),
+        Mark::Unsent(count) => (UNSENT, count),
+        Mark::OmittedAttempts(count) => (OMITTED_ATTEMPTS, count),
+        Mark::OmittedEvents(count) => (OMITTED_EVENTS, count),
+        Mark::WinExpired => (WIN_EXPIRED, 0),
+        Mark::Outcome(offset) => (OUTCOME, offset),
     };
     bytes.extend([kind | direction, task.step]);
     put_varint(bytes, number);

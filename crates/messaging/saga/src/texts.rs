@@ -7,7 +7,7 @@ use crate::{
     stored::{Entry, Event, StoredSaga, put_event, put_mark},
 };
 
-/// Where a string is. Sagas only add events, so a place keeps its meaning.
+/// Where a string is. An event keeps its number, so a place keeps its meaning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TextPlace<'a> {
     /// Id of the saga. Empty for a dictionary, which is the input of a definition's first saga.
@@ -28,8 +28,10 @@ impl Machine {
         for saga in self.table.rows.iter().filter(|row| !row.is_empty()).map(|row| StoredSaga(row)) {
             let dictionary = &self.versions[usize::from(saga.header().definition)].dictionary;
             each(TextPlace { saga: saga.id(), number: 0 }, &saga.input(dictionary));
-            for (number, event) in (1..).zip(saga.events()) {
-                each(TextPlace { saga: saga.id(), number }, event.text);
+            for (number, entry) in saga.numbered_entries() {
+                if let Entry::Event(event) = entry {
+                    each(TextPlace { saga: saga.id(), number }, event.text);
+                }
             }
         }
     }
@@ -90,12 +92,10 @@ fn encode(saga: StoredSaga<'_>, [old, new]: [&[u8]; 2], replace: &Replace<'_>) -
     header.write(&mut bytes);
 
     let mut previous = header.started;
-    let mut number = 0;
-    for entry in saga.entries() {
+    for (number, entry) in saga.numbered_entries() {
         match entry {
             Entry::Mark(task, mark) => put_mark(&mut bytes, task, mark),
             Entry::Event(event) => {
-                number += 1;
                 let text = replace(number, event.text).unwrap_or(event.text);
                 put_event(&mut bytes, previous, &Event { text, ..event });
                 previous = event.at;

@@ -13,7 +13,7 @@ use dibs_model::Command;
 use dibs_presses::PRESSES_TOPIC;
 use dibs_saga::{
     MAX_INPUT, MAX_REPLY, SAGAS_TOPIC,
-    runtime::{SNAPSHOTS_TOPIC, convert_snapshots},
+    runtime::{SNAPSHOTS_TOPIC, convert_snapshots, is_from_saga},
 };
 
 use crate::{
@@ -245,9 +245,9 @@ fn is_event(record: &Record<'_>) -> bool {
     sources.filter_map(|header| header.value).any(|source| source == b"dibs" || source.starts_with(b"dibs/"))
 }
 
-/// Whether a record is an event of Dibs or a command of a saga.
+/// Whether a record is an event of Dibs, or a command or an outcome of a saga.
 fn is_from_dibs(record: &Record<'_>) -> bool {
-    is_event(record) || record.headers.iter().any(|header| header.name == "dibs-direction")
+    is_event(record) || is_from_saga(record)
 }
 
 /// Whether the sagas treat both strings alike. They ignore inputs and replies above a size.

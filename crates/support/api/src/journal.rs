@@ -40,6 +40,8 @@ pub struct Trial {
     /// For a recall: number of coupons that it cannot cancel, because your coupon table lacks their rows or
     /// has an undeclared status. Absent unless the rows were counted.
     pub not_found: Option<u64>,
+    /// For a recall: number of sagas that it undoes. Absent if the server runs none, or cannot count them.
+    pub sagas: Option<u64>,
     /// The fields that get another value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<Difference>,

@@ -27,8 +27,8 @@ pub struct Saga {
     pub version: u32,
     /// How far it has come.
     pub state: SagaState,
-    /// The first step that is not finished. Absent if the saga has ended, or has stopped because a restore
-    /// has lost its win. `retry` or `compensate` resolves that.
+    /// The first step that is not finished. Absent if the saga has ended, or has stopped because its win
+    /// has expired or a restore has lost it. `retry` or `compensate` resolves that.
     pub step: Option<String>,
     /// Its start.
     pub started_at: Time,
@@ -36,15 +36,18 @@ pub struct Saga {
     pub changed_at: Time,
     /// The last rejection, error or timeout.
     pub error: Option<String>,
-    /// `true` if it needs attention because `step` has an unknown outcome and no compensation. `done` or
+    /// `true` if it needs attention because `step` may have had an effect, and has no compensation. `done` or
     /// `skip` resolves that.
     pub unknown_outcome: Option<bool>,
-    /// What the service has replied to that step since.
+    /// What the service has replied to that step.
     pub late_reply: Option<SagaStep>,
     /// The JSON that the saga started with. Not in lists.
     pub input: Option<Value>,
     /// Everything that has happened. Not in lists.
     pub history: Option<Vec<SagaStep>>,
+    /// Number of attempts that `history` leaves out. Of a command without `retries`, it has the first two and
+    /// the latest eight.
+    pub omitted_attempts: Option<u64>,
 }
 
 impl Saga {
@@ -57,7 +60,7 @@ impl Saga {
                 .or(self.error.clone());
         };
         let detail = late.reply.as_ref().map(format_plain).or(late.reason.clone()).unwrap_or_default();
-        Some(format!("no compensation; late reply: {} {detail}", late.event.name()))
+        Some(format!("no compensation; reply: {} {detail}", late.event.name()))
     }
 }
 
@@ -66,7 +69,7 @@ names! {
     SagaEvent {
         Sent = "sent", Held = "held", Done = "done", Refused = "refused", Failed = "failed", TimedOut = "timed_out", GaveUp = "gave_up",
         Retried = "retried", Skipped = "skipped", DoneByOperator = "done_by_operator", Aborted = "aborted",
-        Stopped = "stopped", Resumed = "resumed",
+        Stopped = "stopped", Resumed = "resumed", Withheld = "withheld", WinCancelled = "win_cancelled",
     }
 }
 
@@ -89,7 +92,7 @@ pub struct SagaStep {
     pub direction: Direction,
     /// The reply of the service.
     pub reply: Option<Value>,
-    /// Why the service rejected or failed, or why Dibs gave up.
+    /// Why the service rejected or failed, why Dibs gave up, or who has cancelled the win.
     pub reason: Option<String>,
     /// Name of the API key that was used.
     pub operator: Option<String>,

@@ -72,12 +72,12 @@ function eventItem(t, { reason, count: total, since, event }) {
 
 function stuckSagaItem(t, sagas) {
   if (sagas[0].unknown_outcome) return unknownOutcomeItem(t, sagas);
-  return sagas[0].step ? sagaItem(t, sagas) : lostWinItem(t, sagas);
+  return sagas[0].step ? sagaItem(t, sagas) : endedWinItem(t, sagas);
 }
 
-// A saga without a step has stopped, because a restore has lost its win.
-function lostWinItem(t, sagas) {
-  const words = { ...t.sagas, ...t.lostWin };
+// A saga without a step has stopped, because its win has expired or a restore has lost it.
+function endedWinItem(t, sagas) {
+  const words = { ...t.sagas, ...t.endedWin };
   const [{ id }] = sagas;
   return {
     ...sagaItem(t, sagas),

@@ -249,7 +249,7 @@ fn a_stopped_service_is_a_finding() {
     shop.sell("mug", &["kim", "lee"]);
     assert!(status(&shop.server).contains("Nothing needs attention"));
     shop.api.advance(31);
-    let seen = see(&shop.server, Kind::SagaTimeouts).saying("the step charge of fulfil");
+    let seen = see(&shop.server, Kind::SagaTimeouts).saying("at charge (no reply in time)");
     assert_eq!(shop.api.get("/v1/sagas?state=retrying").expect_status(200)["matching"], 2);
 
     shop.commands("payments.commands").iter().take(2).for_each(|command| shop.reply_paid(command));

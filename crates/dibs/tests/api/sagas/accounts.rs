@@ -1,18 +1,14 @@
-//! Runs the manual's definition with services that keep accounts, through outages, replays, grants and a
-//! crash.
+//! Runs a definition with `retries` through outages, replays, grants and a crash.
 //!
 //! Each purchase ends with one charge and one parcel, or with neither, or an operator is told. `SEED=7`
 //! repeats one run.
 
 use std::collections::BTreeMap;
 
-use dibs_client::{
-    TopicPartition,
-    batch::{BatchBuilder, Header},
-};
 use fastrand::Rng;
 use serde_json::{Value, json};
 
+use super::services::{Fault, Service, coupon_of, services, work_until_idle};
 use crate::support::{
     commands::{run_json, stdout},
     saga_shop::{EVENTS, Shop, documented_definition, header, value},
@@ -21,112 +17,10 @@ use crate::support::{
 
 const FULL_COUNT: u32 = 10;
 
-#[derive(Clone, Copy, PartialEq)]
-enum Fault {
-    /// The commands wait in the topic.
-    Outage,
-    /// The commands are dead-lettered, and replayed in another order.
-    Bug,
-    /// New keys are rejected.
-    Rejection,
-}
-
-#[derive(Clone, Copy, PartialEq)]
-enum Effect {
-    Done,
-    Refused,
-    Undone,
-}
-
-/// A service that follows the rules of the manual.
-#[derive(Default)]
-struct Service {
-    topic: &'static str,
-    /// Replies to a command and to its compensation.
-    successes: [Value; 2],
-    /// Seconds that outlast the retries of a command, and also those of its compensation.
-    outages: [i64; 2],
-    fault: Option<Fault>,
-    next_offset: u64,
-    failed_offsets: Vec<u64>,
-    /// Coupon and effect of each key.
-    accounts: BTreeMap<String, (String, Effect)>,
-}
-
-fn coupon_of(event: &Value) -> String {
-    format!("{} rank {}", event["campaign"], event["rank"])
-}
-
-impl Service {
-    fn handle(&mut self, command: &Value) -> Value {
-        let first = if self.fault == Some(Fault::Rejection) { Effect::Refused } else { Effect::Done };
-        let account = self.accounts.entry(command["key"].to_string());
-        let (_, effect) = account.or_insert((coupon_of(&command["input"]), first));
-        if command["direction"] == "compensate" {
-            *effect = Effect::Undone;
-            return self.successes[1].clone();
-        }
-        if *effect == Effect::Done { self.successes[0].clone() } else { json!({"refused": "not possible"}) }
-    }
-
-    /// Handles the new commands. Returns the number of replies.
-    fn consume(&mut self, shop: &Shop) -> usize {
-        let mut replies = Vec::new();
-        shop.read(self.topic, |_, record| {
-            if record.offset < self.next_offset || self.fault == Some(Fault::Outage) {
-                return;
-            }
-            self.next_offset = record.offset + 1;
-            if self.fault == Some(Fault::Bug) {
-                return self.failed_offsets.push(record.offset);
-            }
-            let reply = self.handle(&value(record)).to_string();
-            let name = "kafka_correlationId";
-            let headers = [Header { name, value: Some(header(record, name)) }];
-            let mut batch = BatchBuilder::new();
-            batch.push_at_with(record.timestamp, None, Some(reply.as_bytes()), &headers);
-            let partition = i32::from_be_bytes(header(record, "kafka_replyPartition").try_into().unwrap());
-            replies.push((TopicPartition::new("dibs.sagas", partition), batch.finish(record.timestamp)));
-        });
-        let count = replies.len();
-        for (target, batch) in replies {
-            shop.write(&target, batch);
-        }
-        count
-    }
-
-    fn recover(&mut self, shop: &Shop, rng: &mut Rng) {
-        self.fault = None;
-        let (first, second): (Vec<_>, _) = self.failed_offsets.drain(..).partition(|_| rng.bool());
-        for offsets in [first, second] {
-            shop.replay(self.topic, |record| offsets.contains(&record.offset));
-        }
-    }
-
-    fn count_done(&self, coupon: &str) -> usize {
-        self.accounts.values().filter(|(of, effect)| of == coupon && *effect == Effect::Done).count()
-    }
-}
-
-fn services() -> [Service; 2] {
-    let service = |topic, successes, outages| Service { topic, successes, outages, ..Service::default() };
-    [
-        service("payments.commands", [json!({"status": "PAID"}), json!({"status": "REFUNDED"})], [130, 500]),
-        service(
-            "shipping.commands",
-            [json!({"parcel": "P-1"}), json!({"recalled": true})],
-            [30_000, 110_000],
-        ),
-    ]
-}
-
-fn work_until_idle(shop: &Shop, services: &mut [Service; 2]) {
-    loop {
-        shop.settle();
-        if services.each_mut().map(|service| service.consume(shop)) == [0, 0] {
-            return;
-        }
-    }
+/// The manual's definition, with steps that give up.
+fn definition_with_retries() -> String {
+    let with_retries = "retries = 3\ncompensate_retries = 10\nreply.success";
+    documented_definition("saga.md").replace("\nreply.success", &format!("\n{with_retries}"))
 }
 
 /// Sells one campaign without a fault, and one during each fault of each service. Returns the sagas that need
@@ -229,14 +123,14 @@ fn check_accounts(shop: &Shop, services: &[Service; 2], named: &[Value]) {
 fn each_purchase_has_one_charge_and_one_parcel_or_neither_or_is_reported() {
     for seed in dibs_cases::seeds(FULL_COUNT) {
         // Only the cancellation of a replaced coupon needs an operator.
-        let named = run(&documented_definition("saga.md"), seed);
+        let named = run(&definition_with_retries(), seed);
         assert!(named.iter().all(|saga| saga["step"] == "coupon"), "{named:?}");
     }
 }
 
 #[test]
 fn a_late_parcel_without_a_compensation_is_reported() {
-    let definition = documented_definition("saga.md");
+    let definition = definition_with_retries();
     let (charge, ship) = definition.split_at(definition.find("name = \"ship\"").unwrap());
     let definition = charge.to_owned() + &ship.replace("\ncompensate", "\n#");
     for seed in dibs_cases::seeds(FULL_COUNT) {

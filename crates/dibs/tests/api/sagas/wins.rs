@@ -1,9 +1,14 @@
 //! A saga follows its win.
 
+use dibs_client::{
+    TopicPartition,
+    batch::{BatchBuilder, Header},
+};
 use serde_json::{Value, json};
 
 use crate::support::{
-    saga_shop::{Shop, value},
+    saga_shop::{EVENTS, Shop, documented_definition},
+    server::wait_until,
     staff::grant,
 };
 
@@ -11,9 +16,10 @@ const DEFINITIONS: &str = r#"
 [saga.pair]
 reply.success.field = "status"
 failed.coupon = "cancel"
+outcome = "outcomes"
 step = [
     { name = "points", command = "points", compensate = "points", timeout = "1h" },
-    { name = "ship", command = "parcels", timeout = "1h" },
+    { name = "ship", command = "parcels", compensate = "parcels", timeout = "1h" },
 ]
 [saga.refund]
 start = { topic = "dibs.coupons", type = "cancelled", campaigns.field = "campaign" }
@@ -50,9 +56,7 @@ fn reply_to_last(shop: &Shop, topic: &str) {
 }
 
 fn directions(shop: &Shop, topic: &str) -> Value {
-    let mut all = Vec::new();
-    shop.read(topic, |_, record| all.push(value(record)["direction"].take()));
-    all.into()
+    shop.values(topic).iter().map(|command| command["direction"].clone()).collect()
 }
 
 fn state(shop: &Shop) -> Value {
@@ -78,36 +82,135 @@ fn a_refunded_pair_is_not_shipped_and_earlier_steps_are_undone() {
 }
 
 #[test]
-fn an_expiry_or_a_replacement_is_no_cancellation() {
-    for is_replaced in [false, true] {
-        let shop = start();
-        if is_replaced {
-            send(&shop, "confirm");
-            replace(&shop);
-        } else {
-            shop.api.advance(601);
-        }
-        reply_to_last(&shop, "points");
-        assert_eq!(directions(&shop, "parcels"), json!(["execute"]));
-    }
+fn a_replacement_is_no_cancellation() {
+    let shop = start();
+    send(&shop, "confirm");
+    replace(&shop);
+    reply_to_last(&shop, "points");
+    reply_to_last(&shop, "parcels");
+    assert_eq!(state(&shop), "completed");
 }
 
 #[test]
-fn a_cancellation_leaves_a_finished_saga_alone_and_can_start_another_one() {
+fn an_expired_reservation_stops_its_saga_before_the_next_command() {
+    let shop = start();
+    shop.api.advance(601);
+    reply_to_last(&shop, "points");
+    for _ in 0..2 {
+        assert_eq!(state(&shop), "needs_attention");
+        shop.api.post("/v1/sagas", &json!({"action": "retry", "id": "pair:a"})).expect_status(200);
+        shop.settle();
+    }
+    assert_eq!((directions(&shop, "points"), directions(&shop, "parcels")), (json!(["execute"]), json!([])));
+    assert_eq!(shop.values("outcomes")[0]["obstacle"], json!({"type": "expiry"}));
+}
+
+/// Returns a shop whose saga is completed.
+fn complete() -> Shop {
     let shop = start();
     send(&shop, "confirm");
     reply_to_last(&shop, "points");
     reply_to_last(&shop, "parcels");
-    send(&shop, "cancel");
-    shop.settle();
-    assert_eq!(state(&shop), "completed");
-    assert_eq!(directions(&shop, "refunds"), json!(["execute"]));
+    shop
 }
 
 #[test]
-fn a_step_that_was_sent_before_the_cancellation_is_undone_instead_of_retried() {
+fn a_cancellation_undoes_a_completed_saga_and_can_start_another_one() {
+    let shop = complete();
+    replace(&shop);
+    let shop = shop.crash_and_restart(DEFINITIONS);
+    send(&shop, "cancel");
+    shop.settle();
+    reply_to_last(&shop, "parcels");
+    reply_to_last(&shop, "points");
+
+    let cause = json!({"type": "cancellation", "by": "backend"});
+    assert_eq!(shop.values("points").last().unwrap()["cause"], cause);
+    // The restart may repeat an outcome.
+    let mut outcomes = shop.values("outcomes");
+    outcomes.dedup();
+    assert_eq!(
+        Value::from_iter(outcomes.iter().map(|event| json!([event["key"], event["state"], event["cause"]]))),
+        json!([["pair:a/outcome/1", "completed", null], ["pair:a/outcome/2", "compensated", cause]])
+    );
+    assert!(shop.values("refunds").iter().any(|command| command["input"]["cancelled_by"] == "backend"));
+}
+
+#[test]
+fn a_recall_says_how_many_sagas_it_undoes() {
+    let shop = complete();
+    replace(&shop);
+    let reason = json!({"recall_reason": "the price was wrong"});
+    assert_eq!(
+        shop.api.post("/v1/campaigns/c/recall?dry_run=true", &reason).expect_status(200)["trial"]["sagas"],
+        1
+    );
+    assert_eq!(state(&shop), "completed");
+
+    shop.api.post("/v1/campaigns/c/recall", &reason).expect_status(200);
+    shop.settle();
+    assert_eq!(shop.values("parcels")[1]["cause"], json!({"type": "cancellation", "by": "recall"}));
+}
+
+#[test]
+fn a_step_that_was_sent_before_the_cancellation_is_undone_at_once() {
     let shop = start();
     send(&shop, "cancel");
-    shop.api.advance(3_700);
-    assert_eq!(directions(&shop, "points"), json!(["execute", "compensate"]));
+    wait_until("the compensation", || {
+        (directions(&shop, "points") == json!(["execute", "compensate"])).then_some(())
+    });
+}
+
+#[test]
+fn a_cancellation_that_waits_for_the_table_withholds_the_next_command() {
+    for is_used in [false, true] {
+        let shop = Shop::start_with_table(&documented_definition("saga.md"));
+        shop.sell("c", &["kim"]);
+        let id = shop.values("payments.commands")[0]["id"].as_str().unwrap().to_owned();
+        let history = || shop.api.get(&format!("/v1/sagas/{id}")).expect_status(200)["history"].to_string();
+
+        let checkout = shop.database();
+        checkout.execute_batch("BEGIN IMMEDIATE").unwrap();
+        let pending = shop.api.post("/v1/campaigns/c/claims/kim/cancel", &json!({}));
+        assert!(pending.text().contains("cancellation_pending"), "{}", pending.text());
+        shop.reply_paid(&shop.commands("payments.commands")[0]);
+        wait_until("the command is withheld", || history().contains("withheld").then_some(()));
+        assert_eq!(directions(&shop, "shipping.commands"), json!([]));
+
+        checkout.execute("UPDATE wallet SET state = 'USED' WHERE ?", [is_used]).unwrap();
+        checkout.execute_batch("COMMIT").unwrap();
+        shop.settle();
+        let expected = match is_used {
+            true => [json!(["execute"]), json!(["execute"])],
+            false => [json!(["execute", "compensate"]), json!([])],
+        };
+        assert_eq!(
+            ["payments.commands", "shipping.commands"].map(|topic| directions(&shop, topic)),
+            expected
+        );
+    }
+}
+
+/// A recovery gives the coupon of a reservation or of the waitlist another event id.
+#[test]
+fn a_win_that_is_issued_again_starts_no_second_saga() {
+    let shop = Shop::start(&documented_definition("saga.md"));
+    shop.sell("c", &["kim"]);
+    let first = shop.values("payments.commands").remove(0)["input"].take();
+    // Both events of this win arrive together.
+    let mut later = first.clone();
+    later["campaign"] = "again".into();
+
+    let mut batch = BatchBuilder::new();
+    for (offset, event) in [(100, &first), (101, &later), (102, &later)] {
+        let id = format!("00000000-{offset:016x}-9-00000001");
+        let headers = [("ce_id", &*id), ("ce_type", "issued")];
+        let headers = headers.map(|(name, value)| Header { name, value: Some(value.as_bytes()) });
+        batch.push_with(None, Some(event.to_string().as_bytes()), &headers);
+    }
+    shop.write(&TopicPartition::new(EVENTS, 0), batch.finish(dibs_flow::real_now().0));
+    shop.settle();
+
+    let commands = shop.values("payments.commands");
+    assert_eq!(Vec::from_iter(commands.iter().map(|command| &command["input"])), [&first, &later]);
 }

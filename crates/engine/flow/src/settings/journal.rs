@@ -44,6 +44,9 @@ pub struct Work {
     /// The number of coupons that a recall cannot cancel, because their rows are not found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_found: Option<u64>,
+    /// The number of sagas that a recall undoes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sagas: Option<u64>,
     /// The fields that get another value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<Difference>,

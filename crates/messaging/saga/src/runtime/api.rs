@@ -4,19 +4,21 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use dibs_client::ClientError;
 use futures_util::future::BoxFuture;
-use tokio::{sync::watch, time::timeout};
+use tokio::{sync::watch, task::yield_now, time::timeout};
 
 use super::{
     node::Node,
     settle::{Settled, settle},
 };
 use crate::{
-    Action, CommandQueue, Cursor, Filter, History, LogRecord, MAX_INPUT, PausedTopic, Summary, check_id,
-    definition::Topic,
+    Action, CommandQueue, Cursor, Filter, History, LogRecord, MAX_INPUT, PausedTopic, Summary, Troubled,
+    check_id, definition::Topic,
 };
 
 /// How long a caller waits while the node reads the log.
 const START_TIMEOUT: Duration = Duration::from_secs(3);
+/// Wins whose sagas are counted before other tasks get their turn.
+const WINS_AT_ONCE: usize = 1_000;
 
 /// The sagas of all nodes. Cheap to clone.
 #[derive(Clone)]
@@ -172,12 +174,13 @@ impl Sagas {
         })
     }
 
-    /// Counts the sagas that take longer than expected, by the name of their definition.
+    /// Counts the sagas that take longer than expected, by the name of their definition. It leaves out those
+    /// whose commands fail, which [`Sagas::queues`] has.
     pub fn count_overdue(&self) -> BoxFuture<'_, Result<BTreeMap<String, u32>, SagaError>> {
         Box::pin(async move {
             let mut counts = BTreeMap::new();
             for partition in &self.node().await?.partitions {
-                for (saga, count) in partition.read().machine.count_overdue(super::now()) {
+                for (saga, count) in partition.read().machine.count_overdue_without_failures(super::now()) {
                     *counts.entry(saga).or_default() += count;
                 }
             }
@@ -187,12 +190,37 @@ impl Sagas {
 
     /// The commands that wait for their replies, by topic.
     pub fn queues(&self) -> BoxFuture<'_, Result<BTreeMap<String, CommandQueue>, SagaError>> {
+        Box::pin(async move { Ok(self.node().await?.queues()) })
+    }
+
+    /// The sagas that have used up the retries of a step from a time on, in ms.
+    pub fn given_up(&self, since: u64) -> BoxFuture<'_, Result<Troubled, SagaError>> {
         Box::pin(async move {
-            let mut queues = BTreeMap::new();
+            let mut given_up = Troubled::default();
             for partition in &self.node().await?.partitions {
-                partition.read().machine.add_queues(&mut queues);
+                partition.read().machine.add_given_up(since, &mut given_up);
             }
-            Ok(queues)
+            Ok(given_up)
+        })
+    }
+
+    /// Counts the sagas that the cancellation of these wins would undo.
+    pub fn count_undoable<'a>(
+        &'a self,
+        campaign: &'a str,
+        ranks: &'a [u32],
+    ) -> BoxFuture<'a, Result<u64, SagaError>> {
+        Box::pin(async move {
+            let mut count = 0;
+            for partition in &self.node().await?.partitions {
+                for ranks in ranks.chunks(WINS_AT_ONCE) {
+                    let count_of =
+                        |rank: &u32| partition.read().machine.undoable_followers(campaign, *rank).count();
+                    count += ranks.iter().map(count_of).sum::<usize>() as u64;
+                    yield_now().await;
+                }
+            }
+            Ok(count)
         })
     }
 

@@ -12,7 +12,9 @@ use tokio::{
 };
 
 use super::{
-    SagaConfig, lost_wins,
+    SagaConfig,
+    failure_log::FailureLog,
+    issued_starts::IssuedStarts,
     metrics::Gauges,
     node::{Node, Positions},
     now,
@@ -20,6 +22,7 @@ use super::{
     snapshots,
     start_events::StartRules,
     starter::start_sagas,
+    wins,
 };
 use crate::{Definition, LogRecord, SAGAS_TOPIC};
 
@@ -40,7 +43,7 @@ pub(crate) async fn define(node: &Node, definitions: &[Definition]) -> Result<()
     let mut records = Vec::new();
     for (number, partition) in node.partitions.iter().enumerate() {
         if partition.read().machine.needs_upgrade() {
-            records.push((number, LogRecord::upgrade()));
+            records.push((number, LogRecord::upgrade_since(node.started)));
         }
     }
 
@@ -57,6 +60,15 @@ pub(crate) async fn define(node: &Node, definitions: &[Definition]) -> Result<()
     for problem in node.find_ignored_definitions() {
         tracing::error!("{problem}");
     }
+    for own @ Definition { name, version, .. } in definitions {
+        if node.partitions[0].read().machine.definition(name).is_some_and(|stored| own.waits_unlike(stored)) {
+            tracing::warn!(
+                "the saga {name} gives up after the default retries of the release that has stored it. To let it wait for \
+                 its services, set version = {}",
+                u64::from(*version) + 1
+            );
+        }
+    }
     Ok(())
 }
 
@@ -71,6 +83,7 @@ pub(crate) async fn take_part(
 ) -> Result<(), ClientError> {
     let mut member = GroupMember::new(node.cluster.clone(), MemberConfig::of_node(GROUP));
     let mut gauges = Gauges::default();
+    let mut failure_log = FailureLog::new(node);
 
     while !*stop.borrow() {
         let joining = async {
@@ -107,8 +120,7 @@ pub(crate) async fn take_part(
 
         // These tasks end when their set is dropped, before the next assignment.
         let mut starting = JoinSet::new();
-        let own = saga_offsets.into_keys().collect();
-        starting.spawn(lost_wins::stop_sagas(node.clone(), config.read_coupons.clone(), own));
+        starting.spawn(wins::watch(node.clone()));
         let positions = node.reset_positions();
         let event_offsets: Vec<_> =
             event_partitions.into_iter().map(|tp| (tp.clone(), offset(&tp))).collect();
@@ -118,12 +130,20 @@ pub(crate) async fn take_part(
                 read_coupons: config.read_coupons.clone(),
                 event_topics: config.event_topics.clone(),
                 is_earlier_event: config.is_earlier_event.clone(),
+                issued_starts: IssuedStarts::default(),
             };
             starting.spawn(start_sagas(node.clone(), rules, event_offsets, positions.clone()));
         }
 
-        let work =
-            Duty { node, config, member: &mut member, positions: &positions, gauges: &mut gauges, sources };
+        let work = Duty {
+            node,
+            config,
+            member: &mut member,
+            positions: &positions,
+            gauges: &mut gauges,
+            failure_log: &mut failure_log,
+            sources,
+        };
         work.run(task, stop).await;
     }
 
@@ -173,6 +193,7 @@ struct Duty<'a> {
     member: &'a mut GroupMember,
     positions: &'a Positions,
     gauges: &'a mut Gauges,
+    failure_log: &'a mut FailureLog,
     sources: Sources,
 }
 
@@ -209,8 +230,10 @@ impl Duty<'_> {
             if let Err(error) = task.track(self.append_ticks(&mut ticked)).await {
                 tracing::warn!(%error, "timeouts of sagas are late");
             }
+            self.failure_log.log_topics(self.node);
 
             if tick_count.is_multiple_of(TICKS_PER_COMMIT) {
+                self.failure_log.log_given_up(self.node);
                 let save = async { self.commit(&mut committed).await.and(self.save_snapshots().await) };
                 if let Err(error) = saving.track(save).await {
                     tracing::warn!(%error, "the progress of the sagas was not saved, trying again");

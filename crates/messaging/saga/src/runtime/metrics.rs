@@ -45,7 +45,7 @@ impl Gauges {
         }
         for (topic, queue) in &self.queues {
             let age_ms = queue.oldest.as_ref().map_or(0, |(sent_at, _)| now().saturating_sub(*sent_at));
-            let timed_out: usize = queue.timed_out.values().sum();
+            let timed_out = queue.failing.as_ref().map_or(0, |failing| failing.count);
             let set =
                 |name: &'static str, value: f64| metrics::gauge!(name, "topic" => topic.clone()).set(value);
             set("dibs_saga_queue_commands", queue.commands as f64);

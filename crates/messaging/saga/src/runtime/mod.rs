@@ -10,13 +10,13 @@
 //! runs a partition: `duty` sends its commands and ticks, and takes its snapshots.
 
 mod api;
-mod cancelled_wins;
 mod coupons;
 mod duty;
 mod erasure;
+mod failure_log;
 mod follower;
+mod issued_starts;
 mod log_writer;
-mod lost_wins;
 mod metrics;
 mod node;
 mod sender;
@@ -27,14 +27,16 @@ mod starter;
 mod topic_queue;
 mod topics;
 mod unfinished;
+mod wins;
 
 pub use self::{
-    coupons::{CancelCoupon, CancelError, Coupon, CouponState, ReadCoupons},
+    coupons::{CancelCoupon, CancelError, EndedWinsPosition, ListEndedWins, ReadCoupons},
     erasure::replace_texts,
     node::IgnoredDefinition,
     settle::Settled,
     snapshots::convert_snapshots,
     start_events::{IsEarlierEvent, is_start_failure},
+    topic_queue::is_from_saga,
     topics::SNAPSHOTS_TOPIC,
     unfinished::{Unfinished, find_unfinished},
 };
@@ -52,6 +54,7 @@ use tokio::{
 use crate::Definition;
 pub use api::{Acted, Page, SagaError, Sagas, Started};
 use node::Node;
+use wins::WinWatcher;
 
 /// Delay before the node connects again after an error.
 const RETRY: Duration = Duration::from_secs(1);
@@ -73,8 +76,10 @@ pub struct SagaConfig {
     pub definitions: Vec<Definition>,
     /// Gives up the coupon of a failed saga.
     pub cancel_coupon: CancelCoupon,
-    /// Tells which coupons are cancelled, before a saga starts and before each of its steps.
+    /// Tells what has become of the wins of sagas.
     pub read_coupons: ReadCoupons,
+    /// Tells which wins to read, although their sagas send no command.
+    pub list_ended_wins: ListEndedWins,
     /// The topics to which this installation publishes its coupon events.
     pub event_topics: Vec<String>,
     /// Tells by its id whether an event had its sagas on other brokers, before a migration.
@@ -173,16 +178,13 @@ async fn run_node(
     let mut tasks = JoinSet::new();
     let (writer, writing) = log_writer::log_writer(cluster.clone(), &topic);
     tasks.spawn(writing);
+    let wins = WinWatcher::new(config.read_coupons.clone(), config.list_ended_wins.clone());
     let node =
-        Arc::new(Node::new(cluster, writer, machines, &config.definitions, started, config.health.clone()));
+        Node::new(cluster, writer, machines, wins, &config.definitions, started, config.health.clone());
+    let node = Arc::new(node);
     let (commands, queue) = mpsc::channel(QUEUED_BATCHES);
     tasks.spawn(follower::follow(node.clone(), commands.clone()));
-    tasks.spawn(sender::send_commands(
-        node.clone(),
-        config.cancel_coupon.clone(),
-        config.read_coupons.clone(),
-        queue,
-    ));
+    tasks.spawn(sender::send_commands(node.clone(), config.cancel_coupon.clone(), queue));
     tasks.spawn(topics::watch(node.clone(), topic, config.definitions.clone()));
 
     let working = async {

@@ -17,8 +17,8 @@ use dibs_health::Health;
 use dibs_trace::Recent;
 use tokio::{sync::watch, time::timeout};
 
-use super::log_writer::LogWriter;
-use crate::{Definition, LogRecord, Machine, Name, Replica, SAGAS_TOPIC};
+use super::{log_writer::LogWriter, wins::WinWatcher};
+use crate::{CommandQueue, Definition, LogRecord, Machine, Name, Replica, SAGAS_TOPIC};
 
 /// How long a caller waits until this node has read the end of the log.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -31,6 +31,7 @@ pub(crate) struct Node {
     pub(crate) writer: LogWriter,
     pub(crate) health: Health,
     pub(crate) partitions: Vec<Partition>,
+    pub(crate) wins: WinWatcher,
     /// Traces of the sagas that a sampled event has started.
     pub(crate) traces: Recent<String>,
     /// The definitions of this node's file.
@@ -141,6 +142,7 @@ impl Node {
         cluster: Cluster,
         writer: LogWriter,
         machines: Vec<Machine>,
+        wins: WinWatcher,
         definitions: &[Definition],
         started: u64,
         health: Health,
@@ -150,6 +152,7 @@ impl Node {
             started,
             cluster,
             writer,
+            wins,
             partitions: machines.into_iter().map(Partition::new).collect(),
             traces: Recent::default(),
             definitions: definitions.to_vec(),
@@ -165,6 +168,15 @@ impl Node {
         let mut others = Vec::from_iter(self.partitions.iter().map(Partition::read));
         let own = others.remove(number);
         own.machine.next_tick(now, others.iter().map(|other| &other.machine))
+    }
+
+    /// The commands of all partitions that wait for their replies, by topic.
+    pub(crate) fn queues(&self) -> BTreeMap<String, CommandQueue> {
+        let mut queues = BTreeMap::new();
+        for partition in &self.partitions {
+            partition.read().machine.add_queues(&mut queues);
+        }
+        queues
     }
 
     /// The definitions of this node that new sagas do not follow.
@@ -211,6 +223,11 @@ impl Node {
     /// The partition of a saga.
     pub(crate) fn partition_of(&self, id: &str) -> usize {
         partition_for_key(id.as_bytes(), self.partitions.len() as u32) as usize
+    }
+
+    /// Whether this node knows a saga with this id.
+    pub(crate) fn has_saga(&self, id: &str) -> bool {
+        self.partitions[self.partition_of(id)].read().machine.table.find(id).is_some()
     }
 
     /// Waits until this node has applied everything that is in the log now. Without this, it could deny that

@@ -15,11 +15,11 @@ use tokio::{
 };
 
 use super::{
-    CancelCoupon, CancelError, Coupon, ReadCoupons,
+    CancelCoupon, CancelError,
     node::Node,
     topic_queue::{Delivery, TopicQueue},
 };
-use crate::{Command, LogRecord, SAGAS_TOPIC, Target};
+use crate::{Command, Coupon, LogRecord, SAGAS_TOPIC, Target};
 
 /// Coupons that are given up at the same time.
 const MAX_COUPONS: usize = 256;
@@ -35,7 +35,6 @@ pub(crate) struct Work {
 struct Sender {
     node: Arc<Node>,
     cancel_coupon: CancelCoupon,
-    read_coupons: ReadCoupons,
     topics: BTreeMap<String, TopicQueue>,
     /// At most one for each topic, so that no topic waits for another one.
     deliveries: JoinSet<Delivery>,
@@ -48,10 +47,9 @@ struct Sender {
 pub(crate) async fn send_commands(
     node: Arc<Node>,
     cancel_coupon: CancelCoupon,
-    read_coupons: ReadCoupons,
     mut queue: mpsc::Receiver<Work>,
 ) -> ClientError {
-    let mut sender = Sender::new(node, cancel_coupon, read_coupons);
+    let mut sender = Sender::new(node, cancel_coupon);
     loop {
         let retry_at = sender.topics.values().filter_map(TopicQueue::retry_at).min();
         tokio::select! {
@@ -79,11 +77,10 @@ pub(crate) async fn send_commands(
 }
 
 impl Sender {
-    fn new(node: Arc<Node>, cancel_coupon: CancelCoupon, read_coupons: ReadCoupons) -> Sender {
+    fn new(node: Arc<Node>, cancel_coupon: CancelCoupon) -> Sender {
         Sender {
             node,
             cancel_coupon,
-            read_coupons,
             topics: BTreeMap::new(),
             deliveries: JoinSet::new(),
             reached: BTreeMap::new(),
@@ -99,7 +96,7 @@ impl Sender {
         self.reached.insert(work.partition, work.next);
         for command in work.commands {
             match &command.target {
-                Target::Topic(topic) => match self.topics.get_mut(topic) {
+                Target::Topic(topic) | Target::Outcome { topic, .. } => match self.topics.get_mut(topic) {
                     Some(queue) => queue.push(work.partition, command),
                     None => self
                         .topics
@@ -116,7 +113,7 @@ impl Sender {
         let now = Instant::now();
         for (topic, queue) in &mut self.topics {
             if queue.is_due(now) {
-                self.deliveries.spawn(queue.send(&self.node, &self.read_coupons, topic));
+                self.deliveries.spawn(queue.send(&self.node, topic));
             }
         }
     }
@@ -198,7 +195,7 @@ mod tests {
     use super::*;
     use crate::{
         Direction, Machine, ReplyProtocol,
-        runtime::{log_writer::log_writer, topics},
+        runtime::{ReadCoupons, log_writer::log_writer, topics, wins::WinWatcher},
     };
 
     #[tokio::test]
@@ -209,17 +206,17 @@ mod tests {
         let connector = broker.in_process();
         let cluster = Cluster::connect(ClientConfig::in_process(move || connector.connect())).await.unwrap();
         let (writer, _writing) = log_writer(cluster.clone(), &topics::prepare(&cluster).await.unwrap());
+        let read_coupons: ReadCoupons = Arc::new(|_| Box::pin(async { Ok(Vec::new()) }));
         let node = Arc::new(Node::new(
             cluster,
             writer,
             vec![Machine::default()],
+            WinWatcher::new(read_coupons, Arc::new(|_| Vec::new())),
             &[],
             0,
             dibs_health::Health::default(),
         ));
-        let read_coupons: ReadCoupons = Arc::new(|_| Box::pin(async { Ok(Vec::new()) }));
-        let mut sender =
-            Sender::new(node.clone(), Arc::new(|_| Box::pin(async { Ok(()) })), read_coupons.clone());
+        let mut sender = Sender::new(node.clone(), Arc::new(|_| Box::pin(async { Ok(()) })));
         let command = |topic: &str, offset| Command {
             target: Target::Topic(topic.to_owned()),
             saga: "fulfil:1".to_owned(),
@@ -232,7 +229,7 @@ mod tests {
         };
         sender.accept(Work { partition: 0, next: 5, commands: vec![command("hangs", 4)] }).await;
         // Nobody runs this delivery, so it never ends.
-        drop(sender.topics.get_mut("hangs").unwrap().send(&node, &read_coupons, "hangs"));
+        drop(sender.topics.get_mut("hangs").unwrap().send(&node, "hangs"));
         let commands = vec![command("works", 6), command("hangs", 6)];
         sender.accept(Work { partition: 0, next: 7, commands }).await;
         sender.start_deliveries();

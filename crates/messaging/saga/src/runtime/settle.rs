@@ -6,7 +6,7 @@ use std::{sync::atomic::Ordering, time::Duration};
 use dibs_client::{ClientError, Isolation, OffsetSpec, TopicPartition};
 use tokio::time::sleep;
 
-use super::node::Node;
+use super::{node::Node, wins};
 
 /// Delay between two looks at the progress.
 const INTERVAL: Duration = Duration::from_millis(1);
@@ -31,15 +31,22 @@ pub(super) async fn settle(node: &Node, now: u64) -> Result<Settled, ClientError
     loop {
         let cancellations = node.cancellations_ended.load(Ordering::Acquire);
         node.reach(&node.ends().await?).await;
-        let next_due = |number: usize| node.partitions[number].read().machine.due();
+        if wins::follow_news(node).await? {
+            continue;
+        }
+
         let numbers = 0..node.partitions.len();
-        let due = numbers.clone().filter(|number| next_due(*number).is_some_and(|due| due <= now));
+        let is_due =
+            |number: &usize| node.partitions[*number].read().machine.due().is_some_and(|due| due <= now);
+        let due = numbers.clone().filter(is_due);
         let ticks: Vec<_> = due.map(|number| (number, node.next_tick(number, now))).collect();
         if !ticks.is_empty() {
             node.apply_all(ticks).await?;
         } else if numbers.clone().all(|number| node.has_sent_all(number))
             && node.cancellations_begun.load(Ordering::Acquire) == cancellations
         {
+            // A probe does not stop the clock. It would do so each minute of a jump, in which no service replies.
+            let next_due = |number: usize| node.partitions[number].read().machine.due_without_probes();
             return Ok(Settled { next_due: numbers.filter_map(next_due).min(), cancellations });
         } else {
             sleep(INTERVAL).await;

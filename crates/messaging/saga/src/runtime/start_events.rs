@@ -9,13 +9,10 @@ use dibs_client::{
 use dibs_health::Task;
 use serde_json::Value;
 
-use super::{
-    coupons::{Coupon, CouponState, ReadCoupons},
-    node::Node,
-};
+use super::{coupons::ReadCoupons, issued_starts::IssuedStarts, node::Node};
 use crate::{
-    Definition, LogRecord, MAX_INPUT, StartEvent, check_id, definition::ISSUED, reply::has_mark,
-    stored::StoredSaga,
+    Coupon, CouponState, Definition, LogRecord, MAX_INPUT, StartEvent, check_id, definition::ISSUED,
+    reply::has_mark, stored::StoredSaga,
 };
 
 /// Size at which a batch of dead letters is full.
@@ -41,6 +38,7 @@ pub(crate) struct StartRules {
     pub(crate) read_coupons: ReadCoupons,
     pub(crate) event_topics: Vec<String>,
     pub(crate) is_earlier_event: IsEarlierEvent,
+    pub(crate) issued_starts: IssuedStarts,
 }
 
 /// What some events lead to.
@@ -60,6 +58,7 @@ impl StartRules {
         task: &Task,
     ) -> Result<Starts, ClientError> {
         let coupons = self.read_issued_coupons(fetched, task).await?;
+        self.issued_starts.forget_applied(node);
         let mut starts = Starts::default();
         fetched.for_each(|_, event| {
             self.apply_event(node, &fetched.partition, event, coupons.get(&event.offset), &mut starts);
@@ -69,14 +68,14 @@ impl StartRules {
     }
 
     /// Adds to `starts` a start record for each saga whose definition selects `event`, or a dead-lettered
-    /// record if a saga cannot start. `coupon` is the present state of the coupon, if the event says that one
-    /// was issued.
+    /// record if a saga cannot start. `coupon` has the coupon and its present state, if the event says that
+    /// one was issued.
     fn apply_event(
         &self,
         node: &Node,
         partition: &TopicPartition,
         event: &Record<'_>,
-        coupon: Option<&CouponState>,
+        coupon: Option<&(Coupon, CouponState)>,
         starts: &mut Starts,
     ) {
         if event_id(event).is_some_and(&*self.is_earlier_event) {
@@ -97,7 +96,13 @@ impl StartRules {
             }
 
             let id = saga_id(name, partition, event);
-            match coupon {
+            if let Some((win, _)) = coupon
+                && !self.issued_starts.admit(node, &id, win)
+            {
+                continue;
+            }
+
+            match coupon.map(|(_, state)| state) {
                 Some(CouponState::Foreign) if self.is_from_intruder(partition, event) => {
                     let message = format!(
                         "this log has no such win, so the saga {name} did not start. Another installation, such as \
@@ -105,15 +110,20 @@ impl StartRules {
                     );
                     failure = Some((FOREIGN_COUPON, message));
                 }
-                // The saga of a lost win stops before its first command, where an operator sees it.
-                None | Some(CouponState::NotCancelled | CouponState::Foreign | CouponState::Lost) => {
-                    starts.records.push((event.offset, start_record(name, &id, event)))
-                }
+                // The saga of a lost win stops before its first command, where an operator sees it. That of a
+                // withdrawing one waits there.
+                None
+                | Some(
+                    CouponState::NotCancelled
+                    | CouponState::Foreign
+                    | CouponState::Lost
+                    | CouponState::Withdrawing,
+                ) => starts.records.push((event.offset, start_record(name, &id, event))),
                 // The coupon was replaced, and this saga does not start for replacements. So neither the old
                 // nor the new coupon would start it, and the customer would keep the new one without paying.
                 // An operator must decide.
                 Some(CouponState::ReplacedBy(rank))
-                    if start.replacements == Some(false) && !exists(node, &id) =>
+                    if start.replacements == Some(false) && !node.has_saga(&id) =>
                 {
                     let message = format!(
                         "rank {rank} has replaced this coupon, so the saga {name} did not start. \
@@ -121,7 +131,7 @@ impl StartRules {
                     );
                     failure = Some((REPLACED_COUPON, message));
                 }
-                Some(CouponState::Cancelled | CouponState::Expired | CouponState::ReplacedBy(_)) => {}
+                Some(CouponState::Cancelled { .. } | CouponState::Expired | CouponState::ReplacedBy(_)) => {}
             }
         }
 
@@ -147,12 +157,12 @@ impl StartRules {
         starts.filter(move |(_, start)| *start.topic == *partition.topic && has_type(start, event))
     }
 
-    /// Returns the present state of the coupons of all `issued` events, by offset. Retries until it has them.
+    /// Returns the coupons of all `issued` events with their states, by offset. Retries until it has them.
     async fn read_issued_coupons(
         &self,
         fetched: &FetchedBatches,
         task: &Task,
-    ) -> Result<BTreeMap<u64, CouponState>, ClientError> {
+    ) -> Result<BTreeMap<u64, (Coupon, CouponState)>, ClientError> {
         let mut coupons = BTreeMap::new();
         fetched.for_each(|_, event| {
             if header(event, "ce_type") == Some(ISSUED)
@@ -168,7 +178,10 @@ impl StartRules {
 
         loop {
             match (self.read_coupons)(coupons.values().cloned().collect()).await {
-                Ok(states) => return Ok(coupons.into_keys().zip(states).collect()),
+                Ok(states) => {
+                    let with_states = coupons.into_iter().zip(states);
+                    return Ok(with_states.map(|((offset, win), state)| (offset, (win, state))).collect());
+                }
                 Err(error) => task.fail(error),
             }
             tokio::time::sleep(RETRY).await;
@@ -225,7 +238,7 @@ fn has_other_input(node: &Node, id: &str, value: &[u8]) -> bool {
     let replica = node.partitions[node.partition_of(id)].read();
     let Some(row) = replica.machine.table.find(id) else { return false };
     let saga = StoredSaga(replica.machine.table.get(row));
-    let input = saga.input(&replica.machine.versions[usize::from(saga.header().definition)].dictionary);
+    let input = replica.machine.input_of(saga);
 
     // A sender that repeats an event may format its JSON in another way.
     let parse = |json| serde_json::from_slice::<Value>(json).ok();
@@ -251,10 +264,6 @@ fn is_selected(start: &StartEvent, event: &Record<'_>, json: &Value) -> bool {
         _ => start.replacements,
     };
     counts != Some(false) && start.campaigns.iter().all(|mark| has_mark(event, json, mark))
-}
-
-fn exists(node: &Node, id: &str) -> bool {
-    node.partitions[node.partition_of(id)].read().machine.table.find(id).is_some()
 }
 
 /// It is the same if the sender repeats the event.

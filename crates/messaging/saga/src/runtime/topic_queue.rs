@@ -2,13 +2,16 @@
 
 use std::{collections::BTreeMap, future::Future, mem, sync::Arc, time::Duration};
 
-use dibs_client::{ClientError, Producer, ProducerRecord, batch::Header};
+use dibs_client::{
+    ClientError, Producer, ProducerRecord,
+    batch::{Header, Record},
+};
 use dibs_health::{Task, TaskKind};
 use dibs_trace::Kind;
 use tokio::time::{Instant, timeout};
 
-use super::{ReadCoupons, cancelled_wins, log_writer::producer_config, node::Node, now};
-use crate::{CORRELATION_HEADER, Command, SAGAS_TOPIC};
+use super::{log_writer::producer_config, node::Node, now, wins};
+use crate::{CORRELATION_HEADER, Command, SAGAS_TOPIC, Target};
 
 /// Commands that may wait for a topic that accepts them. Then the log is not read any further.
 const MAX_WAITING: usize = 20_000;
@@ -16,6 +19,17 @@ const MAX_WAITING: usize = 20_000;
 const RETRY: Duration = Duration::from_secs(1);
 /// How long a topic may take to answer for the first time.
 const TOPIC_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Header that every command has.
+const DIRECTION_HEADER: &str = "dibs-direction";
+/// `ce_source` of the outcomes. It is none of the coupon events, which are `dibs` or begin with `dibs/`.
+const OUTCOME_SOURCE: &[u8] = b"dibs-sagas";
+
+/// Whether a record is a command or an outcome of a saga.
+pub fn is_from_saga(record: &Record<'_>) -> bool {
+    let is_outcome = |header: &Header<'_>| header.name == "ce_source" && header.value == Some(OUTCOME_SOURCE);
+    record.headers.iter().any(|header| header.name == DIRECTION_HEADER || is_outcome(&header))
+}
 
 /// Commands in order, each with its partition of the log.
 #[derive(Default)]
@@ -87,7 +101,6 @@ impl TopicQueue {
     pub(super) fn send(
         &mut self,
         node: &Arc<Node>,
-        read_coupons: &ReadCoupons,
         topic: &str,
     ) -> impl Future<Output = Delivery> + Send + use<> {
         let mut batch = mem::take(&mut self.waiting);
@@ -98,11 +111,10 @@ impl TopicQueue {
         self.sending = Some(batch.first.clone());
 
         let node = node.clone();
-        let read_coupons = read_coupons.clone();
         let topic = topic.to_owned();
         let producer = self.producer.take();
         async move {
-            let result = deliver(&node, &read_coupons, &topic, producer, &batch.commands).await;
+            let result = deliver(&node, &topic, producer, &batch.commands).await;
             Delivery { topic, batch, result }
         }
     }
@@ -152,7 +164,6 @@ fn still_open(node: &Node, batch: Batch) -> Batch {
 /// its saga's partition. Opens a producer if none is given, and returns it for the next call.
 async fn deliver(
     node: &Node,
-    read_coupons: &ReadCoupons,
     topic: &str,
     producer: Option<Producer>,
     commands: &[(usize, Command)],
@@ -162,7 +173,7 @@ async fn deliver(
         None => open_producer(node, topic).await?,
     };
 
-    let commands = cancelled_wins::withhold(node, read_coupons, commands).await?;
+    let commands = wins::withhold(node, commands).await?;
 
     let at = Instant::now();
     let timestamp = now() as i64;
@@ -174,12 +185,22 @@ async fn deliver(
         // The service replies to the partition that has the saga.
         let reply_partition = command.protocol.encode_partition(*partition as i32);
         let header = |name, value| Header { name, value: Some(value) };
-        let mut headers = vec![
-            header("kafka_replyTopic", SAGAS_TOPIC.as_bytes()),
-            header("kafka_replyPartition", &reply_partition),
-            header(CORRELATION_HEADER, command.correlation.as_bytes()),
-            header("dibs-direction", command.direction.name().as_bytes()),
-        ];
+        let mut headers = match command.target {
+            Target::Outcome { state, .. } => vec![
+                header("id", command.correlation.as_bytes()),
+                header("ce_specversion", b"1.0"),
+                header("ce_id", command.correlation.as_bytes()),
+                header("ce_source", OUTCOME_SOURCE),
+                header("ce_type", state.name().as_bytes()),
+                header("content-type", b"application/json"),
+            ],
+            _ => vec![
+                header("kafka_replyTopic", SAGAS_TOPIC.as_bytes()),
+                header("kafka_replyPartition", &reply_partition),
+                header(CORRELATION_HEADER, command.correlation.as_bytes()),
+                header(DIRECTION_HEADER, command.direction.name().as_bytes()),
+            ],
+        };
 
         let trace = node.traces.get(&command.saga).map(|saga| {
             let span = saga.child();

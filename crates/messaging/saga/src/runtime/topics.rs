@@ -43,7 +43,7 @@ pub(crate) async fn watch(
     log: TopicDescription,
     definitions: Vec<Definition>,
 ) -> ClientError {
-    warn_of_missing(&node.cluster, definitions.iter().flat_map(Definition::command_topics).collect()).await;
+    warn_of_missing(&node.cluster, definitions.iter().flat_map(Definition::target_topics).collect()).await;
 
     let finding = node.health.register(TaskKind::Sagas, "start topics");
     loop {

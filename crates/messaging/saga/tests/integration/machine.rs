@@ -4,8 +4,10 @@
 mod conversion;
 mod log;
 mod memory;
+mod outages;
 mod pages;
 mod queues;
 mod simulation;
 mod transcripts;
 mod twin;
+mod wins;

@@ -16,8 +16,8 @@ use dibs_client::{
 };
 use dibs_log::{MemoryStorage, Store, StoreConfig};
 use dibs_saga::{
-    Action, Filter, ReplyProtocol, SagaState, parse_definitions,
-    runtime::{Coupon, CouponState, SagaConfig, Sagas, start},
+    Action, Coupon, CouponState, Filter, ReplyProtocol, SagaState, parse_definitions,
+    runtime::{SagaConfig, Sagas, start},
 };
 use tokio::{sync::watch, time::timeout};
 
@@ -122,6 +122,7 @@ fn config(client: &ClientConfig, cancelled: &Arc<Mutex<Vec<Coupon>>>) -> SagaCon
         connect: Arc::new(move || Cluster::connect(client.clone())),
         event_topics: Vec::new(),
         is_earlier_event: Arc::new(|_| false),
+        list_ended_wins: Arc::new(|_| Vec::new()),
         can_read_coupons: Arc::new(|| true),
         definitions: parse_definitions(DEFINITIONS).unwrap(),
         read_coupons: Arc::new(|coupons| {

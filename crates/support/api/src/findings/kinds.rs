@@ -149,10 +149,14 @@ kinds! {
             "A topic has dead-lettered records."
             "Replay or drop them in the console, or with `dibs dead-letter`, whose `--bootstrap-server` names your brokers."
         SagaTimeouts("saga_timeouts", Critical)
-            "Commands of a saga get no reply in time."
-            "Check the service that reads the topic. `dibs saga pause TOPIC` saves their retries meanwhile."
+            "Commands of sagas time out or fail."
+            "Check the service that reads the topic. The sagas wait for it, and go on by themselves. If a step has `retries`, \
+             `dibs saga pause TOPIC` saves them meanwhile."
+        SagasGaveUp("sagas_gave_up", Warning)
+            "In the last 24 hours, sagas have used up their retries, so Dibs undoes them."
+            "Check their service and their orders. To let a step wait instead, delete its `retries`, and increase the saga's version."
         StuckSagas("stuck_sagas", Warning)
-            "Sagas are stuck, because a step was not undone, its outcome is unknown, or a restore has lost their wins."
+            "Sagas are stuck, because a step was not undone, its outcome is unknown, or their wins have expired or were lost."
             "Resolve them in the console, or see `dibs saga list --state needs_attention`."
         OverdueSagas("overdue_sagas", Warning)
             "Sagas take longer than expected."

@@ -9,7 +9,13 @@ use serde_json::Value;
 
 pub(crate) fn with_history(found: &History) -> Saga {
     let history = found.entries.iter().map(step).collect();
-    Saga { input: Some(json_of(&found.input)), history: Some(history), ..summary(&found.summary) }
+    let omitted_attempts = (found.omitted_attempts > 0).then_some(found.omitted_attempts);
+    Saga {
+        input: Some(json_of(&found.input)),
+        history: Some(history),
+        omitted_attempts,
+        ..summary(&found.summary)
+    }
 }
 
 pub(crate) fn summary(saga: &Summary) -> Saga {
@@ -33,6 +39,7 @@ pub(crate) fn summary(saga: &Summary) -> Saga {
         late_reply: saga.late_reply.as_ref().map(step),
         input: None,
         history: None,
+        omitted_attempts: None,
     }
 }
 
@@ -45,9 +52,11 @@ fn step(entry: &HistoryEntry) -> SagaStep {
     match entry.kind {
         _ if entry.text.is_empty() => {}
         EventKind::Done => reply = Some(json_of(&entry.text)),
-        EventKind::Refused | EventKind::Failed | EventKind::GaveUp | EventKind::Stopped => {
-            reason = Some(entry.text.clone())
-        }
+        EventKind::Refused
+        | EventKind::Failed
+        | EventKind::GaveUp
+        | EventKind::Stopped
+        | EventKind::WinCancelled => reason = Some(entry.text.clone()),
         _ => operator = Some(entry.text.clone()),
     }
 
@@ -81,6 +90,8 @@ fn event(kind: EventKind) -> SagaEvent {
         EventKind::Aborted => SagaEvent::Aborted,
         EventKind::Stopped => SagaEvent::Stopped,
         EventKind::Resumed => SagaEvent::Resumed,
+        EventKind::Withheld => SagaEvent::Withheld,
+        EventKind::WinCancelled => SagaEvent::WinCancelled,
     }
 }
 

@@ -311,6 +311,7 @@ pub(crate) fn shown_work(work: Work) -> Trial {
         people,
         is_use_unknown,
         not_found,
+        sagas,
         changes,
         accepted_hazards,
     } = work;
@@ -325,6 +326,7 @@ pub(crate) fn shown_work(work: Work) -> Trial {
         people,
         use_unknown,
         not_found,
+        sagas,
         changes: changes.collect(),
         accepted_hazards,
     }

@@ -21,7 +21,7 @@ timeout = "2h"
 "#;
 
 #[test]
-fn a_saga_that_waits_for_two_hours_needs_less_than_200_bytes() {
+fn a_saga_that_waits_for_two_hours_needs_less_than_220_bytes() {
     let mut log = Log::default();
     let mut machine = machine(&mut log, DEFINITION);
     let upgrade = log.append(0, &LogRecord::upgrade());
@@ -53,5 +53,5 @@ fn a_saga_that_waits_for_two_hours_needs_less_than_200_bytes() {
         allocation_counter::measure(|| (0..sagas as u64).for_each(start_saga)).bytes_current as usize / sagas;
     println!("{each} bytes for each of {sagas} sagas");
     assert_eq!(machine.len(), sagas);
-    assert!(each < 200, "{each} bytes for each saga");
+    assert!(each < 220, "{each} bytes for each saga");
 }

@@ -141,7 +141,7 @@ fn commands_behind_those_of_other_partitions_wait_until_the_service_dies() {
     assert_eq!(tick(&mut partitions, now + TIMEOUT_MS).len(), 100);
     let mut queues = BTreeMap::new();
     partitions.iter().for_each(|partition| partition.machine.add_queues(&mut queues));
-    assert_eq!((queues["t"].commands, queues["t"].timed_out[&("s".into(), "charge".into())]), (100, 100));
+    assert_eq!((queues["t"].commands, queues["t"].failing.as_ref().unwrap().count), (100, 100));
     assert_eq!(partitions[3].machine.count_overdue(now + 61_000)["s"], 100);
 }
 

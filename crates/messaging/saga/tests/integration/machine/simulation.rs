@@ -1,13 +1,15 @@
 //! Three nodes, services with databases, and faults. One seed determines everything.
 //!
 //! Nodes crash, lag, and believe that they still run the partition. Commands arrive late, twice and out of
-//! order. Services crash, reject, fail, answer late or twice or with invalid data, or not at all. `SEED=17`
+//! order. Services crash, reject, fail, answer late or twice or with invalid data, or not at all. Wins are
+//! cancelled at any moment, or kept by the shop's table. `SEED=17`
 //! repeats one world, and `SEEDS=100000` runs more of them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dibs_saga::{
-    Command, Direction, EventKind, Filter, LogRecord, Machine, Replica, SagaState, Summary, Target,
+    Command, CouponState, Direction, EventKind, Filter, LogRecord, Machine, Replica, SagaState, Summary,
+    Target,
 };
 use fastrand::Rng;
 
@@ -16,16 +18,18 @@ use crate::machine::log::{Log, machine};
 const DEFINITION: &str = r#"
 [saga.order]
 keep = "10d"
+outcome = "outcomes"
 step = [
-  { name = "pay", command = "a", compensate = "a", timeout = "2s", retries = 2, compensate_retries = 50 },
+  { name = "pay", command = "a", compensate = "a", timeout = "2s" },
   { name = "pack", group = "g", command = "b", compensate = "b", timeout = "3s", retries = 1, compensate_retries = 50 },
-  { name = "tell", group = "g", command = "c", compensate = "a", timeout = "1s", retries = 3, compensate_retries = 50 },
+  { name = "tell", group = "g", command = "c", compensate = "a", timeout = "1s", retries = 3 },
   { name = "ship", command = "b", compensate = "c", timeout = "9s", retries = 0, compensate_retries = 50 },
   { name = "print", group = "h", command = "a", timeout = "2s", retries = 1 },
   { name = "thank", group = "h", command = "c", compensate = false, timeout = "2s", retries = 1 },
 ]
 failed = { coupon = "cancel" }
 "#;
+const WIN: &str = r#"{"campaign":"c","user":"u","rank":1}"#;
 const SAGAS: usize = 12;
 const NODES: usize = 3;
 
@@ -60,6 +64,14 @@ struct World {
     replies: Vec<(u64, LogRecord)>,
     services: BTreeMap<String, Service>,
     cancelled: BTreeMap<String, usize>,
+    /// The wins that are cancelled or wait for the shop's table, by saga.
+    wins: BTreeMap<String, CouponState>,
+    /// The values that the shop has got, by the id of their outcome.
+    outcomes: BTreeMap<String, BTreeSet<Vec<u8>>>,
+    /// The attempts that a node has withheld, and those whose reply is lost. If another node has sent a withheld
+    /// attempt, only its reply tells of that, so no attempt is in both (docs/decisions/0069).
+    withheld: BTreeSet<String>,
+    unanswered: BTreeSet<String>,
     has_faults: bool,
     /// A fault of the services that the checks must find.
     forgets_compensations: bool,
@@ -83,6 +95,10 @@ impl World {
             replies: Vec::new(),
             services: ["a", "b", "c"].map(|topic| (topic.to_owned(), Service::default())).into(),
             cancelled: BTreeMap::new(),
+            wins: BTreeMap::new(),
+            outcomes: BTreeMap::new(),
+            withheld: BTreeSet::new(),
+            unanswered: BTreeSet::new(),
             has_faults: true,
             forgets_compensations,
         };
@@ -100,11 +116,44 @@ impl World {
         self.owner = node;
         let mut commands = Vec::new();
         self.nodes[node].take_over(self.committed, &mut commands);
+        for command in &mut commands {
+            command.may_have_left = true;
+        }
         self.send(commands);
+    }
+
+    /// Begins to withdraw a win, or lets the shop's table decide about it.
+    fn change_win(&mut self, id: String) {
+        match self.wins.get(&id).copied() {
+            None if self.happens(15) => drop(self.wins.insert(id, CouponState::Withdrawing)),
+            Some(CouponState::Withdrawing) if self.rng.bool() => drop(self.wins.remove(&id)),
+            Some(CouponState::Withdrawing) => {
+                self.wins.insert(id, CouponState::Cancelled { at: self.now, by: Some("staff") });
+            }
+            _ => {}
+        }
+    }
+
+    /// The records with which the owner tells its sagas of their wins.
+    fn win_records(&self) -> Vec<LogRecord> {
+        let record = |id: String| {
+            let state = self.wins.get(&id).copied().unwrap_or(CouponState::NotCancelled);
+            self.nodes[self.owner].machine.win_record(&id, state)
+        };
+        (0..SAGAS).filter_map(|i| record(format!("o{i}"))).collect()
     }
 
     fn send(&mut self, commands: Vec<Command>) {
         for command in commands {
+            if command.win().is_some() && self.wins.contains_key(&command.saga) {
+                let may_have_left = command.may_have_left || self.unanswered.contains(&command.correlation);
+                self.log.append(
+                    self.now,
+                    &LogRecord::withheld(&command.saga, &command.correlation, may_have_left),
+                );
+                self.withheld.insert(command.correlation);
+                continue;
+            }
             let delay = if self.happens(5) { self.rng.u64(..20_000) } else { self.rng.u64(..20) };
             self.commands.push((self.now + delay, command));
         }
@@ -162,6 +211,9 @@ impl World {
         for (_, command) in due {
             match &command.target {
                 Target::Topic(topic) => self.services.get_mut(topic).unwrap().topic.push(command),
+                Target::Outcome { .. } => {
+                    self.outcomes.entry(command.correlation).or_default().insert(command.value);
+                }
                 Target::Coupon => {
                     *self.cancelled.entry(command.saga).or_default() += 1;
                     self.replies.push((self.now, LogRecord::reply(&command.correlation, b"{}".into())));
@@ -211,7 +263,9 @@ impl World {
                 "{}"
             }
         };
-        if !self.happens(8) {
+        if self.happens(8) && !self.withheld.contains(&command.correlation) {
+            self.unanswered.insert(command.correlation);
+        } else {
             let reply = if self.happens(3) { "<html>" } else { reply };
             self.reply(&command, reply);
         }
@@ -225,7 +279,7 @@ impl World {
     }
 
     fn step(&mut self) {
-        match self.rng.u8(..20) {
+        match self.rng.u8(..21) {
             0..8 => self.run_node(self.owner),
             8..11 => {
                 let node = self.rng.usize(..NODES);
@@ -244,6 +298,13 @@ impl World {
                 self.restart(node);
             }
             19 if self.happens(10) => self.take_snapshot(),
+            20 => {
+                let id = format!("o{}", self.rng.usize(..SAGAS));
+                self.change_win(id);
+                for record in self.win_records() {
+                    self.log.append(self.now, &record);
+                }
+            }
             _ => self.now += self.rng.u64(..300),
         }
         self.deliver();
@@ -255,7 +316,11 @@ impl World {
             && self.replies.is_empty()
             && machine.next_offset() == self.log.end()
             && self.services.values().all(|s| s.position == s.topic.len());
-        is_quiet && {
+        let are_wins_settled = || {
+            self.wins.values().all(|state| *state != CouponState::Withdrawing)
+                && self.win_records().is_empty()
+        };
+        is_quiet && are_wins_settled() && {
             let (count, sagas) = machine.select(&Filter::default(), None, SAGAS);
             count == SAGAS && sagas.iter().all(|saga| saga.state.is_final() || saga.has_unknown_outcome)
         }
@@ -265,8 +330,7 @@ impl World {
     fn run(&mut self) -> Result<(), String> {
         for i in 0..SAGAS {
             for _ in 0..1 + self.rng.usize(..2) {
-                self.log
-                    .append(self.now, &LogRecord::start("order", &format!("o{i}"), b"{\"rank\":1}".into()));
+                self.log.append(self.now, &LogRecord::start("order", &format!("o{i}"), WIN.into()));
             }
             (0..self.rng.usize(..60)).for_each(|_| self.step());
         }
@@ -290,11 +354,32 @@ impl World {
         let mut forward = entries.iter().take_while(|entry| entry.direction == Direction::Execute);
         let is_known = forward.any(|entry| entry.step == "print" && entry.kind == EventKind::Done);
         let has_late_success = saga.late_reply.as_ref().is_some_and(|reply| reply.kind == EventKind::Done);
+        let is_cancelled = entries.iter().any(|entry| entry.kind == EventKind::WinCancelled);
         let is_consistent = match saga.has_unknown_outcome {
-            true => saga.step.as_deref() == Some("print") && !is_known && (is_done || !has_late_success),
-            false => is_done == is_known,
+            true => {
+                saga.step.as_deref() == Some("print")
+                    && (!is_known || is_cancelled)
+                    && (is_done || !has_late_success)
+            }
+            false => is_done == is_known && !(is_done && is_cancelled),
         };
         is_consistent.then_some(()).ok_or_else(|| format!("print: done={is_done}, but {saga:?}"))
+    }
+
+    /// The shop has got each outcome, always with the same content, and the last one is the saga's state.
+    fn check_outcomes(&self, saga: &Summary) -> Result<(), String> {
+        let prefix = format!("{}/outcome/", saga.id);
+        let count = self.outcomes.keys().filter(|id| id.starts_with(&prefix)).count();
+        let mut state = serde_json::Value::Null;
+        for number in 1..=count {
+            let values = self.outcomes.get(&format!("{prefix}{number}")).filter(|values| values.len() == 1);
+            let value =
+                values.and_then(BTreeSet::first).ok_or(format!("{prefix}{number} is missing or varies"))?;
+            state = serde_json::from_slice::<serde_json::Value>(value).unwrap()["state"].take();
+        }
+        (state == saga.state.name())
+            .then_some(())
+            .ok_or_else(|| format!("the last outcome is {state}, but {saga:?}"))
     }
 
     fn check(&mut self) -> Result<(), String> {
@@ -315,6 +400,10 @@ impl World {
                 }
             }
             self.check_lasting_step(saga)?;
+            self.check_outcomes(saga)?;
+            if is_complete && self.wins.contains_key(&saga.id) {
+                return Err(format!("{} is completed, but its win is cancelled", saga.id));
+            }
             if self.cancelled.contains_key(&saga.id) == is_complete {
                 return Err(format!("the coupon of {}, which is {}", saga.id, saga.state.name()));
             }

@@ -6,6 +6,7 @@
 //!
 //! A line of a script is one of these, with a time in ms: `TIME start ID JSON`,
 //! `TIME reply CORRELATION JSON`, `TIME tick`, `TIME pause TOPIC`, `TIME resume TOPIC`, `TIME win-lost ID`,
+//! `TIME win-expired ID`, `TIME win-kept ID`, `TIME win-cancelled ID BY`, `TIME withheld CORRELATION [left]`,
 //! or `TIME retry|skip|done|compensate ID`. `snapshot` restores the machine from its snapshot. Lines that
 //! start with `#` are comments. Indented lines are the output.
 //!
@@ -32,6 +33,15 @@ fn record(line: &str) -> LogRecord {
         "upgrade" if first.is_empty() => LogRecord::upgrade(),
         "upgrade" => LogRecord { value: format!("\"{first}\"").into(), ..LogRecord::upgrade() },
         "win-lost" => LogRecord::win_lost(first),
+        "win-expired" => LogRecord::win_expired(first),
+        "win-kept" => LogRecord::win_kept(first),
+        "win-cancelled" => LogRecord::win_cancelled(first, json),
+        "withheld" => LogRecord::withheld(first.split('/').next().unwrap(), first, json == "left"),
+        "win-cancelled-0.9.0" => {
+            let mut record = LogRecord::withheld(first.split('/').next().unwrap(), first, json == "left");
+            record.headers[0].1 = b"win-cancelled".into();
+            record
+        }
         "tick" => LogRecord::tick(),
         "pause" => LogRecord::pause(first),
         "resume" => LogRecord::resume(first),
@@ -44,8 +54,15 @@ fn record(line: &str) -> LogRecord {
 
 fn describe(command: &Command) -> String {
     let value: serde_json::Value = serde_json::from_slice(&command.value).expect("a command is JSON");
+    let field = |name| value.get(name).map(|json| format!(" {name}={json}")).unwrap_or_default();
+    let why = field("cause") + &field("obstacle");
     match &command.target {
-        Target::Topic(topic) => format!("{topic} <- {} replies={}", command.correlation, value["replies"]),
+        Target::Topic(topic) => {
+            format!("{topic} <- {} replies={}{why}", command.correlation, value["replies"])
+        }
+        Target::Outcome { topic, state } => {
+            format!("{topic} <- {} {}{why}", command.correlation, state.name())
+        }
         Target::Coupon => format!("cancel the coupon {} ({})", value["input"], command.correlation),
     }
 }

@@ -37,9 +37,12 @@ fn definition(rng: &mut Rng) -> (String, Definition) {
     for i in 0..rng.usize(1..6) {
         group += usize::from(rng.bool());
         let undo = rng.choice([COMPENSATES, COMPENSATES, "compensate = false\n", ""]).unwrap();
-        let retries = rng.u32(..3);
+        let retries = match rng.u32(..4) {
+            3 => String::new(),
+            count => format!("retries = {count}\ncompensate_retries = {count}\n"),
+        };
         text += &format!(
-            "[[saga.s.step]]\nname = \"{i}\"\ncommand = \"t\"\ngroup = \"{group}\"\n{undo}retries = {retries}\ncompensate_retries = {retries}\n"
+            "[[saga.s.step]]\nname = \"{i}\"\ncommand = \"t\"\ngroup = \"{group}\"\n{undo}{retries}"
         );
         text += &declare(rng, "reply", "DONE");
         if undo == COMPENSATES {
@@ -94,6 +97,11 @@ fn reply(rng: &mut Rng, reaction: Reaction, declared: Option<&str>, correlation:
     Some(LogRecord::reply(correlation, json.to_string().into()))
 }
 
+/// Whether a step has no retries left after this attempt. Without `retries`, it always has.
+fn is_last(definition: &Definition, step: usize, attempt: u32) -> bool {
+    definition.steps[step].retries.is_some_and(|retries| attempt > retries)
+}
+
 /// Runs a saga as a simple program would. Returns the attempts in order, and the final state.
 fn expected(seed: u64, definition: &Definition) -> (Vec<Attempt>, SagaState) {
     let (mut attempts, mut touched) = (Vec::new(), vec![false; definition.steps.len()]);
@@ -108,7 +116,7 @@ fn expected(seed: u64, definition: &Definition) -> (Vec<Attempt>, SagaState) {
                 match react(seed, definition, (step, Direction::Execute, attempt)) {
                     Reaction::Succeeds => break,
                     Reaction::Refuses => (has_failed, touched[step]) = (true, attempt > 1),
-                    Reaction::Fails | Reaction::Ignores if attempt > definition.steps[step].retries => {
+                    Reaction::Fails | Reaction::Ignores if is_last(definition, step, attempt) => {
                         (has_failed, touched[step]) = (true, true);
                     }
                     Reaction::Fails | Reaction::Ignores => {
@@ -146,7 +154,7 @@ fn expected(seed: u64, definition: &Definition) -> (Vec<Attempt>, SagaState) {
             loop {
                 match react(seed, definition, (step, Direction::Compensate, attempt)) {
                     Reaction::Succeeds => break,
-                    Reaction::Fails | Reaction::Ignores if attempt <= definition.steps[step].retries => {
+                    Reaction::Fails | Reaction::Ignores if !is_last(definition, step, attempt) => {
                         attempt += 1;
                         attempts.push((step, Direction::Compensate, attempt));
                     }

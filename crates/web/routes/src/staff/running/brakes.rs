@@ -75,7 +75,9 @@ pub(crate) async fn recall(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
         write.app.table_reader.note_repair();
     }
     let is_usable = |reading: Reading| reading.usage == Usage::Unused || reading.row == RowState::Refunded;
-    let (wins, holders) = count(&write, |_, win| win.is_unused() && is_usable(uses.of(win))).await?;
+    let is_recalled_now = |win: &Win<'_>| win.is_unused() && is_usable(uses.of(win));
+    let (wins, holders) = count(&write, |_, win| is_recalled_now(win)).await?;
+    let sagas = count_sagas(&write, is_recalled_now).await?;
     let people = holders + write.campaign(id, Campaign::waiting_without_unused_win)?;
 
     // A shop's table that cannot be read must not prevent the recall. The counts are then left out.
@@ -86,6 +88,7 @@ pub(crate) async fn recall(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
         people: known(people),
         is_use_unknown,
         not_found,
+        sagas: sagas.and_then(known),
         ..work("recall", Some(id))
     };
     if !is_recalled {
@@ -131,6 +134,22 @@ async fn count(write: &Write, is_meant: impl Fn(&Campaign, &Win<'_>) -> bool) ->
     };
     write.visit_wins(add).await?;
     Ok((wins, people))
+}
+
+/// Counts the sagas that the cancellation of some wins undoes. `None` without sagas, or if they cannot be read,
+/// which must not prevent a recall.
+async fn count_sagas(write: &Write, is_meant: impl Fn(&Win<'_>) -> bool) -> Result<Option<u64>, Problem> {
+    let Some(sagas) = &write.app.host.sagas else { return Ok(None) };
+
+    // A saga can name a coupon that this one has replaced.
+    let mut ranks = Vec::new();
+    let add = |campaign: &Campaign, win: &Win<'_>| {
+        if is_meant(win) {
+            ranks.extend(campaign.with_replaced_ranks(win.rank));
+        }
+    };
+    write.visit_wins(add).await?;
+    Ok(sagas.count_undoable(&write.variable, &ranks).await.ok())
 }
 
 /// `POST /v1/campaigns/{id}/parts/pause`

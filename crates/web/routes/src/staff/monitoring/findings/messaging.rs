@@ -4,11 +4,12 @@ use std::{sync::Arc, time::Duration};
 
 use axum::extract::State;
 use dibs_api::{
+    Time,
     events::DeadLetterGroup,
     findings::{Finding, FindingKind as Kind},
     sagas::{PausedTopic, Saga, SagaPage, SagaSelection},
 };
-use dibs_saga::runtime::is_start_failure;
+use dibs_saga::{Trouble, Troubled, runtime::is_start_failure};
 use tokio::time::timeout;
 
 use super::counted;
@@ -20,6 +21,8 @@ use crate::{
 
 /// Maximum number of stuck sagas that their finding names.
 const NAMED_SAGAS: usize = 10;
+/// How long a saga that has used up its retries is reported, in ms.
+const GAVE_UP_REPORT_MS: u64 = 24 * 3_600_000;
 /// Longest wait of a scrape for the sagas.
 const SCRAPE_WAIT: Duration = Duration::from_secs(1);
 
@@ -75,11 +78,19 @@ pub(super) async fn find_saga_timeouts(app: &RouteState) -> Vec<Finding> {
 
     let mut found = Vec::new();
     for (topic, queue) in queues {
-        for ((saga, step), count) in queue.timed_out {
-            found.push(Kind::SagaTimeouts.with(format!("{count} of the step {step} of {saga}, in {topic}")));
-        }
+        let Some(failing) = queue.failing else { continue };
+        let Some(first) = failing.first.first() else { continue };
+        let since = Time::from_ms(first.since.cast_signed());
+        let detail = format!("{} in {topic} since {since}{}", failing.count, name_sagas(&failing));
+        found.push(Kind::SagaTimeouts.with(detail));
     }
     found
+}
+
+/// The first sagas with their steps and their last errors, each as a sentence.
+fn name_sagas(sagas: &Troubled) -> String {
+    let describe = |Trouble { saga, step, error, .. }: &Trouble| format!(". {saga} at {step} ({error:.200})");
+    sagas.first.iter().map(describe).collect()
 }
 
 pub(super) async fn find_in_sagas(app: &Arc<RouteState>) -> Vec<Finding> {
@@ -103,6 +114,12 @@ async fn read_sagas(app: &Arc<RouteState>) -> Result<Vec<Finding>, Problem> {
         if count > 0 {
             found.push(Kind::OverdueSagas.with(format!("{count} of {saga}")));
         }
+    }
+
+    let since = dibs_flow::now().0.cast_unsigned().saturating_sub(GAVE_UP_REPORT_MS);
+    let given_up = running.given_up(since).await.map_err(Problem::unavailable)?;
+    if given_up.count > 0 {
+        found.push(Kind::SagasGaveUp.with(format!("{}{}", given_up.count, name_sagas(&given_up))));
     }
 
     let ignored = running.describe_ignored_definitions().await.map_err(Problem::unavailable)?;
