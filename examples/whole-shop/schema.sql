@@ -10,7 +10,7 @@ CREATE TABLE member_coupon (
     PRIMARY KEY (member_id, campaign)
 );
 
-CREATE TABLE orders (number BIGINT PRIMARY KEY, member_id BIGINT NOT NULL, state VARCHAR(16) NOT NULL, saga_id VARCHAR(200));
+CREATE TABLE orders (number BIGINT PRIMARY KEY, member_id BIGINT NOT NULL, state VARCHAR(16) NOT NULL, saga_id VARCHAR(200), reason VARCHAR(300));
 
 -- shop.rs replaces SERIAL_KEY by the database's words for it.
 CREATE TABLE shop_outbox (

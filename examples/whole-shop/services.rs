@@ -46,7 +46,7 @@ pub(crate) struct Service {
 pub(crate) const ALL: [Service; 6] = [
     Service { name: "notifier", topic: "dibs.coupons", handle: notifier::handle },
     Service { name: "statistics", topic: "dibs.coupons", handle: statistics::handle },
-    Service { name: "orders", topic: "orders.commands", handle: orders::handle },
+    Service { name: "orders", topic: "orders.outcomes", handle: orders::handle },
     Service { name: "payments", topic: "payments.commands", handle: payments::handle },
     Service { name: "shipping", topic: "shipping.commands", handle: shipping::handle },
     Service { name: "points", topic: "outbox.event.review", handle: points::handle },
@@ -55,11 +55,8 @@ pub(crate) const ALL: [Service; 6] = [
 /// What a saga asks of a service.
 #[derive(Deserialize)]
 struct Command {
-    /// Id of the saga.
-    id: String,
     /// The same for each retry of a step, and for its compensation.
     key: String,
-    step: String,
     direction: Direction,
     input: checkout::Order,
 }

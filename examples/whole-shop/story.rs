@@ -120,7 +120,7 @@ fn fulfil_orders(shop: &mut Shop, facts: &mut Facts, customers: &[i64]) -> anyho
         facts.orders.len()
     );
 
-    shop.wait_for(facts.orders.len() as i64, "ended sagas", |shop| shop.count_sagas(&ENDED))?;
+    wait_for_outcomes(shop, facts)?;
     println!("   The relay published them, and {} sagas ran.", shop.count_sagas(&ENDED)?);
     println!(
         "   {} parcels were sent. {} sagas were compensated: {} declined cards, and {} refunds for undeliverable parcels.",
@@ -193,7 +193,7 @@ fn crash(shop: &mut Shop, facts: &mut Facts, customers: &[i64]) -> anyhow::Resul
     winners.extend(responses);
     facts.winners.push(("autumn", winners));
 
-    shop.wait_for(facts.orders.len() as i64, "ended sagas", |shop| shop.count_sagas(&ENDED))?;
+    wait_for_outcomes(shop, facts)?;
     wait_for_events(shop, facts)?;
     println!(
         "   In the end, {} had won, and {} more sagas had ended.",
@@ -254,6 +254,11 @@ fn wait_for_events(shop: &mut Shop, facts: &Facts) -> anyhow::Result<()> {
         )?;
     }
     Ok(())
+}
+
+fn wait_for_outcomes(shop: &mut Shop, facts: &Facts) -> anyhow::Result<()> {
+    let count = |shop: &mut Shop| Ok(ENDED.iter().map(|state| shop.count_handled("orders", state)).sum());
+    shop.wait_for(facts.orders.len() as i64, "outcomes of sagas", count)
 }
 
 /// Such as `300 in 4.0 s, 75 a second`.

@@ -73,6 +73,11 @@ fn count_orders(shop: &mut Shop, facts: &Facts) -> anyhow::Result<Vec<Line>> {
         ("parcels", completed, db.count("parcels WHERE state = 'sent'")?),
         ("completed orders with a charge and a parcel", completed, db.count(paid_and_sent)?),
         ("cancelled orders", declined + refunded, db.count("orders WHERE state = 'cancelled'")?),
+        (
+            "orders that name their declined card",
+            declined,
+            db.count("orders WHERE reason = 'the payment is declined'")?,
+        ),
         ("used coupons", completed, db.count("member_coupon WHERE status = 'USED'")?),
     ])
 }
