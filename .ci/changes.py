@@ -21,7 +21,7 @@ CRATES = {
     "rush": "demo docs gateway",
     "broker certificate": "broker-crash kafka-client broker-crash-long kafka-clients fresh-seeds fuzz",
     "client cluster": "databases failover database-failover database-faults mariadb-faults"
-    " cluster-faults cluster-migration client-failover truncation apache-kafka",
+    " cluster-faults cluster-migration client-failover truncation replicas apache-kafka",
     "saga": "docs whole-shop kafka-clients fresh-seeds",
     "server dibs": "reference databases java crash docs failover cluster-migration deploy containers packages",
     "server dibs client sql outbound dead-letters reconcile": "whole-shop",
@@ -38,7 +38,7 @@ PATHS = {
     "docs/events.md docs/failure-model.md docs/reference/api.md": "page-tests",
     "docs/saga*.md docs/tutorial.md docs/first-coupon.md": "page-tests",
     "docs/reference/health.md": "page-tests",
-    "docs/relay.md docs/database-log*.md docs/disaster-recovery*.md": "databases",
+    "docs/cluster.md docs/relay.md docs/database-log*.md docs/disaster-recovery*.md": "databases",
     "docs/disaster-recovery.md": "containers",
     "docs/first-coupon.md": "deploy",
     "docs/events/*": "tests reference",

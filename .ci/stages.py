@@ -215,6 +215,13 @@ STAGES = (
     experiment("cluster-erasure", "failover erasure", 25, *CLUSTER),
     Stage("client-failover", xtask("failover client"), 25 * MINUTE, needs=("programs", "kafka-jars")),
     Stage("truncation", xtask("failover truncation"), 15 * MINUTE, needs=("programs", "kafka-jars")),
+    Stage(
+        "replicas",
+        f"KAFKA_TIER=1 DIBS={DEBUG} interop/replicas",
+        10 * MINUTE,
+        needs=("programs", "system", "kafka-jars"),
+        packages=CLUSTER,
+    ),
     Stage("release", "cargo build --locked --release --bin dibs", 60 * MINUTE),
     release_suite("pictures", "docs-tools/pictures/run", 20, *BROWSER),
     release_suite("deploy", "deploy/check", 25),

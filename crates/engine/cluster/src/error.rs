@@ -25,9 +25,9 @@ pub enum ClusterError {
          its topics and consumer groups (docs/database-log.md#sagas-and-intake-topics)"
     )]
     OtherInstallation,
-    /// Topics have settings with which the log could lose or change records.
-    #[error("these settings of the topics are not safe for Dibs. Change them, then start again:\n{0}")]
-    Settings(String),
+    /// Topics have settings with which they could lose or change records.
+    #[error("these settings of the topics are not safe for Dibs. Change them, then start again:\n  {}", .0.join("\n  "))]
+    Settings(Vec<String>),
     /// The topics are not those of the last start.
     #[error(
         "the data directory has a replica of another log ({0}). Start with another --data, or delete the folder if nothing else is \

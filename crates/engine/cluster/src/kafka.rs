@@ -22,7 +22,7 @@ mod renewal;
 mod sender;
 mod topics;
 
-pub use brokers::{Brokers, INSTALLATION_TOPIC};
+pub use brokers::{Brokers, INSTALLATION, INSTALLATION_TOPIC};
 pub use fetch::bounds;
 pub use history::{Convert, HISTORY_TOPIC, HistoryWriter, Replaced};
 pub use intake::KafkaTopics;

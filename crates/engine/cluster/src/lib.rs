@@ -24,6 +24,6 @@ pub use database::{
 pub use error::ClusterError;
 pub use identity::copied_id;
 pub use kafka::{
-    Brokers, Convert, HISTORY_TOPIC, HistoryWriter, INSTALLATION_TOPIC, KafkaLog, KafkaLogConfig,
-    KafkaTopics, Replaced, bounds, copy_from_cluster, copy_to_cluster, prepare_history,
+    Brokers, Convert, HISTORY_TOPIC, HistoryWriter, INSTALLATION, INSTALLATION_TOPIC, KafkaLog,
+    KafkaLogConfig, KafkaTopics, Replaced, bounds, copy_from_cluster, copy_to_cluster, prepare_history,
 };

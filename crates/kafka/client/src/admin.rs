@@ -95,15 +95,27 @@ impl Cluster {
     /// # Errors
     /// If `original` does not exist, or if the cluster rejects the request.
     pub fn dead_letter_topic<'a>(&'a self, original: &'a str) -> ClientFuture<'a, TopicDescription> {
+        self.prefixed_dead_letter_topic("", original)
+    }
+
+    /// Like [`Cluster::dead_letter_topic`], with a prefix before the usual name.
+    ///
+    /// # Errors
+    /// If `original` does not exist, or if the cluster rejects the request.
+    pub fn prefixed_dead_letter_topic<'a>(
+        &'a self,
+        prefix: &'a str,
+        original: &'a str,
+    ) -> ClientFuture<'a, TopicDescription> {
         Box::pin(async move {
-            let name = format!("{original}{DEAD_LETTER_SUFFIX}");
+            let name = format!("{prefix}{original}{DEAD_LETTER_SUFFIX}");
             if let Some(found) = self.find_topic(&name).await? {
                 return Ok(found);
             }
             let partitions = Some(self.topic(original, false).await?.partitions.len() as i32);
             let (setting, value) = DEAD_LETTER_RETENTION;
             let configs = vec![(setting.to_owned(), value.to_owned())];
-            self.ensure_topic(&NewTopic { name, partitions, configs, ..NewTopic::default() }).await
+            self.ensure_replicated_topic(NewTopic { name, partitions, configs, ..NewTopic::default() }).await
         })
     }
 

@@ -6,6 +6,7 @@
 //! - `connection`: a socket with request framing and API versions. `tls`, `sasl` and `login` secure it.
 //! - [`Cluster`]: routes requests to the right broker and retries them.
 //! - `admin`, `offsets` and `groups`: calls with one request and one result.
+//! - [`DurableTopic`]: the settings of a topic that must not lose a record.
 //! - [`Producer`]: batches, idempotence, and retries in order.
 //! - [`Fetcher`]: records of assigned partitions.
 //! - [`TopicReader`]: what topics contain at the moment.
@@ -24,6 +25,7 @@ mod cluster;
 mod config;
 mod connection;
 mod consumer_protocol;
+mod durable;
 mod error;
 mod fetched;
 mod fetcher;
@@ -48,6 +50,7 @@ pub use cluster::Cluster;
 pub use config::{Acks, ClientConfig, Codec, Isolation, ProducerConfig};
 pub use connection::requests_sent;
 pub use dibs_log::{batch, partition_for_key};
+pub use durable::{BROKER_TIME, DurableTopic, REPLICAS, TIMESTAMP_TYPE, TopicCheck, TopicSetting};
 pub use error::{ClientError, ClientFuture, KafkaError};
 pub use fetched::FetchedBatches;
 pub use fetcher::{Fetcher, FetcherConfig, OffsetReset};

@@ -409,7 +409,9 @@ async fn find_deleted(cluster: &Cluster, topics: watch::Receiver<Vec<TopicDescri
 async fn find_or_create(cluster: &Cluster, name: &str) -> Result<TopicDescription, ClientError> {
     match cluster.find_topic(name).await? {
         Some(topic) => Ok(topic),
-        None => cluster.ensure_topic(&NewTopic { name: name.to_owned(), ..NewTopic::default() }).await,
+        None => {
+            cluster.ensure_replicated_topic(NewTopic { name: name.to_owned(), ..NewTopic::default() }).await
+        }
     }
 }
 

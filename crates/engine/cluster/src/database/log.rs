@@ -195,8 +195,8 @@ impl DatabaseLog {
     }
 
     /// The shop's brokers. `None` if it has named none.
-    pub fn brokers(&self) -> Option<&Brokers> {
-        self.brokers.as_deref()
+    pub fn brokers(&self) -> Option<&Arc<Brokers>> {
+        self.brokers.as_ref()
     }
 
     /// The topics from which campaigns take claims.

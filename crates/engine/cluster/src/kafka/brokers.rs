@@ -3,9 +3,13 @@
 //! The names of these topics and consumer groups are fixed, so brokers serve one installation. The first
 //! record of `dibs.installation` has the fingerprint of its secret.
 
-use std::sync::{Arc, mpsc};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+    mpsc,
+};
 
-use dibs_client::{ClientConfig, ClientError, Cluster, NewTopic, TopicPartition, TopicReader};
+use dibs_client::{ClientConfig, ClientError, Cluster, DurableTopic, TopicPartition, TopicReader};
 use dibs_flow::{RemoteWriteError, SETTINGS_TOPIC, now};
 use dibs_keys::Secret;
 use dibs_log::batch::{BatchBuilder, DEAD_LETTER_SUFFIX, Record};
@@ -13,11 +17,12 @@ use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
 
-use super::topics::REPLICAS;
 use crate::ClusterError;
 
 /// Says which installation uses the brokers.
 pub const INSTALLATION_TOPIC: &str = "dibs.installation";
+/// What that topic needs. Without its record, another installation could take the brokers.
+pub const INSTALLATION: DurableTopic<'static> = DurableTopic { name: INSTALLATION_TOPIC, settings: &[] };
 /// Key of the record with the fingerprint. `dibs.settings` has the same record.
 const KEY: &[u8] = b"secret";
 
@@ -31,17 +36,28 @@ pub struct Brokers {
     client: ClientConfig,
     fingerprint: String,
     cluster: OnceCell<Cluster>,
+    is_registered: AtomicBool,
 }
 
 impl Brokers {
     /// Does not connect yet.
     pub fn new(client: ClientConfig, secret: &Secret) -> Brokers {
-        Brokers { client, fingerprint: secret.fingerprint(), cluster: OnceCell::new() }
+        Brokers {
+            client,
+            fingerprint: secret.fingerprint(),
+            cluster: OnceCell::new(),
+            is_registered: AtomicBool::new(false),
+        }
     }
 
     /// How to reach them.
     pub fn client(&self) -> &ClientConfig {
         &self.client
+    }
+
+    /// Whether this process has found its own fingerprint on the brokers.
+    pub fn is_registered(&self) -> bool {
+        self.is_registered.load(Ordering::Relaxed)
     }
 
     /// Connects, and records that this installation uses the brokers.
@@ -57,6 +73,7 @@ impl Brokers {
             }
             // Another installation may have been faster.
             check_owner(&cluster, &self.fingerprint).await?;
+            self.is_registered.store(true, Ordering::Relaxed);
             Ok(cluster)
         })
     }
@@ -153,18 +170,7 @@ async fn read_fingerprint(cluster: &Cluster, topic: &str) -> Result<Option<Strin
 }
 
 async fn write_fingerprint(cluster: &Cluster, fingerprint: &str) -> Result<(), ClientError> {
-    let configs = [("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")];
-    let topic = NewTopic {
-        name: INSTALLATION_TOPIC.to_owned(),
-        partitions: Some(1),
-        replication_factor: Some(cluster.nodes().len().clamp(1, REPLICAS) as i16),
-        assignment: Vec::new(),
-        configs: configs.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
-    };
-    // An administrator may have created it for a user who cannot.
-    if cluster.find_topic(INSTALLATION_TOPIC).await?.is_none() {
-        cluster.ensure_topic(&topic).await?;
-    }
+    INSTALLATION.ensure(cluster, 1).await?;
 
     let value = serde_json::to_vec(&Owner { fingerprint: fingerprint.to_owned() }).expect("it is a string");
     let mut batch = BatchBuilder::new();

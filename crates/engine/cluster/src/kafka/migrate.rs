@@ -7,7 +7,8 @@ use std::{ops::ControlFlow, sync::Arc};
 
 use dibs_client::{
     ClientConfig, ClientError, Cluster, ConfigChange, FetchedBatches, Fetcher, FetcherConfig, Isolation,
-    OffsetReset, Producer, ProducerConfig, ProducerRecord, Properties, TopicPartition, batch::Header,
+    OffsetReset, Producer, ProducerConfig, ProducerRecord, Properties, TIMESTAMP_TYPE, TopicPartition,
+    batch::Header,
 };
 use dibs_flow::{BARRIER_HEADER, now};
 use dibs_health::Task;
@@ -62,7 +63,7 @@ pub fn copy_to_cluster(
             identity::mark_as_copy(store, "Kafka")?;
             // From now on the brokers set the times, as nodes need it.
             for topic in created {
-                let change = ConfigChange::Set(topics::TIMESTAMP_TYPE.to_owned(), "LogAppendTime".to_owned());
+                let change = ConfigChange::Set(TIMESTAMP_TYPE.to_owned(), "LogAppendTime".to_owned());
                 cluster.alter_topic_configs(&topic.name, &[change]).await?;
             }
         }
@@ -73,7 +74,7 @@ pub fn copy_to_cluster(
 /// Whether a topic keeps the times of copied records. It does until its copy is finished.
 async fn keeps_times(cluster: &Cluster, topic: &str) -> Result<bool, ClusterError> {
     let settings = cluster.topic_configs(topic).await?;
-    let timestamp_type = settings.into_iter().find(|setting| setting.name == topics::TIMESTAMP_TYPE);
+    let timestamp_type = settings.into_iter().find(|setting| setting.name == TIMESTAMP_TYPE);
     Ok(timestamp_type.is_some_and(|setting| setting.value.as_deref() == Some("CreateTime")))
 }
 

@@ -37,7 +37,7 @@ pub use self::{
     snapshots::convert_snapshots,
     start_events::{IsEarlierEvent, is_start_failure},
     topic_queue::is_from_saga,
-    topics::SNAPSHOTS_TOPIC,
+    topics::{DURABLE_TOPICS, SNAPSHOTS_TOPIC},
     unfinished::{Unfinished, find_unfinished},
 };
 

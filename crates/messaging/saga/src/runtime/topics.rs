@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use dibs_client::{ClientError, Cluster, ConfigEntry, NewTopic, TopicDescription};
+use dibs_client::{BROKER_TIME, ClientError, Cluster, DurableTopic, TopicDescription, TopicSetting};
 use dibs_health::TaskKind;
 use tokio::time::sleep;
 
@@ -11,22 +11,24 @@ use crate::{Definition, SAGAS_TOPIC};
 
 /// Snapshots of the partitions of `dibs.sagas`.
 pub const SNAPSHOTS_TOPIC: &str = "dibs.saga-snapshots";
+/// What the topics need, the log first. Dibs deletes their records itself, after a snapshot. Timeouts compare
+/// the times of the log, which the clocks of the services must not set.
+pub const DURABLE_TOPICS: [DurableTopic<'static>; 2] = [
+    DurableTopic { name: SAGAS_TOPIC, settings: &[BROKER_TIME] },
+    DurableTopic { name: SNAPSHOTS_TOPIC, settings: &[] },
+];
 /// Partitions of new topics. Each one is run by one node.
 const PARTITIONS: i32 = 4;
-/// Replicas of each partition, if the cluster has as many brokers.
-const REPLICAS: usize = 3;
-/// Which time a record has: the one of the broker, or the one that the producer has set.
-const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 /// Size of a segment. Kafka deletes old records by segments.
-const SEGMENT_BYTES: &str = "67108864";
+const SEGMENT_SIZE: TopicSetting = ("segment.bytes", "67108864");
 /// Time between two checks that the topics exist.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Creates the topics that are missing. Returns the one of the log.
 pub(crate) async fn prepare(cluster: &Cluster) -> Result<TopicDescription, ClientError> {
-    let log = ensure(cluster, SAGAS_TOPIC, PARTITIONS).await?;
-    warn_of_client_times(cluster).await;
-    let snapshots = ensure(cluster, SNAPSHOTS_TOPIC, log.partitions.len() as i32).await?;
+    let [log, snapshots] = DURABLE_TOPICS;
+    let log = ensure(cluster, log, PARTITIONS).await?;
+    let snapshots = ensure(cluster, snapshots, log.partitions.len() as i32).await?;
     if snapshots.partitions.len() < log.partitions.len() {
         return Err(ClientError::Config(format!(
             "{SNAPSHOTS_TOPIC} has fewer partitions than {SAGAS_TOPIC}: add {} with kafka-topics.sh --alter",
@@ -90,43 +92,12 @@ async fn find_sources(node: &Node) -> Result<(), String> {
     Ok(())
 }
 
-/// Logs a warning if the log has the times of the services, because somebody else has created the topic.
-async fn warn_of_client_times(cluster: &Cluster) {
-    // The user may not be allowed to read settings.
-    let settings = cluster.topic_configs(SAGAS_TOPIC).await.unwrap_or_default();
-    let is_set = |s: &ConfigEntry| s.name == TIMESTAMP_TYPE && s.value.as_deref() == Some("CreateTime");
-    if settings.iter().any(is_set) {
-        tracing::warn!(
-            "the clocks of your services change the timeouts of sagas: set {TIMESTAMP_TYPE}=LogAppendTime for {SAGAS_TOPIC}"
-        );
-    }
-}
-
-/// Returns a topic of the sagas, and creates it with the required settings if it is missing.
-async fn ensure(cluster: &Cluster, name: &str, partitions: i32) -> Result<TopicDescription, ClientError> {
-    if let Some(found) = cluster.find_topic(name).await? {
-        return Ok(found);
-    }
-
-    let brokers = cluster.nodes().len();
-    // Dibs deletes records itself, after a snapshot. Timeouts compare the times of the log.
-    let mut configs = vec![
-        ("cleanup.policy", "delete"),
-        (TIMESTAMP_TYPE, "LogAppendTime"),
-        ("retention.bytes", "-1"),
-        ("retention.ms", "-1"),
-        ("segment.bytes", SEGMENT_BYTES),
-    ];
-    if brokers >= REPLICAS {
-        configs.push(("min.insync.replicas", "2"));
-    }
-
-    let topic = NewTopic {
-        name: name.to_owned(),
-        partitions: Some(partitions),
-        replication_factor: Some(brokers.clamp(1, REPLICAS) as i16),
-        assignment: Vec::new(),
-        configs: configs.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
-    };
-    cluster.ensure_topic(&topic).await
+/// Returns a topic of the sagas, and creates it if it is missing.
+async fn ensure(
+    cluster: &Cluster,
+    topic: DurableTopic<'_>,
+    partitions: i32,
+) -> Result<TopicDescription, ClientError> {
+    let settings = [topic.settings, &[SEGMENT_SIZE]].concat();
+    DurableTopic { settings: &settings, ..topic }.ensure(cluster, partitions).await
 }
