@@ -21,6 +21,9 @@ use crate::Definition;
 const RETRY: Duration = Duration::from_millis(500);
 /// Groups of events whose starts are being written.
 const MAX_PENDING: usize = 8;
+/// Prefix of the dead-letter topic that stands in for one which the brokers deny. Dibs may create and write
+/// all topics that begin with `dibs.`.
+const FALLBACK_PREFIX: &str = "dibs.sagas.";
 
 /// Starts sagas for all events of some partitions. Never returns.
 ///
@@ -171,18 +174,39 @@ async fn confirm(
     }
 }
 
-/// Writes dead letters into the partition with the same number. After an error, some may be written again.
+/// Writes dead letters. After an error, some may be written again.
+///
+/// All later events wait for this write, and the start topic's own dead-letter topic may belong to another
+/// team. So if the brokers reject it, the records go to a topic of Dibs.
 async fn write_dead_letters(
     cluster: &Cluster,
     original: &TopicPartition,
     batches: Vec<BatchBuilder>,
 ) -> Result<(), ClientError> {
-    let topic = cluster.dead_letter_topic(&original.topic).await?;
+    for batch in batches {
+        let batch = batch.finish(now() as i64);
+        match write_batch(cluster, "", original, batch.clone()).await {
+            Err(error) if error.kafka().is_some() && !error.is_transient() => {
+                tracing::warn!(%error, "the dead-letter topic of {} cannot be written", original.topic);
+                write_batch(cluster, FALLBACK_PREFIX, original, batch).await?;
+            }
+            written => written?,
+        }
+    }
+    Ok(())
+}
+
+/// Writes into the partition with the same number, in the dead-letter topic with this prefix.
+async fn write_batch(
+    cluster: &Cluster,
+    prefix: &str,
+    original: &TopicPartition,
+    batch: Vec<u8>,
+) -> Result<(), ClientError> {
+    let topic = cluster.prefixed_dead_letter_topic(prefix, &original.topic).await?;
     // The topic can be older, with fewer partitions.
     let target = TopicPartition::new(&topic.name, original.partition % topic.partitions.len().max(1) as i32);
+    cluster.write_batch(&target, batch.into()).await?;
     tracing::warn!(partition = %original, "events that cannot start a saga are now in {target}");
-    for batch in batches {
-        cluster.write_batch(&target, batch.finish(now() as i64).into()).await?;
-    }
     Ok(())
 }
