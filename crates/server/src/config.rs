@@ -292,6 +292,7 @@ impl ServerConfig {
         let secret = secret(settings.secret.as_ref().map(Redacted::reveal), settings.secret_file.as_deref())?;
         let cluster =
             cluster::config(&settings, &ledger, ledger_server.password.as_ref(), secret.as_ref(), &accepted)?;
+        problems.note(cluster::check_dead_letter_topics(&settings, cluster.as_ref()));
         problems.note(cluster::reject_gate(&settings));
 
         let trusted_proxies = users::trusted_proxies(&settings)?;

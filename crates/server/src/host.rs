@@ -1,7 +1,7 @@
 //! What the HTTP API asks about the database and the machine.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs, io,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
@@ -12,24 +12,26 @@ use std::{
 use dibs_api::{findings::Finding, live::RehearsalResult};
 use dibs_audit::{Audit, AuditError};
 use dibs_broker::{Broker, LagMetrics};
-use dibs_cluster::DatabaseLog;
-use dibs_flow::{BoxFuture, Flow};
+use dibs_client::DurableTopic;
+use dibs_cluster::{Brokers, DatabaseLog, INSTALLATION};
+use dibs_flow::{BoxFuture, CLAIMS_TOPIC, Flow};
 use dibs_ledger::{
     AnyLedger, Coupon, EventKind, Insertion, KeyRows, Ledger, Metered, OpenError, OwnRows, Poison,
     ReferenceProblem, TableComparison, TableKey, event_id,
 };
 use dibs_log::folder::{LOCK_FILE, OTHER_NODES_FILE, TOPICS_FILE};
 use dibs_model::{Offset, Rank, Timestamp};
+use dibs_presses::PRESSES_TOPIC;
 use dibs_relay::RefusedEvents;
 use dibs_routes::{
     BeaconProbe, CheckFailed, DeadLetterBrokers, ErasureQueue, Host, LedgerProbe, Machine, RowError,
     ShopTable, SimulatedOpening, Unavailable,
 };
-use dibs_saga::Definition;
+use dibs_saga::{Definition, runtime::DURABLE_TOPICS};
 
 use crate::{
     beacon::BeaconClient,
-    config::{ServerConfig, ServerSettings},
+    config::{EventsConfig, ServerConfig, ServerSettings},
     database_risks::DatabaseRisks,
     ledger::outbox_of,
     own_page,
@@ -58,11 +60,21 @@ pub(crate) fn build_host(
     let password = config.ledger_server.password.clone();
     let refused_events =
         config.events.as_ref().map(|_| RefusedEvents::new(outbox_of(&config.ledger, password)));
+
+    let mut topics = used_topics(settings, config, saga_definitions);
     let dead_letter_brokers = match log_in_database.map(DatabaseLog::brokers) {
-        None => DeadLetterBrokers::OfLog,
-        Some(Some(brokers)) => DeadLetterBrokers::BesideDatabase(Box::new(brokers.client().clone())),
+        None if broker.is_some() => DeadLetterBrokers::BuiltIn,
+        None => {
+            topics.extend([CLAIMS_TOPIC, PRESSES_TOPIC].map(str::to_owned));
+            DeadLetterBrokers::OfLog { topics }
+        }
+        Some(Some(brokers)) => {
+            DeadLetterBrokers::BesideDatabase { client: Box::new(brokers.client().clone()), topics }
+        }
         Some(None) => DeadLetterBrokers::None,
     };
+    let has_sagas = !saga_definitions.is_empty();
+    let brokers = log_in_database.and_then(DatabaseLog::brokers).cloned();
 
     Host {
         ledger: Box::new(ledger),
@@ -71,6 +83,7 @@ pub(crate) fn build_host(
         machine: Box::new(machine),
         beacon: config.beacon.clone().map(|client| Box::new(BeaconClient(client)) as Box<dyn BeaconProbe>),
         dead_letter_brokers,
+        durable_topics: Box::new(move || durable_topics(has_sagas, brokers.as_deref())),
         refused_events,
         sagas: None,
         saga_definitions: saga_definitions.to_vec(),
@@ -79,6 +92,30 @@ pub(crate) fn build_host(
         has_retention: config.retention.is_some(),
         test_clock: None,
     }
+}
+
+/// The topics of the events and of the sagas, and those of `--dead-letter-topic`.
+fn used_topics(settings: &ServerSettings, config: &ServerConfig, sagas: &[Definition]) -> BTreeSet<String> {
+    let mut topics = BTreeSet::from_iter(settings.dead_letter_topic.iter().cloned());
+    topics.extend(config.events.iter().flat_map(EventsConfig::topics));
+    for saga in sagas {
+        topics.extend(saga.target_topics().map(str::to_owned));
+        topics.extend(saga.start.as_ref().map(|start| start.topic.to_string()));
+    }
+    topics
+}
+
+/// The topics beside the log that must not lose records. A node can register on the brokers at any time, for
+/// its first intake topic.
+fn durable_topics(has_sagas: bool, brokers: Option<&Brokers>) -> Vec<DurableTopic<'static>> {
+    let mut topics = Vec::new();
+    if has_sagas {
+        topics.extend(DURABLE_TOPICS);
+    }
+    if brokers.is_some_and(Brokers::is_registered) {
+        topics.push(INSTALLATION);
+    }
+    topics
 }
 
 /// The ledger, with the log that it is compared with.

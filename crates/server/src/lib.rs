@@ -26,6 +26,7 @@ mod erasures;
 mod error;
 mod event_relay;
 mod event_topic;
+mod first_use;
 mod host;
 mod ledger;
 pub mod memory;

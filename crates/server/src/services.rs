@@ -116,7 +116,10 @@ impl Services {
 
         // Everything that reads or writes topics: events, sagas, attempts and intake.
         let (broker, kafka, anonymous) = start_broker(store, cluster.as_ref(), &config).await?;
-        let own_topics = own_topics.unwrap_or_else(|| OwnTopics::BesideLog(Box::new(kafka.clone())));
+        let own_topics = match own_topics {
+            Some(on_brokers) => on_brokers,
+            None => OwnTopics::beside_log(&kafka, &config).await?,
+        };
         let sagas = start_sagas(&mut config, &own_topics, &flow, stopped.clone()).await?;
         let log_in_database = cluster.as_ref().and_then(SharedLog::database);
         let source = log_in_database.map(|log| event_source(log.id()));

@@ -4,14 +4,15 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::anyhow;
 use dibs_client::{ClientConfig, ClientError, Cluster};
-use dibs_cluster::{Brokers, ClusterError};
+use dibs_cluster::{Brokers, ClusterError, INSTALLATION};
 use dibs_health::Task;
-use dibs_saga::runtime::Connect;
+use dibs_saga::runtime::{Connect, DURABLE_TOPICS};
 use tokio::time::{sleep, timeout};
 
 use crate::{
     config::{ServerConfig, ServerSettings},
     error::InvalidConfig,
+    first_use::reject_unsafe_topics,
 };
 
 /// How long a start waits for the brokers. Claims need only the database.
@@ -32,6 +33,7 @@ impl OwnTopics {
     /// Several installations may publish their events to the same brokers.
     ///
     /// Rejects the brokers of another installation. If they are down, each user of them checks that later.
+    /// Also rejects new topics that could lose records.
     pub(crate) async fn register(
         settings: &ServerSettings,
         config: &ServerConfig,
@@ -39,12 +41,24 @@ impl OwnTopics {
         let has_own_topics = settings.brokers.is_some() || !config.sagas.is_empty();
         let Some(brokers) = config.brokers().filter(|_| has_own_topics) else { return Ok(None) };
 
-        let cause = match timeout(START_TIMEOUT, brokers.register()).await {
-            Ok(Ok(_)) => None,
-            Ok(Err(error @ ClusterError::OtherInstallation)) => {
-                return Err(anyhow!(error).context(InvalidConfig));
-            }
-            Ok(Err(error)) => Some(error.to_string()),
+        let mut groups = vec![&[INSTALLATION][..]];
+        if !config.sagas.is_empty() {
+            groups.push(&DURABLE_TOPICS);
+        }
+        // The check comes first, because a topic with the fingerprint is no longer new.
+        let register = async {
+            reject_unsafe_topics(brokers.client(), &groups).await?;
+            anyhow::Ok(brokers.register().await)
+        };
+
+        let cause = match timeout(START_TIMEOUT, register).await {
+            Ok(registered) => match registered? {
+                Ok(_) => None,
+                Err(error @ ClusterError::OtherInstallation) => {
+                    return Err(anyhow!(error).context(InvalidConfig));
+                }
+                Err(error) => Some(error.to_string()),
+            },
             Err(_) => Some("the Kafka cluster does not respond".to_owned()),
         };
         if let Some(cause) = cause {
@@ -53,6 +67,17 @@ impl OwnTopics {
             );
         }
         Ok(Some(OwnTopics::OnBrokers(brokers.clone())))
+    }
+
+    /// Uses the brokers of the log. Rejects new topics of the sagas that could lose records.
+    pub(crate) async fn beside_log(
+        client: &ClientConfig,
+        config: &ServerConfig,
+    ) -> anyhow::Result<OwnTopics> {
+        if !config.sagas.is_empty() {
+            reject_unsafe_topics(client, &[&DURABLE_TOPICS]).await?;
+        }
+        Ok(OwnTopics::BesideLog(Box::new(client.clone())))
     }
 
     pub(crate) fn client(&self) -> &ClientConfig {

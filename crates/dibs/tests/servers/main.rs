@@ -6,6 +6,7 @@ mod batch_statements;
 mod cluster_erasure;
 mod cluster_intake;
 mod cluster_limits;
+mod company_brokers;
 mod database_brokers;
 mod database_log;
 mod database_operations;

@@ -116,10 +116,14 @@ pub(crate) fn spring_original(name: &str) -> Option<&str> {
     SPRING_SUFFIXES.iter().find_map(|suffix| name.strip_suffix(suffix))
 }
 
+/// Whether a character separates the words of a topic's name.
+pub(crate) fn is_separator(c: char) -> bool {
+    "-._".contains(c)
+}
+
 /// Whether a dead-letter topic is named after the topic `original`, such as `orders-dlq` and `dlq.orders`
 /// after `orders`.
 pub(crate) fn is_named_after(name: &str, original: &str) -> bool {
-    let is_separator = |c: char| "-._".contains(c);
     let rest = name
         .strip_prefix(original)
         .filter(|rest| rest.starts_with(is_separator))

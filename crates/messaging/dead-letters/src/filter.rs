@@ -1,10 +1,12 @@
 //! Selects dead-lettered records.
 
-use crate::{failure::is_named_after, letter::Letter};
+use crate::{letter::Letter, scope::Scope};
 
 /// What a dead-lettered record must have. Accepts every record by default.
 #[derive(Clone, Debug, Default)]
 pub struct Filter {
+    /// What the reader may see. `None` for everything.
+    pub scope: Option<Scope>,
     /// Original topics or dead-letter topics, of which one must match. Empty for all.
     pub topics: Vec<String>,
     /// Part of the exception's class or message.
@@ -26,9 +28,8 @@ impl Filter {
             letter.headers.iter().any(|(n, v)| n == name && v.as_deref() == Some(value.as_bytes()))
         };
         let cause = self.cause.as_deref();
-        let dlt = &letter.partition.topic;
-        let is_of = |topic: &String| topic == dlt || is_named_after(dlt, topic) || topic == letter.topic();
-        (self.topics.is_empty() || self.topics.iter().any(is_of))
+        self.scope.as_ref().is_none_or(|scope| scope.contains(letter))
+            && (self.topics.is_empty() || self.topics.iter().any(|topic| letter.is_of(topic)))
             && cause.is_none_or(|cause| letter.cause().contains(cause) || letter.message().contains(cause))
             && self.key.as_deref().is_none_or(|key| letter.key.as_deref() == Some(key.as_bytes()))
             && self.headers.iter().all(|(name, value)| has(name, value))

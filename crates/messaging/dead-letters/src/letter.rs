@@ -9,7 +9,7 @@ use dibs_api::{
 use dibs_client::{TopicPartition, batch::Record};
 
 use crate::{
-    failure::{FRAMEWORKS, GROUP_HEADER, HeaderNames, INTAKE_HEADER, spring_original},
+    failure::{FRAMEWORKS, GROUP_HEADER, HeaderNames, INTAKE_HEADER, is_named_after, spring_original},
     original::Original,
 };
 
@@ -110,6 +110,12 @@ impl Letter {
     /// is unknown.
     pub fn topic(&self) -> &str {
         self.original_topic().unwrap_or(&self.partition.topic)
+    }
+
+    /// Whether `topic` is its original topic, or its dead-letter topic.
+    pub(crate) fn is_of(&self, topic: &str) -> bool {
+        let dead_letter_topic = &*self.partition.topic;
+        topic == dead_letter_topic || is_named_after(dead_letter_topic, topic) || topic == self.topic()
     }
 
     /// The partition of the original record, if a header names it.

@@ -25,6 +25,7 @@ mod letter;
 mod letters;
 mod original;
 mod replay;
+mod scope;
 mod transform;
 
 pub use cursor::Cursor;
@@ -37,4 +38,5 @@ pub use letter::{Letter, LetterId, format_time};
 pub use letters::{Letters, Order, dead_letter_topics, is_known_topic};
 pub use original::Original;
 pub use replay::{Limits, Replay, ReplayError, Replayed};
+pub use scope::Scope;
 pub use transform::{FILTER_COMMAND, Transform, TransformError, run_filter_process};

@@ -7,6 +7,7 @@ use dibs_api::findings::{FindingKind, Hazard};
 use dibs_client::ClientConfig;
 use dibs_cluster::{Brokers, Database, DatabaseLogConfig, KafkaLogConfig};
 use dibs_keys::Secret;
+use dibs_log::check_topic_name;
 use dibs_sql::{DatabaseUrl as LedgerUrl, Password};
 
 use super::{
@@ -143,6 +144,27 @@ fn brokers_client(settings: &ServerSettings) -> anyhow::Result<Option<ClientConf
         reject_unused("--events-config", &properties)?;
     }
     Ok(Some(client))
+}
+
+/// Rejects `--dead-letter-topic` where it would have no effect.
+pub(super) fn check_dead_letter_topics(
+    settings: &ServerSettings,
+    cluster: Option<&ClusterConfig>,
+) -> anyhow::Result<()> {
+    let has_outside_brokers = match cluster {
+        Some(ClusterConfig::Kafka(_)) => true,
+        Some(ClusterConfig::Database(log)) => log.brokers.is_some(),
+        None => false,
+    };
+    for topic in &settings.dead_letter_topic {
+        ensure!(
+            has_outside_brokers,
+            "--dead-letter-topic needs a log in Kafka, or brokers beside a log in a database. Otherwise the server sees all of \
+             its own dead-letter topics, so remove it"
+        );
+        check_topic_name(topic).with_context(|| format!("--dead-letter-topic {topic:?}"))?;
+    }
+    Ok(())
 }
 
 /// Rejects the settings that need topics where a log in a database has none.

@@ -161,6 +161,18 @@ pub struct ServerSettings {
     #[arg(long, env = "DIBS_EVENTS_CONFIG", value_name = "FILE", help_heading = "Events and pages")]
     pub events_config: Option<PathBuf>,
 
+    /// On your own brokers, the status, the console and the API have only the dead-lettered records of the
+    /// topics that Dibs uses. This adds a topic, such as refunds or mail-dlq. Can be repeated [default: none]
+    #[arg(
+        long,
+        env = "DIBS_DEAD_LETTER_TOPIC",
+        value_name = "TOPIC",
+        value_delimiter = ',',
+        help_heading = "Events and pages"
+    )]
+    #[serde(default)]
+    pub dead_letter_topic: Vec<String>,
+
     /// Record key of events: user or campaign. Events with the same key stay in order [default: user]
     #[arg(long, env = "DIBS_EVENT_KEY", value_name = "user|campaign", help_heading = "Events and pages")]
     pub event_key: Option<String>,
@@ -451,6 +463,11 @@ impl ServerSettings {
             events: self.events.or(fallback.events),
             discard_events: self.discard_events || fallback.discard_events,
             events_config: self.events_config.or(fallback.events_config),
+            dead_letter_topic: if self.dead_letter_topic.is_empty() {
+                fallback.dead_letter_topic
+            } else {
+                self.dead_letter_topic
+            },
             event_key: self.event_key.or(fallback.event_key),
             webhook_secret_file: self.webhook_secret_file.or(fallback.webhook_secret_file),
             webhook_ca_file: self.webhook_ca_file.or(fallback.webhook_ca_file),

@@ -4,13 +4,19 @@
 mod erasures;
 mod errors;
 
-use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    sync::Arc,
+    time::Duration,
+};
 
 use dibs_api::{
     findings::{Finding, Hazard},
     live::RehearsalResult,
 };
 use dibs_audit::{Audit, AuditError};
+use dibs_client::{ClientConfig, DurableTopic};
 use dibs_flow::{
     BoxFuture,
     rows::{
@@ -30,10 +36,20 @@ pub use self::{
 
 /// The brokers on which staff replay and drop dead-lettered records.
 pub enum DeadLetterBrokers {
-    /// Those that have the log.
-    OfLog,
+    /// The server's own broker, all of whose topics belong to this installation.
+    BuiltIn,
+    /// The Kafka cluster that has the log.
+    OfLog {
+        /// The topics that the server's settings use there.
+        topics: BTreeSet<String>,
+    },
     /// The log is in a database, and these are the shop's brokers.
-    BesideDatabase(Box<dibs_client::ClientConfig>),
+    BesideDatabase {
+        /// How to reach them.
+        client: Box<ClientConfig>,
+        /// The topics that the server's settings use there.
+        topics: BTreeSet<String>,
+    },
     /// The log is in a database, and the shop has named no brokers.
     None,
 }
@@ -52,6 +68,8 @@ pub struct Host {
     pub beacon: Option<Box<dyn BeaconProbe>>,
     /// Where dead-letter topics are, beside those of the log.
     pub dead_letter_brokers: DeadLetterBrokers,
+    /// Returns the topics on those brokers that must not lose records, apart from the log.
+    pub durable_topics: Box<dyn Fn() -> Vec<DurableTopic<'static>> + Send + Sync>,
     /// Events that their target rejects. `None` if this server publishes none.
     pub refused_events: Option<RefusedEvents>,
     /// `None` if the server runs no sagas.

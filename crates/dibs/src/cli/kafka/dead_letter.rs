@@ -96,6 +96,7 @@ impl Selection {
             split_pair(pair, "--header").map(|(name, value)| (name.to_owned(), value.to_owned()))
         };
         Ok(Filter {
+            scope: None,
             topics: self.topic.clone(),
             cause: self.cause.clone(),
             key: self.key.clone(),

@@ -121,6 +121,9 @@ kinds! {
         UnsyncedCommits("unsynced_commits", Critical, Acceptable)
             "The database of the log can lose commits in a crash or a failover, and Dibs would then give a code to a second person."
             "Change these settings of the database."
+        UnsafeTopic("unsafe_topic", Critical)
+            "A topic of Dibs can lose records."
+            "Change the topic on your brokers, as docs/cluster.md#topics shows. Dibs needs no restart."
         SlowDatabase("slow_database", Info)
             "The ledger's database responds slowly."
             "Check its load. Coupons reach it later than usual."

@@ -4,10 +4,10 @@
 //! the next one continues.
 //!
 //! A log in a database has its own dead-letter topic, which can only be read. The others are on the brokers.
+//! Other teams may share those, so only the records of this installation's topics are read there.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    future::Future,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -19,32 +19,26 @@ use dibs_api::{
         self as api, DeadLetterGroups, DropDeadLetters, Dropped, LetterSelection, ReplayDeadLetters, Replayed,
     },
 };
-use dibs_client::{
-    ClientConfig, ClientError, Cluster, ResponseError, TopicDescription, batch::DEAD_LETTER_SUFFIX,
-};
+use dibs_client::{ClientConfig, Cluster, batch::DEAD_LETTER_SUFFIX};
 use dibs_dead_letters::{
     Cursor, DryRun, Filter, Group, Groups, Letter, Letters, Limits, Order, Outcome, Replay, ReplayError,
-    Transform, TransformError, dead_letter_topics, is_known_topic,
+    Scope, Transform, TransformError, dead_letter_topics, is_known_topic,
 };
-use dibs_flow::{CLAIMS_TOPIC, Work};
-use tokio::{
-    sync::{Mutex, OnceCell, Semaphore},
-    time::timeout,
-};
+use dibs_flow::{CLAIMS_TOPIC, Flow, Work};
+use tokio::sync::{Mutex, Semaphore};
 
+use super::brokers::{Brokers, kafka_failed, unknown_topic, within};
 use crate::{
     DeadLetterBrokers, RouteState,
     wire::{
         extract::{Path, Query},
-        problem::{Problem, ProblemType},
+        problem::Problem,
     },
     write::{Done, PreparedWrite, Write, work},
 };
 
 /// Time after which a call returns what it has done so far.
 const CALL_TIME: Duration = Duration::from_secs(10);
-/// Longest wait for Kafka, or for other calls.
-const WAIT_TIME: Duration = Duration::from_secs(10);
 /// Number of calls that read at the same time. Each one needs memory for up to 64 MiB of unpacked records.
 const READERS: usize = 2;
 /// Bytes of records after which a page ends.
@@ -67,15 +61,20 @@ pub(crate) struct DeadLetters {
 impl DeadLetters {
     /// `log` reaches the topics of the log.
     pub(crate) fn new(log: ClientConfig, brokers: &DeadLetterBrokers) -> DeadLetters {
-        let log = Source::new(log);
         let (brokers, replica) = match brokers {
-            DeadLetterBrokers::OfLog => (Some(log), None),
-            DeadLetterBrokers::BesideDatabase(client) => {
-                (Some(Source { skips_log: true, ..Source::new((**client).clone()) }), Some(log))
+            DeadLetterBrokers::BuiltIn => (Some(Source::new(log, None)), None),
+            DeadLetterBrokers::OfLog { topics } => (Some(Source::new(log, Some(topics))), None),
+            DeadLetterBrokers::BesideDatabase { client, topics } => {
+                (Some(Source::new((**client).clone(), Some(topics))), Some(Source::new(log, None)))
             }
-            DeadLetterBrokers::None => (None, Some(log)),
+            DeadLetterBrokers::None => (None, Some(Source::new(log, None))),
         };
         DeadLetters { brokers, replica, readers: Semaphore::new(READERS), changes: Mutex::default() }
+    }
+
+    /// The brokers that have the sagas and the intake topics.
+    pub(crate) fn brokers(&self) -> Option<&Brokers> {
+        self.brokers.as_ref().map(|source| &source.brokers)
     }
 
     /// Where the dead-lettered records of a topic are.
@@ -105,66 +104,58 @@ fn is_of_log(topic: &str) -> bool {
 
 /// Brokers with dead-letter topics.
 struct Source {
-    config: ClientConfig,
-    /// Connects on first use.
-    cluster: OnceCell<Cluster>,
-    /// Whether the log is elsewhere. A migration from Kafka leaves an old one behind.
-    skips_log: bool,
+    brokers: Brokers,
+    /// The topics that the server's settings name. `None` if all topics belong to this installation.
+    own_topics: Option<BTreeSet<String>>,
 }
 
 impl Source {
-    fn new(mut config: ClientConfig) -> Source {
-        (config.request_timeout, config.api_timeout) = (WAIT_TIME, WAIT_TIME);
-        Source { config, cluster: OnceCell::new(), skips_log: false }
+    fn new(config: ClientConfig, own_topics: Option<&BTreeSet<String>>) -> Source {
+        Source { brokers: Brokers::new(config), own_topics: own_topics.cloned() }
     }
 
-    async fn cluster(&self) -> Result<&Cluster, Problem> {
-        let connect = || Cluster::connect(self.config.clone());
-        within(self.cluster.get_or_try_init(connect)).await?.map_err(kafka_failed)
+    /// The topics of the settings and of the campaigns. An ended campaign counts, because its records stay.
+    fn scope(&self, flow: &Flow) -> Option<Scope> {
+        let mut topics = self.own_topics.clone()?;
+        for partition in flow.partitions() {
+            let state = partition.state();
+            let intakes = state.with_intake().filter_map(|campaign| campaign.spec().intake.as_ref());
+            topics.extend(intakes.map(|intake| intake.topic.to_string()));
+        }
+        Some(Scope(topics))
     }
 
     /// Selects records of one topic, or of all.
     async fn letters(
         &self,
+        flow: &Flow,
         topic: Option<&str>,
         request: &Request,
         order: Order,
     ) -> Result<Letters, Problem> {
-        let filter = request.filter(topic)?;
+        let filter = Filter { scope: self.scope(flow), ..request.filter(topic)? };
         let after = request.after()?;
 
-        let cluster = self.cluster().await?;
+        let cluster = self.brokers.cluster().await?;
         let all = within(cluster.topics(None, false)).await?.map_err(kafka_failed)?;
-        let is_skipped = |topic: &TopicDescription| self.skips_log && is_of_log(&topic.name);
-        let all: Vec<_> = all.into_iter().flatten().filter(|topic| !is_skipped(topic)).collect();
-        let topics = dead_letter_topics(&all, topic);
+        let all = Vec::from_iter(all.into_iter().flatten());
+        let mut topics = dead_letter_topics(&all, topic);
+        if let Some(scope) = &filter.scope {
+            topics.retain(|topic| scope.covers(&topic.name, &all));
+        }
 
         let is_replay = order == Order::OriginalTime;
         if let Some(topic) =
             topic.filter(|name| topics.is_empty() || is_replay && !is_known_topic(&all, name))
         {
-            return Err(unknown_topic(format!("there is no topic with dead-lettered records of {topic}")));
+            let mut why = format!("there is no topic with dead-lettered records of {topic}");
+            if filter.scope.is_some() {
+                why += " among those of this installation. The server's --dead-letter-topic adds others";
+            }
+            return Err(unknown_topic(why));
         }
 
         within(Letters::open(cluster, &topics, filter, order, after)).await?.map_err(kafka_failed)
-    }
-}
-
-/// Waits for Kafka, or for other calls.
-async fn within<T>(step: impl Future<Output = T>) -> Result<T, Problem> {
-    timeout(WAIT_TIME, step).await.map_err(|_| {
-        Problem::kafka_failed(format!("no response within {} s; retry the request", WAIT_TIME.as_secs()))
-    })
-}
-
-fn unknown_topic(why: impl ToString) -> Problem {
-    Problem::new(ProblemType::UnknownTopic).detail(why)
-}
-
-fn kafka_failed(error: ClientError) -> Problem {
-    match error.kafka() {
-        Some(ResponseError::UnknownTopicOrPartition) => unknown_topic(error),
-        _ => Problem::kafka_failed(error),
     }
 }
 
@@ -218,6 +209,7 @@ impl Request {
                 .map_err(|error| Problem::invalid(format!("{name}: {error}")))
         };
         Ok(Filter {
+            scope: None,
             topics: Vec::from_iter(topic.map(str::to_owned)),
             cause: self.selection.cause.clone(),
             key: self.selection.key.clone(),
@@ -281,7 +273,7 @@ pub(crate) async fn list(
     let _permit = within(dead_letters.readers.acquire()).await?;
 
     if let Some(topic) = &topic {
-        return count_page(dead_letters.source_of(topic), Some(topic), &request).await.map(Json);
+        return count_page(&app.flow, dead_letters.source_of(topic), Some(topic), &request).await.map(Json);
     }
 
     // The records in the replica come first, and those on the brokers follow.
@@ -292,13 +284,13 @@ pub(crate) async fn list(
     if let Some(replica) = &dead_letters.replica
         && continues_replica
     {
-        page = count_page(replica, None, &request).await?;
+        page = count_page(&app.flow, replica, None, &request).await?;
         request.selection.after = None;
     }
     if let Some(brokers) = &dead_letters.brokers
         && page.next.is_none()
     {
-        let on_brokers = count_page(brokers, None, &request).await?;
+        let on_brokers = count_page(&app.flow, brokers, None, &request).await?;
         page.groups.extend(on_brokers.groups);
         page.next = on_brokers.next;
     }
@@ -306,12 +298,13 @@ pub(crate) async fn list(
 }
 
 async fn count_page(
+    flow: &Flow,
     source: &Source,
     topic: Option<&str>,
     request: &Request,
 ) -> Result<DeadLetterGroups, Problem> {
     let mut groups = Groups::new(request.limit(1_000, 1_000)?);
-    let mut letters = source.letters(topic, request, Order::Partitions).await?;
+    let mut letters = source.letters(flow, topic, request, Order::Partitions).await?;
     let next = read_page(&mut letters, |letter| groups.add(&letter)).await?;
     Ok(DeadLetterGroups { groups: groups.iter().map(Group::shown).collect(), next: cursor(next) })
 }
@@ -341,7 +334,7 @@ async fn survey(app: &RouteState, source: &Source, request: &Request) -> Result<
     let mut groups = Groups::new(1_000);
     let mut count = 0;
     let _permit = within(app.dead_letters.readers.acquire()).await?;
-    let mut letters = source.letters(None, request, Order::Partitions).await?;
+    let mut letters = source.letters(&app.flow, None, request, Order::Partitions).await?;
 
     while count < SURVEYED
         && let Some(next) = within(letters.next()).await?.map_err(kafka_failed)?
@@ -352,7 +345,7 @@ async fn survey(app: &RouteState, source: &Source, request: &Request) -> Result<
         }
     }
 
-    let cluster = source.cluster().await?;
+    let cluster = source.brokers.cluster().await?;
     let topics = BTreeSet::from_iter(groups.iter().map(|group| group.topic_of_first.as_str()));
     let mut retentions = BTreeMap::new();
     for topic in topics {
@@ -387,8 +380,11 @@ pub(crate) async fn show(
     let request = Request::from_query(query)?;
     let limit = request.limit(50, 1_000)?;
     let _permit = within(app.dead_letters.readers.acquire()).await?;
-    let mut letters =
-        app.dead_letters.source_of(&topic).letters(Some(&topic), &request, Order::Partitions).await?;
+    let mut letters = app
+        .dead_letters
+        .source_of(&topic)
+        .letters(&app.flow, Some(&topic), &request, Order::Partitions)
+        .await?;
 
     let mut shown = Vec::new();
     let mut bytes = 0;
@@ -458,11 +454,11 @@ async fn preview(
     let _permit = within(app.dead_letters.readers.acquire()).await?;
     let transform = transform(filter).await?;
     let source = app.dead_letters.writable_source_of(topic)?;
-    let mut letters = source.letters(Some(topic), request, Order::OriginalTime).await?;
+    let mut letters = source.letters(&app.flow, Some(topic), request, Order::OriginalTime).await?;
 
     let mut dry_run = DryRun::default();
     let next = read_page(&mut letters, |letter| dry_run.add(letter, limit)).await?;
-    let result = dry_run.finish(source.cluster().await?, transform.as_ref()).await;
+    let result = dry_run.finish(source.brokers.cluster().await?, transform.as_ref()).await;
     let result = result.map_err(|error| replay_failed(error.into()))?;
 
     let count = result.replayed as u64;
@@ -487,10 +483,10 @@ async fn execute_replay(
     let _changes = within(app.dead_letters.changes.lock()).await?;
     let transform = transform(filter).await?;
     let source = app.dead_letters.writable_source_of(topic)?;
-    let mut letters = source.letters(Some(topic), request, Order::OriginalTime).await?;
+    let mut letters = source.letters(&app.flow, Some(topic), request, Order::OriginalTime).await?;
 
     let handled = letters.handled();
-    let cluster = source.cluster().await?;
+    let cluster = source.brokers.cluster().await?;
     let mut replay = Replay::new(cluster, &handled, transform.as_ref(), rate);
     let limits = Limits { letters: limit, end: Some((Instant::now() + CALL_TIME).into()) };
     let replayed = replay.run(&mut letters, limits, &mut |_| {}).await;
@@ -525,7 +521,8 @@ async fn drop_letters(write: Arc<Write>, batch: Arc<Batch>, execute: bool) -> Re
     let dead_letters = &write.app.dead_letters;
     let _changes = within(dead_letters.changes.lock()).await?;
     let source = dead_letters.writable_source_of(&write.variable)?;
-    let mut letters = source.letters(Some(&write.variable), &batch.request, Order::Partitions).await?;
+    let mut letters =
+        source.letters(&write.app.flow, Some(&write.variable), &batch.request, Order::Partitions).await?;
 
     let mut dropped = Vec::new();
     let next = read_page(&mut letters, |letter| {
@@ -543,19 +540,4 @@ async fn drop_letters(write: Arc<Write>, batch: Arc<Batch>, execute: bool) -> Re
     }
     let response = Dropped { dropped: dropped.len(), executed: execute, next: cursor(next) };
     Ok(Done::new(response).count(dropped.len() as u64))
-}
-
-#[cfg(test)]
-mod tests {
-    use dibs_client::Properties;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn kafka_that_cannot_be_reached_is_a_problem() {
-        let config = ClientConfig::new(Some("127.0.0.1:1"), &mut Properties::default()).unwrap();
-        let problem =
-            Source::new(config).letters(None, &Request::default(), Order::Partitions).await.err().unwrap();
-        assert!(problem.is(ProblemType::KafkaFailed));
-    }
 }

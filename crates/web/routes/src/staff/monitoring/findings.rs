@@ -9,6 +9,7 @@ mod messaging;
 pub(super) mod node;
 mod opening;
 mod table_rows;
+mod topics;
 mod waits;
 
 use std::sync::Arc;
@@ -129,12 +130,13 @@ async fn find_in_services(app: &Arc<RouteState>, may_see_causes: bool) -> Vec<Fi
         found.extend(messaging::find_refused_events(app, may_see_causes).await);
     }
 
-    let (risks, letters, sagas) = tokio::join!(
+    let (risks, topics, letters, sagas) = tokio::join!(
         app.host.ledger.find_risks(),
+        topics::find_unsafe(app),
         messaging::find_dead_letters(app, may_see_causes),
         messaging::find_in_sagas(app),
     );
-    [found, risks, letters, sagas].concat()
+    [found, risks, topics, letters, sagas].concat()
 }
 
 async fn find_in_database(app: &RouteState) -> Option<Finding> {
