@@ -90,7 +90,7 @@ impl History {
                 self.shop.database().execute(checkout, [code]).unwrap();
                 return;
             }
-            _ => api.post(&format!("/v1/coupons/{code}/redeem"), &json!({})),
+            _ => api.post(&format!("/v1/coupons/{code}/redeem"), &json!({"by": "till"})),
         };
         assert!([200, 409, 410].contains(&response.status), "{}", response.text());
     }
