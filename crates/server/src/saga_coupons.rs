@@ -49,6 +49,7 @@ async fn cancel(flow: &Flow, coupon: Coupon) -> Result<(), CancelError> {
         key: "".into(),
         by: Some(Canceller::Saga),
         order: None,
+        names_refund: true,
     };
     let answer = partition.command(&coupon.campaign, &command, SAGA_ACTOR).await;
     let Answer { verdict, .. } = answer.map_err(|error| CancelError::Unavailable(error.to_string()))?;

@@ -141,7 +141,15 @@ pub(crate) fn run_coupon(command: &CouponCommand, api: &ApiClient) -> anyhow::Re
             let question = || {
                 let coupon = api.get(&path)?.read::<Win>()?;
                 let WinDetails { user, campaign, .. } = &coupon.details;
-                Ok(format!("Cancel the coupon of {user} in {campaign} permanently?"))
+                let paid = coupon
+                    .details
+                    .confirming_order
+                    .as_ref()
+                    .map(|order| format!(" The order {order} has paid for it."));
+                Ok(format!(
+                    "Cancel the coupon of {user} in {campaign} permanently?{}",
+                    paid.unwrap_or_default()
+                ))
             };
             confirm.ask_and_send(api, question, |api| {
                 api.post(

@@ -70,6 +70,7 @@ mod presses;
 mod quantities;
 mod ranks;
 mod real_events;
+mod refunds;
 mod releases;
 mod replanning;
 mod results;

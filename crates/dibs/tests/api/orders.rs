@@ -172,7 +172,8 @@ fn the_end_of_a_transferred_coupon_names_the_order_of_its_buyer() {
     let api = Api::new(&server.address);
     pay_for_seat(&api);
     grant(&api, "seat", "lee", &json!({"replaces_rank": 1})).expect_status(200);
-    let cancelled = api.post("/v1/campaigns/seat/claims/lee/cancel", &Value::Null).expect_status(200);
+    let cancelled =
+        api.post("/v1/campaigns/seat/claims/lee/cancel", &json!({"order": "PAY-77"})).expect_status(200);
     assert_eq!(cancelled["confirming_order"], Value::Null);
 
     let orders = "SELECT json_group_array(payload ->> 'order') FROM outbox WHERE type = 'cancelled'";

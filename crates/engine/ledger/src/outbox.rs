@@ -354,6 +354,8 @@ struct Payload<'a> {
     order: Option<Cow<'a, str>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     cancelled_by: Option<Cow<'a, str>>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    refund_due: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     grant_reason: Option<GrantReason>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -414,7 +416,7 @@ impl Payload<'_> {
     /// because it would lead to that person.
     fn with_details(kind: EventKind, coupon: &Coupon) -> Payload<'_> {
         let order = match kind {
-            // A shop refunds the order of a `cancelled` event, and a replacement is no refund.
+            // A replacement is no refund.
             EventKind::Cancelled if coupon.details.is_replaced => None,
             EventKind::Confirmed | EventKind::Cancelled => coupon.details.confirming_order.as_deref(),
             EventKind::Redeemed => coupon.details.order.as_deref(),
@@ -430,6 +432,7 @@ impl Payload<'_> {
             order: order
                 .map(|order| if alias::is_alias(&coupon.user) { alias::REDEEMER } else { order }.into()),
             cancelled_by: cancelled_by.map(Canceller::name).map(Cow::Borrowed),
+            refund_due: kind == EventKind::Cancelled && coupon.details.is_refund_due,
             ..Payload::of(coupon)
         }
     }
@@ -449,6 +452,7 @@ impl Payload<'_> {
             redeemed_at: coupon.redeemed_at.map(|at| at.0),
             order: None,
             cancelled_by: None,
+            refund_due: false,
             grant_reason: None,
             replaces_rank: None,
             valid_until: coupon.valid_until.map(|at| at.0),

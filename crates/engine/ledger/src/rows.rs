@@ -91,6 +91,8 @@ pub struct ChangeDetails {
     pub cancelled_at: Option<Timestamp>,
     /// Who has cancelled it.
     pub cancelled_by: Option<Canceller>,
+    /// Whether the shop must refund `confirming_order`. Only events carry it.
+    pub is_refund_due: bool,
     /// Whether another coupon has taken its place.
     pub is_replaced: bool,
     /// If staff have granted it: their reason, and the coupon that it replaces.

@@ -62,6 +62,13 @@ impl Erasure {
         self.survey.owners.get(campaign)?.get(&rank).map(|user| &**user)
     }
 
+    /// The earlier owner whose order a command for a transferred coupon names. The order must change as in that
+    /// owner's `confirm`, or the two would no longer match.
+    fn payer(&self, campaign: &str, rank: Option<Rank>, order: &str) -> Option<&str> {
+        let payment = self.survey.earlier_payments.get(campaign)?.get(&rank?)?;
+        (*payment.order == *order).then_some(&payment.user)
+    }
+
     /// Converts a record of `dibs.claims`, or its dead letter.
     pub(crate) fn command(&self, record: &Record<'_>) -> Option<Replacement> {
         let Ok(old) = Command::decode(record.value?) else { return self.press(record) };
@@ -80,10 +87,11 @@ impl Erasure {
         if let Command::Claim { params: Some(params), .. } = command {
             self.erase_facts(campaign, &mut params.facts);
         }
-        if let Command::Confirm { user, order, .. } | Command::Cancel { user, order: Some(order), .. } =
-            command
+        if let Command::Confirm { user, rank, order, .. }
+        | Command::Cancel { user, rank, order: Some(order), .. } = command
             && !order.is_empty()
-            && (self.alias(campaign, user).is_some() || self.has_id(order, ""))
+            && (self.alias(campaign, self.payer(campaign, *rank, order).unwrap_or(user)).is_some()
+                || self.has_id(order, ""))
         {
             *order = self.hash(&format!("order {campaign}"), order).into();
         }

@@ -28,12 +28,20 @@ impl Cancellation {
 /// Name and value of a fact.
 pub(crate) type Fact = (Box<str>, Box<str>);
 
+/// An order, and the user whose win it has confirmed.
+pub(crate) struct Payment {
+    pub(crate) order: Box<str>,
+    pub(crate) user: Box<str>,
+}
+
 /// The result of reading the whole log for one request.
 #[derive(Default)]
 pub(crate) struct Survey {
     pub(crate) selection: Selection,
     /// Selected winners without an alias, by campaign and rank.
     pub(crate) owners: HashMap<String, HashMap<Rank, Box<str>>>,
+    /// The first payments of granted coupons, which earlier owners may have made, by campaign and rank.
+    pub(crate) earlier_payments: HashMap<String, HashMap<Rank, Payment>>,
     /// Selected users whose entry the log needs, by campaign.
     pub(crate) entrants: HashMap<String, HashSet<String>>,
     /// The facts that identify a selected user, such as a device, as name and value, by campaign.
@@ -83,6 +91,7 @@ impl Survey {
         for (partition, state) in (0..).zip(&states) {
             for campaign in state.campaigns().iter().map(|listing| listing.load()) {
                 survey.add_owners(campaign);
+                survey.add_earlier_payments(campaign);
                 survey.add_entrants(campaign, &mut seen);
                 survey.add_facts(campaign.id().as_str(), &mut seen);
                 survey.add_cancellations(campaign, partition, &seen, now().max(state.now()));
@@ -100,6 +109,19 @@ impl Survey {
         let wins = campaign.wins_after(0);
         let owners = wins.filter(|win| self.is_erased(id, win.user)).map(|win| (win.rank, win.user.into()));
         self.owners.insert(id.to_owned(), owners.collect());
+    }
+
+    fn add_earlier_payments(&mut self, campaign: &Campaign) {
+        let first_payment = |rank| {
+            let paid = campaign
+                .with_replaced_ranks(rank)
+                .filter(|rank| campaign.confirming_order(*rank).is_some())
+                .last()?;
+            let order = campaign.confirming_order(paid)?.into();
+            Some((rank, Payment { order, user: campaign.win_by_rank(paid)?.user.into() }))
+        };
+        let payments = campaign.granted_wins().filter_map(|win| first_payment(win.rank));
+        self.earlier_payments.insert(campaign.id().to_string(), payments.collect());
     }
 
     fn add_entrants(&mut self, campaign: &Campaign, seen: &mut Seen) {

@@ -100,7 +100,7 @@ use self::{
     pace::Pace,
     parts::Parts,
     recall::Recall,
-    refunds::Refunds,
+    refunds::{CancelRequest, Refunds},
     reservations::Reservations,
     returns::Returns,
     rounds::Rounds,
@@ -313,8 +313,9 @@ impl Campaign {
             Command::Extend { user, rank, seconds, key } => {
                 self.extend(context, (user, *rank), *seconds, key)
             }
-            Command::Cancel { user, rank, key, by, order } => {
-                self.cancel(context, (user, *rank), key, (*by, order.as_deref()), emit)
+            Command::Cancel { user, rank, key, by, order, names_refund } => {
+                let request = CancelRequest { by: *by, order: order.as_deref(), names_refund: *names_refund };
+                self.cancel(context, (user, *rank), key, request, emit)
             }
             Command::Leave { .. } if self.is_retry(command) == Some(true) => Verdict::Cancelled,
             Command::Leave { user, .. } => self.leave(user, context.now),
@@ -344,11 +345,11 @@ impl Campaign {
                 Some(true) => Verdict::Done,
                 Some(false) => Verdict::KeyReused,
             },
-            Command::Sweep if self.can_continue_draw() => {
+            Command::Sweep { .. } if self.can_continue_draw() => {
                 self.continue_draw(context, emit);
                 Verdict::Done
             }
-            Command::Sweep => self.sweep(context, emit),
+            Command::Sweep { names_refunds } => self.sweep(context, *names_refunds, emit),
             Command::Dequeue { counts_from_admission } => self.dequeue(context, *counts_from_admission, emit),
             Command::Open => self.open(context, emit),
             Command::End => self.end(context, emit),

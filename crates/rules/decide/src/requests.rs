@@ -91,14 +91,16 @@ impl<'c> Request<'c> {
     pub(crate) fn digest(&self) -> u32 {
         let mut command = self.command.clone();
         match &mut command {
-            Command::Cancel { by, order, .. } => {
+            Command::Cancel { by, order, names_refund, .. } => {
                 *by = None;
+                *names_refund = false;
                 order.take_if(|order| order.is_empty());
             }
             Command::UnredeemFor { sender, is_order_exact, .. } => (*sender, *is_order_exact) = (None, false),
             Command::Grant { grant, .. } => {
                 grant.counts_from_opening = false;
                 grant.adds_on_top = false;
+                grant.names_refund = false;
             }
             Command::Change { change, .. } => *change = SpecChange::new(change.values().clone()),
             _ => {}

@@ -22,7 +22,7 @@ pub use self::{
     lost::{LostRanks, LostWin},
 };
 pub use crate::json::{write_json_number, write_json_string};
-use crate::{CampaignSpec, ClaimParams, Keys, Rank, SpecChange, Timestamp};
+use crate::{CampaignSpec, ClaimParams, Keys, Rank, SpecChange, Timestamp, limits::ORDER_BYTES};
 
 /// A command to one campaign. Borrows its strings from the record unless the JSON has escapes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,6 +84,9 @@ pub enum Command<'a> {
         /// The order that is refunded, or empty for none. A coupon that another order has paid for then
         /// stays. `None` cancels a coupon whichever order has paid for it.
         order: Option<Cow<'a, str>>,
+        /// Whether its event says if a refund is due. A transferred coupon then counts as paid too. The record
+        /// says so with its rules version.
+        names_refund: bool,
     },
     /// Gives up a place on the waitlist, and never a win.
     Leave {
@@ -219,7 +222,10 @@ pub enum Command<'a> {
         key: Cow<'a, str>,
     },
     /// Cancels the next coupons of a recall. Dibs sends it.
-    Sweep,
+    Sweep {
+        /// As in `cancel`.
+        names_refunds: bool,
+    },
     /// Admits the queued wins that the pace allows. Dibs sends it.
     Dequeue {
         /// Whether `valid_days` counts from the admission from now on, also for the wins that are queued
@@ -286,6 +292,8 @@ pub enum Command<'a> {
 /// counts from the opening. Only a record that states it has one of these meanings.
 const RULES_12: u32 = 12;
 const RULES_13: u32 = 13;
+/// The rules version that adds due refunds, and payments whose names are longer than those of other orders.
+const RULES_14: u32 = 14;
 
 impl<'a> Command<'a> {
     /// The rules version that its record states. An older program stops at a version that it does not know.
@@ -293,6 +301,11 @@ impl<'a> Command<'a> {
         match self {
             Command::Create(spec) => Some(spec.rules),
             Command::Brake { brake, .. } => brake.stated_rules(),
+            Command::Cancel { names_refund: true, .. } | Command::Sweep { names_refunds: true } => {
+                Some(RULES_14)
+            }
+            Command::Grant { grant, .. } if grant.names_refund => Some(RULES_14),
+            Command::Confirm { order, .. } if order.len() > ORDER_BYTES => Some(RULES_14),
             Command::Cancel { order: Some(_), .. } | Command::UnredeemFor { is_order_exact: true, .. } => {
                 Some(RULES_13)
             }
@@ -333,7 +346,14 @@ impl<'a> Command<'a> {
         rank: Option<Rank>,
         key: impl Into<Cow<'a, str>>,
     ) -> Command<'a> {
-        Command::Cancel { user: user.into(), rank, key: key.into(), by: None, order: None }
+        Command::Cancel {
+            user: user.into(),
+            rank,
+            key: key.into(),
+            by: None,
+            order: None,
+            names_refund: false,
+        }
     }
 
     /// A redemption without an order and a sender.
@@ -352,7 +372,7 @@ impl<'a> Command<'a> {
 pub enum Canceller {
     /// Its owner, with their own login.
     Customer,
-    /// The shop's backend, for the owner.
+    /// The shop's backend.
     Backend,
     /// Staff, by the coupon's code.
     Staff,
@@ -367,11 +387,13 @@ pub enum Canceller {
     /// Staff, for abuse. The coupon goes on counting for its owner. The record says so with its rules
     /// version.
     StaffForAbuse,
+    /// The shop's backend, for abuse. Only a `cancel` that names its refund can say so.
+    BackendForAbuse,
 }
 
 impl Canceller {
     /// All of them. Snapshots store the index.
-    pub const ALL: [Canceller; 8] = [
+    pub const ALL: [Canceller; 9] = [
         Canceller::Customer,
         Canceller::Backend,
         Canceller::Staff,
@@ -380,13 +402,19 @@ impl Canceller {
         Canceller::Recall,
         Canceller::Grant,
         Canceller::StaffForAbuse,
+        Canceller::BackendForAbuse,
     ];
+
+    /// Whether the coupon goes on counting for its owner.
+    pub fn is_for_abuse(self) -> bool {
+        matches!(self, Canceller::StaffForAbuse | Canceller::BackendForAbuse)
+    }
 
     /// Stable name, as the log and the events have it.
     pub fn name(self) -> &'static str {
         match self {
             Canceller::Customer => "customer",
-            Canceller::Backend => "backend",
+            Canceller::Backend | Canceller::BackendForAbuse => "backend",
             Canceller::Staff | Canceller::StaffForAbuse => "staff",
             Canceller::Saga => "saga",
             Canceller::Expiry => "expiry",

@@ -92,6 +92,8 @@ pub const REQUEST_KEYS: usize = 65_536;
 pub const REDEEMER_BYTES: usize = 128;
 /// Longest name of the order that redeems a coupon, in bytes of UTF-8.
 pub const ORDER_BYTES: usize = 64;
+/// Longest name of the order that pays for a win, in bytes of UTF-8. It is often the id of a provider's payment.
+pub const PAYMENT_BYTES: usize = 255;
 /// Longest name of an API key in a record of the log, in bytes of UTF-8.
 pub const ACTOR_BYTES: usize = 64;
 /// Latest changes that a campaign remembers.
@@ -124,3 +126,4 @@ const _: () = assert!(
         < COMMAND_BYTES
 );
 const _: () = assert!(6 * (USER_ID_BYTES + REQUEST_KEY_BYTES + REDEEMER_BYTES) + 256 < COMMAND_BYTES);
+const _: () = assert!(6 * (USER_ID_BYTES + REQUEST_KEY_BYTES + PAYMENT_BYTES) + 256 < COMMAND_BYTES);

@@ -3,9 +3,9 @@
 /// Newest version of the rules that `decide` applies. A campaign keeps the version of its `create`, so an old
 /// log always gives the same verdicts. A `create` without a version means version 1.
 ///
-/// What versions 11 to 13 add also reaches older campaigns, through a record that
+/// What versions 11 to 14 add also reaches older campaigns, through a record that
 /// [states](crate::Command::stated_rules) that version.
-pub const RULES: u32 = 13;
+pub const RULES: u32 = 14;
 
 /// A behaviour that only campaigns with newer rules have. docs/decisions/README.md lists the reasons under
 /// "Rules".

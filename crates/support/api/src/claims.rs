@@ -11,7 +11,7 @@ use serde_with::skip_serializing_none;
 use crate::{
     Time,
     campaigns::Draw,
-    schema::{order_number, user_id},
+    schema::{payment_number, user_id},
 };
 
 /// A claim.
@@ -46,7 +46,7 @@ pub struct WhichWin {
     pub rank: Option<Rank>,
     /// The order that is refunded. Only the order that has paid for a coupon cancels it. Leave it out for a
     /// failed payment. A whole number is accepted too.
-    #[schemars(transform = order_number)]
+    #[schemars(transform = payment_number)]
     pub order: Option<Value>,
 }
 
@@ -58,7 +58,7 @@ pub struct Confirm {
     pub rank: Option<Rank>,
     /// The order that pays for the win. Required, unless customers confirm for themselves. The same order
     /// again is a retry, and another one gets `already_confirmed`. A whole number is accepted too.
-    #[schemars(transform = order_number)]
+    #[schemars(transform = payment_number)]
     pub order: Option<Value>,
 }
 
@@ -192,8 +192,8 @@ pub struct WinDetails {
     pub redeemed_at: Option<Time>,
     /// The order that has redeemed the coupon. Not shown to customers, and not in the response to a claim.
     pub order: Option<String>,
-    /// The order that has confirmed the win. It stays after a cancellation, so that you can refund it. Not
-    /// shown to customers and points of sale, and not in the response to a claim.
+    /// The order that has confirmed the win. It stays after a cancellation. Staff see it after a transfer too.
+    /// Not shown to customers and points of sale, and not in the response to a claim.
     pub confirming_order: Option<String>,
     /// Name of the API key that redeemed or cancelled the coupon. Shown to staff only.
     pub api_key: Option<String>,

@@ -9,7 +9,7 @@ use serde_with::skip_serializing_none;
 use crate::{
     Time,
     claims::{CancelReason, Terms, Win, WinState},
-    schema::{ONE_LINE, identifier, order_number},
+    schema::{ONE_LINE, identifier, order_number, payment_number},
 };
 
 /// Where a code is searched.
@@ -69,7 +69,7 @@ pub struct CancelCoupon {
     pub cancel_reason: Option<CancelReason>,
     /// The order that is refunded. Required if an order has paid for the coupon, unless the API key has the
     /// role `support`, `operator` or `admin`. A whole number is accepted too.
-    #[schemars(transform = order_number)]
+    #[schemars(transform = payment_number)]
     pub order: Option<Value>,
 }
 

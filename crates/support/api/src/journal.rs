@@ -42,6 +42,8 @@ pub struct Trial {
     pub not_found: Option<u64>,
     /// For a recall: number of sagas that it undoes. Absent if the server runs none, or cannot count them.
     pub sagas: Option<u64>,
+    /// For a cancellation or a recall: number of `cancelled` events with `refund_due` that it causes.
+    pub refunds: Option<u64>,
     /// The fields that get another value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<Difference>,

@@ -165,6 +165,8 @@ pub struct Winner {
     pub won_at: Time,
     /// Time from which the coupon cannot be redeemed any more.
     pub valid_until: Option<Time>,
+    /// The order that has paid for it, or for the coupon that it has replaced.
+    pub confirming_order: Option<String>,
     /// Time of the redemption.
     pub redeemed_at: Option<Time>,
     /// Name given at redemption.

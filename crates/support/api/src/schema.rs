@@ -30,6 +30,12 @@ pub fn order_number(schema: &mut Schema) {
     schema.insert("maxLength".into(), limits::ORDER_BYTES.into());
 }
 
+/// Limits a value to the name of an order that pays for a win.
+pub fn payment_number(schema: &mut Schema) {
+    order_number(schema);
+    schema.insert("maxLength".into(), limits::PAYMENT_BYTES.into());
+}
+
 /// Limits a string to a user id.
 pub fn user_id(schema: &mut Schema) {
     limit_text(schema, limits::USER_ID_BYTES, ONE_LINE);

@@ -228,6 +228,7 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
                     key,
                     by,
                     order: pick(random, &[None, Some(""), Some("A")]).map(Into::into),
+                    names_refund: by == Some(Canceller::BackendForAbuse) || random.bool(),
                 },
             }
         }
@@ -258,7 +259,7 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
             at: (random.u32(..4) == 0).then(|| Timestamp(BEGIN + random.i64(0..20_000))),
         },
         CommandKind::Brake => Command::Brake { brake: random_brake(random), key },
-        CommandKind::Sweep => Command::Sweep,
+        CommandKind::Sweep => Command::Sweep { names_refunds: random.bool() },
         CommandKind::Dequeue => Command::Dequeue { counts_from_admission: rank > 3 },
         CommandKind::Grant => {
             let grant = Grant {
@@ -269,6 +270,7 @@ pub fn random_command(random: &mut Rng, user: String) -> Option<Command<'static>
                 skips_waitlist: random.bool(),
                 counts_from_opening: rank > 3,
                 adds_on_top: rank > 4,
+                names_refund: false,
             };
             Command::Grant { user, key, grant: grant.into() }
         }

@@ -2,7 +2,7 @@
 /** @import { Campaign } from './api-types.js' */
 import { count } from './html.js';
 
-/** What a dry run has counted, and the name of the part. @typedef {{ units: number, people: number, notFound: number, sagas: number, isCounted: boolean, name: string }} Facts */
+/** What a dry run has counted, and the name of the part. @typedef {{ units: number, people: number, notFound: number, refunds: number, sagas: number, isCounted: boolean, name: string }} Facts */
 /** @typedef {{ title: string, yes: string, done: string, effects: (campaign: Campaign, facts: Facts) => unknown[] }} Question */
 /** @typedef {(text: string) => string} Phrase */
 /**
@@ -94,14 +94,15 @@ const ko = {
       title: '사용하지 않은 쿠폰을 모두 회수하시겠습니까?',
       yes: '쿠폰 회수',
       done: '쿠폰을 회수했습니다',
-      effects: (c, { units, people, notFound, sagas, isCounted }) => [
+      effects: (c, { units, people, notFound, refunds, sagas, isCounted }) => [
         isCounted
           ? `사용하지 않은 당첨 ${count(units)}건을 취소합니다. 고객 ${count(people)}명이 쿠폰이나 대기 순서를 잃습니다.`
           : '사용하지 않은 당첨을 모두 취소합니다. 쇼핑몰 테이블을 읽지 못해 건수는 알 수 없습니다.',
         notFound > 0 && koNotFound(notFound),
         sagas > 0 && `주문 ${count(sagas)}건을 되돌립니다. 처리가 끝난 주문도 포함됩니다.`,
         '계산대에서는 즉시 거절합니다. 이미 사용한 쿠폰은 그대로입니다.',
-        Boolean(c.hold_seconds) && '결제한 고객의 쿠폰도 취소됩니다. 환불은 따로 처리해 주세요.',
+        refunds > 0 && `결제한 쿠폰 ${count(refunds)}장도 취소하고, 쇼핑몰 시스템에 환불을 요청합니다.`,
+        !isCounted && Boolean(c.hold_seconds) && '결제한 쿠폰도 취소하고, 쇼핑몰 시스템에 환불을 요청합니다.',
         c.state === 'closed' ? '되돌릴 수 없습니다.' : '이벤트도 함께 종료되며, 되돌릴 수 없습니다.',
       ],
     },
@@ -205,14 +206,15 @@ const en = {
       title: 'Recall all unused coupons?',
       yes: 'Recall coupons',
       done: 'The coupons are recalled',
-      effects: (c, { units, people, notFound, sagas, isCounted }) => [
+      effects: (c, { units, people, notFound, refunds, sagas, isCounted }) => [
         isCounted
           ? `Unused wins (${count(units)}) are cancelled. People who lose a coupon or a place: ${count(people)}.`
           : 'All unused wins are cancelled. Their number is unknown, because the shop’s table has not been read.',
         notFound > 0 && enNotFound(notFound),
         sagas > 0 && `Orders (${count(sagas)}) are undone, also those that are completed.`,
         'POS terminals reject them at once. Used coupons stay as they are.',
-        Boolean(c.hold_seconds) && 'Coupons that customers have paid for are cancelled too. Refund them yourself.',
+        refunds > 0 && `Paid coupons (${count(refunds)}) are cancelled too. The shop’s system is asked to refund them.`,
+        !isCounted && Boolean(c.hold_seconds) && 'Paid coupons are cancelled too. The shop’s system is asked to refund them.',
         c.state === 'closed' ? 'This cannot be undone.' : 'The event ends too. This cannot be undone.',
       ],
     },

@@ -118,6 +118,7 @@ async function runDry(brake, campaign, form, fields) {
     units: trial.count ?? 0,
     people: trial.people ?? 0,
     notFound: trial.not_found ?? 0,
+    refunds: trial.refunds ?? 0,
     sagas: trial.sagas ?? 0,
     isCounted: trial.count !== undefined,
     ...form.facts?.(fields),

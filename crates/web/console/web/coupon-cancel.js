@@ -18,6 +18,8 @@ const words = {
       '고객 화면에는 취소된 쿠폰으로 표시되며, 되돌릴 수 없습니다.',
       '이 수량은 돌아오지 않습니다. 다른 고객에게 주려면 번호와 수량을 추가해 주세요.',
     ],
+    refund: (order) => `주문 ${order}에서 결제한 쿠폰입니다. 쇼핑몰 시스템에 환불을 요청합니다.`,
+    paid: (order) => `결제 주문 ${order}`,
     erased: '삭제된 고객',
     reason: '취소 사유',
     reasons: { customer_request: '고객 요청', abuse: '부정 참여', mistake: '잘못 발급', other: '기타' },
@@ -46,6 +48,8 @@ const words = {
       'The customer sees it as cancelled. This cannot be undone.',
       'Nobody else gets this coupon. To give out another one, add a code and raise the quantity.',
     ],
+    refund: (order) => `The order ${order} has paid for it. The shop’s system is asked to refund that.`,
+    paid: (order) => `Paid by order ${order}`,
     erased: 'Erased user',
     reason: 'Reason',
     reasons: { customer_request: 'Customer’s request', abuse: 'Abuse', mistake: 'Mistake', other: 'Other' },
@@ -64,19 +68,20 @@ const words = {
 const own = () => words[document.documentElement.lang];
 
 export const reasonWords = (reason) => own().reasons[reason] ?? own().reasons.other;
+export const paidWords = (order) => own().paid(order);
 
 // An erased user has a random alias, which means nothing to people.
 export const isErased = (user) => user.startsWith('erased:');
 export const userWords = (user) => (user && isErased(user) ? own().erased : user);
 
 /**
- * Returns whether the coupon was cancelled. `id` is that of its campaign.
- * @param {{ id: string, user?: string, code: string, benefit?: string, isPartners?: boolean }} coupon
+ * Returns whether the coupon was cancelled. `id` is that of its campaign, and `order` the one that has paid.
+ * @param {{ id: string, user?: string, code: string, order?: string, benefit?: string, isPartners?: boolean }} coupon
  * @param {() => void} [onRefusal] called while the dialog stays open, because the page behind it may be out of date
  */
-export async function askToCancel({ id, user, code, benefit, isPartners }, onRefusal) {
+export async function askToCancel({ id, user, code, order, benefit, isPartners }, onRefusal) {
   const t = own();
-  const effects = isPartners ? t.partnerEffects : t.effects;
+  const effects = [...(isPartners ? t.partnerEffects : t.effects), ...(order ? [t.refund(order)] : [])];
   const path = `coupons/${encodeURIComponent(code)}/cancel?${new URLSearchParams({ campaign: id })}`;
   const isCancelled = await ask({
     title: t.title,

@@ -1,7 +1,7 @@
 // One person in all events: what became of a press, the answer to send, and what support can do.
 import { copy, find, say } from './actions.js';
 import { api, campaignPath, optional, params, Problem } from './api.js';
-import { askToCancel, isErased, reasonWords, userWords } from './coupon-cancel.js';
+import { askToCancel, isErased, paidWords, reasonWords, userWords } from './coupon-cancel.js';
 import { askToGrant } from './coupon-grant.js';
 import { grantWords } from './coupon-grant-words.js';
 import { timeWords } from './dates.js';
@@ -180,6 +180,7 @@ function Coupon(t, data) {
   return html`
     <div class="coupon">
       <p><b>${benefitOf(data)}</b><span>${termsOf(t, data, coupon)}</span></p>
+      ${coupon.confirming_order && html`<p>${paidWords(coupon.confirming_order)}</p>`}
       ${shopOrderOf(coupon) && html`<p>${t.steps.order(coupon.order)}</p>`}
       ${coupon.cancel_reason && !coupon.recall_reason && html`<p>${t.reason(reasonWords(coupon.cancel_reason))}</p>`}
       ${successor && html`<a class="button quiet" href="#${query({ find: successor, campaign: data.campaign.id })}">${grantWords().successor(successor)}</a>`}
@@ -373,10 +374,10 @@ mount({
     receipt: (button, t, { data }) => copy(button, data.coupon.receipt),
     async cancel(button, t, page) {
       const { user, text, coupon } = page.data;
-      const { campaign, code, rank } = coupon;
+      const { campaign, code, rank, confirming_order: order } = coupon;
       const benefit = benefitOf(page.data);
       const isPartners = coupon.offer?.campaign.imported_codes ?? page.data.campaign?.imported_codes;
-      if (await askToCancel({ id: campaign, user, code, benefit, isPartners }, () => page.load()))
+      if (await askToCancel({ id: campaign, user, code, order, benefit, isPartners }, () => page.load()))
         go(page, { find: text, campaign, rank });
       else if (document.activeElement === document.body) find('h1').focus();
     },

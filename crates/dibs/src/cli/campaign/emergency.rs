@@ -156,6 +156,10 @@ impl<'a> Request<'a> {
             Some(count) if trial.action != "reduce" => format!(" Unused coupons: {count}."),
             _ => String::new(),
         };
+        let refunds = match trial.refunds {
+            Some(refunds @ 1..) => format!(" Refunds that become due: {refunds}."),
+            _ => String::new(),
+        };
         let sagas = trial.sagas.map(|sagas| format!(" Sagas that are undone: {sagas}.")).unwrap_or_default();
         let people = if trial.use_unknown == Some(true) {
             "unknown, because the coupon table cannot be read".into()
@@ -167,7 +171,7 @@ impl<'a> Request<'a> {
         let not_found =
             describe_not_found(trial.not_found).map(|text| format!(" {text}")).unwrap_or_default();
         let text = format!(
-            "{rows}This would {} {campaign}. People affected: {people}.{coupons}{sagas}{not_found}",
+            "{rows}This would {} {campaign}. People affected: {people}.{coupons}{refunds}{sagas}{not_found}",
             self.deed
         );
         Ok((json!(trial), text))

@@ -88,7 +88,7 @@ impl OwnCommands {
             }
             Command::End => !campaign.has_ended(),
             Command::Close { .. } => !campaign.is_closed(),
-            Command::Sweep => campaign.is_due_to_sweep(partition.issuance.next_offset()),
+            Command::Sweep { .. } => campaign.is_due_to_sweep(partition.issuance.next_offset()),
             Command::Dequeue { .. } => campaign.is_due_to_dequeue(self.checked_at),
             Command::Remind => campaign.is_due_to_remind(self.checked_at),
             // Only `open` is left.

@@ -222,6 +222,7 @@ fn details(campaign: &Campaign, rank: Rank) -> ChangeDetails {
         undone_order: shop_order(campaign.undone_order(rank)),
         cancelled_at: cancellation.map(|cancellation| cancellation.at),
         cancelled_by: cancellation.and_then(|cancellation| cancellation.by),
+        is_refund_due: campaign.is_refund_due(rank),
         is_replaced: campaign.replaced_by(rank).is_some(),
         grant: grant_details(campaign, rank),
     }

@@ -19,13 +19,14 @@ pub(crate) fn due_commands(
     state.due(now).take(CAMPAIGNS).flat_map(move |campaign| {
         // An older program stops at such a record, so only the campaigns that need the rule get it.
         let counts_from_admission = campaign.spec().validity.days > 0;
+        let names_refunds = campaign.recall_reason().is_some();
         let changes = [
             (campaign.is_due_to_open(now) || campaign.is_behind(now), Command::Open),
             (campaign.is_due_to_end(now), Command::End),
             // Before `expire`, which would give the unit to the waitlist.
             (campaign.is_due_to_close(now), Command::Close { key: "".into() }),
             (campaign.is_due_to_remind(now), Command::Remind),
-            (campaign.is_due_to_sweep(issued), Command::Sweep),
+            (campaign.is_due_to_sweep(issued), Command::Sweep { names_refunds }),
             (campaign.is_due_to_dequeue(now), Command::Dequeue { counts_from_admission }),
         ];
         let changes = changes.into_iter().filter(|(is_due, _)| *is_due).map(|(_, command)| command);

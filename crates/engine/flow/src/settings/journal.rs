@@ -47,6 +47,9 @@ pub struct Work {
     /// The number of sagas that a recall undoes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sagas: Option<u64>,
+    /// The number of refunds that become due.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refunds: Option<u64>,
     /// The fields that get another value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<Difference>,

@@ -35,7 +35,7 @@ pub(crate) fn run() {
         let draw = Command::Draw { seed: "0123456789abcdef".into(), signature: "".into() };
         let mut times = vec![apply(&mut state, later, &draw.to_json())];
         while state.at(0).is_drawing() {
-            times.push(apply(&mut state, later, &Command::Sweep.to_json()));
+            times.push(apply(&mut state, later, &Command::Sweep { names_refunds: false }.to_json()));
         }
         assert_eq!(state.at(0).live(), stock as u64);
         let (all, longest) = (times.iter().sum::<Duration>(), times.iter().max().expect("there was a draw"));

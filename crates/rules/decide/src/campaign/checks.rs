@@ -2,7 +2,7 @@
 
 use dibs_model::{Command, Rule, Timestamp, Verdict};
 
-use super::{Campaign, Till};
+use super::{Campaign, Till, refunds::CancelRequest};
 use crate::{record::Context, requests::Request};
 
 impl Campaign {
@@ -51,8 +51,9 @@ impl Campaign {
             Command::DeleteDraft => (!self.can_delete()).then_some(Verdict::Conflict),
             Command::Recover(lost) => self.check_recovery(lost, now).err(),
             Command::Draw { seed, .. } => self.refuse_draw(seed, now),
-            Command::Cancel { user, rank: Some(rank), by, order, .. } => {
-                self.refuse_cancel(user, *rank, (*by, order.as_deref()), now)
+            Command::Cancel { user, rank: Some(rank), by, order, names_refund, .. } => {
+                let request = CancelRequest { by: *by, order: order.as_deref(), names_refund: *names_refund };
+                self.refuse_cancel(user, *rank, request, now)
             }
             Command::UnredeemFor { .. } if self.omits_redeeming_order(command) => Some(Verdict::WrongOrder),
             Command::UnredeemFor { rank, by, order, sender, .. }

@@ -11,6 +11,7 @@ use dibs_model::{
     limits::STOCK,
 };
 
+use super::withdrawals::Withdrawal;
 use super::{Campaign, history::ChangeKind};
 use crate::{
     encoding::{encode_by_index, encode_fields},
@@ -297,7 +298,9 @@ impl Campaign {
         self.grants.pending.insert(old, Replacement { user: user.into(), reason, counts_from_opening });
 
         // If the shop's table must cancel the old coupon first, the replacement finishes later.
-        let is_cancelled = self.begin_cancellation(context, old, (Status::Cancelled, Some(Canceller::Grant)));
+        let withdrawal =
+            Withdrawal::Cancellation { by: Some(Canceller::Grant), asks_for_refund: grant.names_refund };
+        let is_cancelled = self.begin_cancellation(context, old, withdrawal);
         if is_cancelled {
             self.finish_replacement(context, old, emit);
         }

@@ -69,6 +69,11 @@ impl Campaign {
         self.orders.confirming.get(&rank).map(|(_, order)| &**order).filter(|order| !order.is_empty())
     }
 
+    /// Whether an order has confirmed any win.
+    pub fn has_payments(&self) -> bool {
+        self.orders.confirming.values().any(|(_, order)| !order.is_empty())
+    }
+
     /// The [`Campaign::published_order`] of the latest redemption of this coupon that was undone.
     pub fn undone_order(&self, rank: Rank) -> Option<&str> {
         self.orders.undone.get(&rank).map(|order| &**order)

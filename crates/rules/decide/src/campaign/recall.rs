@@ -4,7 +4,7 @@ use alloc::{boxed::Box, vec::Vec};
 
 use dibs_model::{Canceller, Offset, Rank, Timestamp, Verdict, limits::SWEPT_WINS};
 
-use super::Campaign;
+use super::{Campaign, withdrawals::Withdrawal};
 use crate::{
     encoding::encode_fields,
     event::Event,
@@ -92,7 +92,14 @@ impl Campaign {
         is_new
     }
 
-    pub(super) fn sweep(&mut self, context: Context<'_>, emit: &mut impl FnMut(Event)) -> Verdict {
+    pub(super) fn sweep(
+        &mut self,
+        context: Context<'_>,
+        names_refunds: bool,
+        emit: &mut impl FnMut(Event),
+    ) -> Verdict {
+        let withdrawal =
+            Withdrawal::Cancellation { by: Some(Canceller::Recall), asks_for_refund: names_refunds };
         for _ in 0..SWEPT_WINS {
             if !self.is_recalling() {
                 break;
@@ -103,7 +110,7 @@ impl Campaign {
                 self.winners.nth(self.recall.swept).expect("it was due").rank
             });
             if self.winners.get(rank).is_some_and(|win| win.is_unused()) {
-                self.withdraw(context, rank, (Status::Cancelled, Some(Canceller::Recall)), emit);
+                self.withdraw(context, rank, withdrawal, emit);
             }
         }
         Verdict::Done

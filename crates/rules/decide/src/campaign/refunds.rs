@@ -1,11 +1,11 @@
-//! Only the order that has paid for a coupon refunds it (docs/decisions/0068).
+//! Only the order that has paid for a coupon refunds it, and each payment has one refunder (docs/decisions/0068).
 //!
 //! A payment provider's notices arrive late, twice, and in any sequence.
 //!
 //! Example: Kim's first card is declined, and order 1002 pays for rank 7 with her second one.
 //! The notice of the first card then cancels rank 7 without an order, and gets `WrongOrder`.
 
-use dibs_model::{Rank, Verdict};
+use dibs_model::{Canceller, Command, Rank, Verdict};
 
 use super::Campaign;
 use crate::{
@@ -23,11 +23,45 @@ pub(super) struct Refunds {
 
 encode_fields!(Refunds { unconfirmed });
 
+/// What a `cancel` says about its sender and the payment.
+#[derive(Clone, Copy)]
+pub(super) struct CancelRequest<'a> {
+    pub(super) by: Option<Canceller>,
+    pub(super) order: Option<&'a str>,
+    pub(super) names_refund: bool,
+}
+
 impl Campaign {
+    /// Whether a coupon has ended, and the shop must now refund its [paying order](Campaign::paying_order).
+    pub fn is_refund_due(&self, rank: Rank) -> bool {
+        let is_cancelled = self.winners.get(rank).is_some_and(|win| win.status == Status::Cancelled);
+        is_cancelled
+            && self.cancellation(rank).is_some_and(|cancellation| cancellation.asks_for_refund)
+            && self.replaced_by(rank).is_none()
+            && self.paying_order(rank).is_some()
+    }
+
+    /// Whether a command would make a refund due, if it is accepted.
+    pub fn would_owe_refund(&self, command: &Command<'_>) -> bool {
+        let Command::Cancel { rank: Some(rank), by, order, names_refund, .. } = command else { return false };
+        let request = CancelRequest { by: *by, order: order.as_deref(), names_refund: *names_refund };
+        self.cancellation(*rank).is_none()
+            && self.paying_order(*rank).is_some()
+            && self.asks_for_refund(*rank, request)
+    }
+
+    /// Whether a `cancel` leaves the refund to whoever reads its event. A backend that names the paying order
+    /// gives the money back itself, also if it acts for a customer. Staff never do.
+    pub(super) fn asks_for_refund(&self, rank: Rank, request: CancelRequest<'_>) -> bool {
+        let is_from_staff = matches!(request.by, Some(Canceller::Staff | Canceller::StaffForAbuse));
+        let names_payment = request.order.is_some() && request.order == self.paying_order(rank);
+        request.names_refund && (is_from_staff || !names_payment)
+    }
+
     /// Whether an order needs no further refund. A `cancel` has named it, or the coupon that it has paid for
     /// has ended, whose event names it. A replacement is no end.
     pub fn is_refunded(&self, rank: Rank, order: &str) -> bool {
-        if self.confirming_order(rank) != Some(order) {
+        if self.paying_order(rank) != Some(order) {
             return self.refunds.unconfirmed.get(Action::Cancel, rank, order).is_some();
         }
         self.winners.get(self.last_replacement(rank)).is_some_and(|win| !win.status.is_live())
@@ -46,19 +80,23 @@ impl Campaign {
     }
 
     /// Whether another order has paid for a coupon that still exists, perhaps as its replacement.
-    pub(super) fn is_paid_by_other(&self, rank: Rank, order: &str) -> bool {
+    pub(super) fn is_paid_by_other(&self, rank: Rank, request: CancelRequest<'_>) -> bool {
+        let Some(order) = request.order else { return false };
+        // Under the older rules, a transfer has hidden the payment.
+        let paying = if request.names_refund { self.paying_order(rank) } else { self.confirming_order(rank) };
+
         let exists = self
             .winners
             .get(self.last_replacement(rank))
             .is_some_and(|win| matches!(win.status, Status::Won | Status::Redeemed));
-        exists && self.confirming_order(rank).is_some_and(|paying| paying != order)
+        exists && paying.is_some_and(|paying| paying != order)
     }
 
     /// Remembers the order of a `cancel`. After any other `refusal` than these, the customer keeps the coupon
     /// for this order.
     pub(super) fn record_refund(&mut self, rank: Rank, order: &str, refusal: Option<Verdict>) {
         let has_no_coupon = matches!(refusal, None | Some(Verdict::WrongOrder | Verdict::Expired { .. }));
-        if has_no_coupon && self.confirming_order(rank) != Some(order) {
+        if has_no_coupon && self.paying_order(rank) != Some(order) {
             self.refunds.unconfirmed.insert(Action::Cancel, rank, order, rank);
         }
     }

@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 
 use dibs_model::{Canceller, Rank, Rule, Timestamp, UnusedCoupons};
 
-use super::Campaign;
-use crate::{encoding::encode_fields, event::Event, record::Context, winners::Status};
+use super::{Campaign, withdrawals::Withdrawal};
+use crate::{encoding::encode_fields, event::Event, record::Context};
 
 #[derive(Default)]
 pub(super) struct Returns {
@@ -45,7 +45,7 @@ impl Campaign {
             {
                 let by = self.spec().has(Rule::ExpiryIsNamed).then_some(Canceller::Expiry);
                 self.freeze_expiry(rank);
-                self.withdraw(context, rank, (Status::Expired, by), emit);
+                self.withdraw(context, rank, Withdrawal::Return { by }, emit);
             }
         }
     }

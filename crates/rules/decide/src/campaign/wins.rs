@@ -2,7 +2,7 @@
 
 use dibs_model::{Canceller, Offset, Rank, Rule, Timestamp, Verdict, allotment::Demand};
 
-use super::{Campaign, admission::Claim};
+use super::{Campaign, admission::Claim, refunds::CancelRequest, withdrawals::Withdrawal};
 use crate::{
     event::Event,
     record::Context,
@@ -154,7 +154,7 @@ impl Campaign {
         context: Context<'_>,
         (user, rank): (&str, Option<Rank>),
         key: &str,
-        (by, order): (Option<Canceller>, Option<&str>),
+        request: CancelRequest<'_>,
         emit: &mut impl FnMut(Event),
     ) -> Verdict {
         if self.is_fixed_entry(user, context.now) {
@@ -175,8 +175,8 @@ impl Campaign {
         let Some((rank, status)) = self.find_win(user, rank, Status::is_live) else {
             return Verdict::NoSuchWin;
         };
-        let refusal = self.refuse_cancel(user, rank, (by, order), context.now);
-        if let Some(order) = order {
+        let refusal = self.refuse_cancel(user, rank, request, context.now);
+        if let Some(order) = request.order {
             self.record_refund(rank, order, refusal);
         }
         if let Some(refusal) = refusal {
@@ -186,7 +186,8 @@ impl Campaign {
         let is_repeated = status == Status::Cancelled || self.is_withdrawing_rank(rank);
         if !is_repeated {
             self.set_actor(rank, context.actor);
-            self.withdraw(context, rank, (Status::Cancelled, by), emit);
+            let asks_for_refund = self.asks_for_refund(rank, request);
+            self.withdraw(context, rank, Withdrawal::Cancellation { by: request.by, asks_for_refund }, emit);
             self.serve_waitlist(context, emit);
         }
         if self.is_withdrawing_rank(rank) { Verdict::Withdrawing { rank } } else { Verdict::Cancelled }
@@ -213,16 +214,14 @@ impl Campaign {
         &self,
         user: &str,
         rank: Rank,
-        (by, order): (Option<Canceller>, Option<&str>),
+        request: CancelRequest<'_>,
         now: Timestamp,
     ) -> Option<Verdict> {
-        let is_forbidden = by == Some(Canceller::Customer) && !self.spec().lets_customers_cancel(now);
+        let is_forbidden = request.by == Some(Canceller::Customer) && !self.spec().lets_customers_cancel(now);
         match self.find_win(user, Some(rank), Status::is_live) {
             _ if self.is_fixed_entry(user, now) => Some(Verdict::DrawPending),
             None => Some(Verdict::NoSuchWin),
-            Some(_) if order.is_some_and(|order| self.is_paid_by_other(rank, order)) => {
-                Some(Verdict::WrongOrder)
-            }
+            Some(_) if self.is_paid_by_other(rank, request) => Some(Verdict::WrongOrder),
             Some((_, Status::Redeemed)) => Some(Verdict::InUse),
             Some((_, Status::Won)) if is_forbidden && !self.is_withdrawing_rank(rank) => {
                 Some(Verdict::NotCancellable)

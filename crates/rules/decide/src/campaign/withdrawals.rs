@@ -26,6 +26,30 @@ pub struct Cancellation {
     pub at: Timestamp,
     /// `None` if the command does not say.
     pub by: Option<Canceller>,
+    /// Whether the shop must refund the order that has paid, if there is one.
+    pub(super) asks_for_refund: bool,
+}
+
+/// Why a win gives its unit back.
+#[derive(Clone, Copy)]
+pub(super) enum Withdrawal {
+    Cancellation {
+        by: Option<Canceller>,
+        asks_for_refund: bool,
+    },
+    /// The coupon has expired unused. A no-show gets no refund.
+    Return {
+        by: Option<Canceller>,
+    },
+}
+
+impl Withdrawal {
+    fn final_status(self) -> Status {
+        match self {
+            Withdrawal::Cancellation { .. } => Status::Cancelled,
+            Withdrawal::Return { .. } => Status::Expired,
+        }
+    }
 }
 
 #[derive(Default)]
@@ -37,7 +61,7 @@ pub(super) struct Withdrawals {
 }
 
 encode_fields!(Withdrawals { cancellations, pending });
-encode_fields!(Cancellation { at, by });
+encode_fields!(Cancellation { at, by, asks_for_refund });
 encode_by_index!(Canceller);
 
 impl Campaign {
@@ -47,7 +71,8 @@ impl Campaign {
     }
 
     pub(super) fn is_cancelled_for_abuse(&self, rank: Rank) -> bool {
-        self.cancellation(rank).is_some_and(|cancellation| cancellation.by == Some(Canceller::StaffForAbuse))
+        self.cancellation(rank)
+            .is_some_and(|cancellation| cancellation.by.is_some_and(Canceller::is_for_abuse))
     }
 
     /// The coupons that the shop's table has yet to withdraw, each with the offset of the record that asks
@@ -79,17 +104,17 @@ impl Campaign {
         !self.withdrawals.pending.is_empty()
     }
 
-    /// Gives a live, unredeemed win this final status, or begins its withdrawal. The caller serves the
+    /// Gives a live, unredeemed win its final status, or begins its withdrawal. The caller serves the
     /// waitlist.
     pub(super) fn withdraw(
         &mut self,
         context: Context<'_>,
         rank: Rank,
-        (status, by): (Status, Option<Canceller>),
+        withdrawal: Withdrawal,
         emit: &mut impl FnMut(Event),
     ) {
-        if !self.is_withdrawing_rank(rank) && self.begin_cancellation(context, rank, (status, by)) {
-            self.give_back(rank, status, context.now, emit);
+        if !self.is_withdrawing_rank(rank) && self.begin_cancellation(context, rank, withdrawal) {
+            self.give_back(rank, withdrawal.final_status(), context.now, emit);
         }
     }
 
@@ -98,12 +123,19 @@ impl Campaign {
         &mut self,
         context: Context<'_>,
         rank: Rank,
-        (status, by): (Status, Option<Canceller>),
+        withdrawal: Withdrawal,
     ) -> bool {
-        self.withdrawals.cancellations.insert(rank, Cancellation { at: context.now, by });
+        let (by, asks_for_refund) = match withdrawal {
+            Withdrawal::Cancellation { by, asks_for_refund } => (by, asks_for_refund),
+            Withdrawal::Return { by } => (by, false),
+        };
+        self.withdrawals.cancellations.insert(rank, Cancellation { at: context.now, by, asks_for_refund });
+
         let needs_table = context.is_checkout_in_shop && self.is_unused_coupon(rank);
         if needs_table {
-            self.withdrawals.pending.insert(rank, (context.offset, status == Status::Expired));
+            self.withdrawals
+                .pending
+                .insert(rank, (context.offset, withdrawal.final_status() == Status::Expired));
         }
         !needs_table
     }

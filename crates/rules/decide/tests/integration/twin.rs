@@ -53,7 +53,7 @@ fn with_key(mut command: Command<'static>, new: String) -> Command<'static> {
         | Command::Open
         | Command::End
         | Command::Remind
-        | Command::Sweep
+        | Command::Sweep { .. }
         | Command::Dequeue { .. }
         | Command::RedeemFor { .. }
         | Command::Checkout { .. }
@@ -203,7 +203,7 @@ fn schedules_reach_draws_reminders_ends_and_every_change() {
                 Command::Upgrade if campaign.spent_units() > spent => {
                     reached.extend(["a unit that is spent afterwards"])
                 }
-                Command::Sweep if !events.is_empty() => reached.extend(["a sweep"]),
+                Command::Sweep { .. } if !events.is_empty() => reached.extend(["a sweep"]),
                 Command::Dequeue { .. } if !events.is_empty() => reached.extend(["an admission"]),
                 Command::End if !events.is_empty() => reached.extend(["an end"]),
                 Command::Outage { .. } if campaign.first_deadline() != deadline => {
@@ -258,6 +258,11 @@ fn the_unit_that_was_kept_for_a_reservation_goes_to_the_waitlist() {
     assert_eq!(totals(state.campaign("c").unwrap()), (0, 2, 2));
 }
 
+fn due_refunds(state: &State) -> Vec<u32> {
+    let Some(campaign) = state.campaign("c") else { return Vec::new() };
+    campaign.wins_after(0).map(|win| win.rank).filter(|rank| campaign.is_refund_due(*rank)).collect()
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: dibs_cases::count(2_000), ..ProptestConfig::default() })]
     #[test]
@@ -269,6 +274,7 @@ proptest! {
             let (last_given, codes) = (twin.last_given(), twin.codes);
             let (verdict, events) = apply(&mut state, step);
             prop_assert_eq!(verdict, twin.apply(step.time, &step.command), "{:?}", step);
+            prop_assert_eq!(due_refunds(&state), twin.due_refunds(), "{:?}", step);
             let mut notices = Vec::new();
             for event in events {
                 match event {
@@ -443,7 +449,7 @@ proptest! {
                 Command::RedeemFor { .. }
                     | Command::Release { .. }
                     | Command::Remind
-                    | Command::Sweep
+                    | Command::Sweep { .. }
                     | Command::Dequeue { .. }
                     | Command::Open
                     | Command::End

@@ -14,7 +14,9 @@ use serde::{
     de::{self, DeserializeSeed, IntoDeserializer, MapAccess, Visitor, value::MapAccessDeserializer},
 };
 
-use super::{Brake, Canceller, Command, CommandKind, Grant, LostWin, RULES_12, RULES_13, canonical};
+use super::{
+    Brake, Canceller, Command, CommandKind, Grant, LostWin, RULES_12, RULES_13, RULES_14, canonical,
+};
 use crate::{
     CampaignSpec, ClaimParams, IdempotencyKey, Keys, Rank, Rule, Salt, Setting, SpecChange, SpecError,
     Timestamp, UserId, Zone,
@@ -143,7 +145,9 @@ impl<'a> RawCommand<'a> {
     fn max_bytes(&self, settings: &SettingValues) -> usize {
         let has_allotment = settings.keys().any(|setting| setting.info().since >= Rule::Allotment.since());
         match (&*self.kind, self.rules) {
-            ("create" | "change", Some(RULES_13)) => limits::DEFINITION_BYTES + limits::WRITTEN_BYTES,
+            ("create" | "change", Some(RULES_13 | RULES_14)) => {
+                limits::DEFINITION_BYTES + limits::WRITTEN_BYTES
+            }
             ("create" | "change", rules) if has_allotment || rules == Some(RULES_12) => {
                 limits::DEFINITION_BYTES
             }
@@ -168,7 +172,7 @@ impl<'a> RawCommand<'a> {
                 user: self.user()?,
                 rank: self.rank,
                 key: self.key_or_empty(),
-                order: confirming_order(json)?,
+                order: self.confirming_order(json)?,
             },
             CommandKind::Extend => Command::Extend {
                 user: self.user()?,
@@ -207,7 +211,7 @@ impl<'a> RawCommand<'a> {
             CommandKind::Pause => Command::Pause { key: self.key_or_empty() },
             CommandKind::Resume => Command::Resume { key: self.key_or_empty(), at: reopening(json)? },
             CommandKind::Brake => Command::Brake { brake: brake(json)?, key: self.key()? },
-            CommandKind::Sweep => Command::Sweep,
+            CommandKind::Sweep => Command::Sweep { names_refunds: self.rules == Some(RULES_14) },
             CommandKind::Dequeue => Command::Dequeue { counts_from_admission: self.rules == Some(RULES_13) },
             CommandKind::Open => Command::Open,
             CommandKind::End => Command::End,
@@ -241,18 +245,48 @@ impl<'a> RawCommand<'a> {
             cancel_order: Option<String>,
             for_abuse: bool,
         }
-        let refund = if self.rules == Some(RULES_13) { read_again(json)? } else { Refund::default() };
+        let names_refund = self.rules == Some(RULES_14);
+        let refund =
+            if names_refund || self.rules == Some(RULES_13) { read_again(json)? } else { Refund::default() };
 
         let is_for_abuse = self.rules == Some(RULES_12) || refund.for_abuse;
         let by = match canceller(json) {
             Some(Canceller::Staff) if is_for_abuse => Some(Canceller::StaffForAbuse),
+            Some(Canceller::Backend) if is_for_abuse && names_refund => Some(Canceller::BackendForAbuse),
             by => by,
         };
         let order = match refund.cancel_order {
-            Some(order) if !order.is_empty() => Some(check_order(order)?),
+            Some(order) if !order.is_empty() => Some(self.check_payment(order)?),
             empty => empty.map(Cow::Owned),
         };
-        Ok(Command::Cancel { user: self.user()?, rank: self.rank, key: self.key_or_empty(), by, order })
+        Ok(Command::Cancel {
+            user: self.user()?,
+            rank: self.rank,
+            key: self.key_or_empty(),
+            by,
+            order,
+            names_refund,
+        })
+    }
+
+    /// The field `confirm_order`. Empty if there is none.
+    fn confirming_order(&self, json: &[u8]) -> Result<Cow<'a, str>, Malformed> {
+        #[derive(Deserialize)]
+        struct Payment {
+            confirm_order: Option<String>,
+        }
+        match read_again::<Payment>(json)?.confirm_order {
+            Some(order) => self.check_payment(order),
+            None => Ok(Cow::default()),
+        }
+    }
+
+    /// Under older rules, a long name stays malformed.
+    fn check_payment(&self, order: String) -> Result<Cow<'a, str>, Malformed> {
+        check_order(
+            order,
+            if self.rules == Some(RULES_14) { limits::PAYMENT_BYTES } else { limits::ORDER_BYTES },
+        )
     }
 
     fn unredeem_for(&self, json: &[u8]) -> Result<Command<'a>, Malformed> {
@@ -289,7 +323,7 @@ impl<'a> RawCommand<'a> {
         struct Written {
             campaign_written: Option<serde_json::Value>,
         }
-        if self.rules != Some(RULES_13) {
+        if !matches!(self.rules, Some(RULES_13 | RULES_14)) {
             return Ok(Box::default());
         }
         let written = read_again::<Written>(json)?.campaign_written;
@@ -297,12 +331,16 @@ impl<'a> RawCommand<'a> {
     }
 
     fn counts_from_opening(&self) -> bool {
-        matches!(self.rules, Some(RULES_12 | RULES_13))
+        matches!(self.rules, Some(RULES_12 | RULES_13 | RULES_14))
     }
 
     fn grant(&self, json: &[u8]) -> Result<Grant, Malformed> {
-        let adds_on_top = self.rules == Some(RULES_13);
-        Ok(Grant { counts_from_opening: self.counts_from_opening(), adds_on_top, ..read_again(json)? })
+        Ok(Grant {
+            counts_from_opening: self.counts_from_opening(),
+            adds_on_top: self.rules == Some(RULES_13),
+            names_refund: self.rules == Some(RULES_14),
+            ..read_again(json)?
+        })
     }
 
     fn lost_win(&self, json: &[u8]) -> Result<LostWin, Malformed> {
@@ -458,27 +496,13 @@ fn order<'a>(json: &[u8]) -> Result<Option<Cow<'a, str>>, Malformed> {
     struct Order {
         order: Option<String>,
     }
-    read_again::<Order>(json)?.order.map(check_order).transpose()
+    read_again::<Order>(json)?.order.map(|order| check_order(order, limits::ORDER_BYTES)).transpose()
 }
 
-fn check_order<'a>(order: String) -> Result<Cow<'a, str>, Malformed> {
-    crate::ids::check_text("order", &order, limits::ORDER_BYTES)
+fn check_order<'a>(order: String, max_bytes: usize) -> Result<Cow<'a, str>, Malformed> {
+    crate::ids::check_text("order", &order, max_bytes)
         .map_err(|error| Malformed::Field(boxed_message(error)))?;
     Ok(order.into())
-}
-
-/// The further field of `confirm`.
-#[derive(Deserialize)]
-struct Payment {
-    confirm_order: Option<String>,
-}
-
-/// The field `confirm_order`. Empty if there is none.
-fn confirming_order<'a>(json: &[u8]) -> Result<Cow<'a, str>, Malformed> {
-    match read_again::<Payment>(json)?.confirm_order {
-        Some(order) => check_order(order),
-        None => Ok(Cow::default()),
-    }
 }
 
 /// The field `sent_with`, if there is one.

@@ -29,10 +29,11 @@ impl Command<'_> {
             Command::Extend { user, rank, seconds, key } => {
                 object.text("user", user).optional_number("rank", *rank).number("seconds", seconds).key(key)
             }
-            Command::Cancel { user, rank, key, by, order } => write_canceller(
+            Command::Cancel { user, rank, key, by, order, names_refund } => write_canceller(
                 object.text("user", user).optional_number("rank", *rank).key(key),
                 *by,
                 order.as_deref(),
+                *names_refund,
             ),
             Command::Leave { user, key } => object.text("user", user).key(key),
             Command::Checkout { is_in_shop } => object.json("in_shop", is_in_shop),
@@ -72,7 +73,7 @@ impl Command<'_> {
             | Command::Counted
             | Command::End
             | Command::Remind
-            | Command::Sweep
+            | Command::Sweep { .. }
             | Command::Dequeue { .. }
             | Command::DeleteDraft => object,
             Command::Draw { seed, signature } if signature.is_empty() => object.text("seed", seed),
@@ -113,13 +114,20 @@ fn write_canceller<'o>(
     object: ObjectWriter<'o>,
     by: Option<Canceller>,
     order: Option<&str>,
+    names_refund: bool,
 ) -> ObjectWriter<'o> {
-    let object = object.optional_text("cancelled_by", by.map_or("", Canceller::name));
-    let Some(order) = order else { return object };
+    let mut object = object.optional_text("cancelled_by", by.map_or("", Canceller::name));
+    if let Some(order) = order {
+        object = object.text("cancel_order", order);
+    }
 
-    // Without an order, the rules version of the record says that it is for abuse.
-    let object = object.text("cancel_order", order);
-    if by == Some(Canceller::StaffForAbuse) { object.raw("for_abuse", b"true") } else { object }
+    // Otherwise the rules version of the record says that it is for abuse.
+    let has_field = order.is_some() || names_refund;
+    if has_field && by.is_some_and(Canceller::is_for_abuse) {
+        object.raw("for_abuse", b"true")
+    } else {
+        object
+    }
 }
 
 fn write_spec<'o>(mut object: ObjectWriter<'o>, spec: &CampaignSpec) -> ObjectWriter<'o> {

@@ -31,6 +31,10 @@ pub struct Grant {
     /// says so with its rules version, which includes `counts_from_opening`.
     #[serde(skip)]
     pub adds_on_top: bool,
+    /// Whether a refund is due if the replaced coupon is cancelled, and no new one can be issued by then. The
+    /// record says so with its rules version, which includes `counts_from_opening`.
+    #[serde(skip)]
+    pub names_refund: bool,
 }
 
 /// Why staff issue a coupon. Free text would collect personal data that no erasure finds.

@@ -114,12 +114,23 @@ fn command_json_equals_the_stored_samples() {
             key: "".into(),
             by: Some(Canceller::Customer),
             order: None,
+            names_refund: false,
         },
         Command::Checkout { is_in_shop: true },
         Command::Release { rank: 3 },
         Command::Keep { rank: 3 },
         Command::RedeemFor { rank: 3, by: "web".into(), order: "A-1".into(), sender: Some("".into()) },
         Command::Upgrade,
+        Command::Cancel {
+            user: "u".into(),
+            rank: Some(3),
+            key: "".into(),
+            by: Some(Canceller::BackendForAbuse),
+            order: Some("A-1".into()),
+            names_refund: true,
+        },
+        Command::Confirm { user: "u".into(), rank: Some(3), key: "".into(), order: "p".repeat(65).into() },
+        Command::Sweep { names_refunds: true },
     ]
     .map(|c| String::from_utf8(c.to_json()).unwrap());
     assert_eq!(lines.join("\n"), include_str!("../../testdata/commands.jsonl").trim_end());
@@ -226,9 +237,9 @@ fn create_without_rules_version_means_version_1() {
     };
     assert_eq!(rules(r#"{"type":"create","title":"t","stock":1}"#), Ok(1));
     assert_eq!(rules(r#"{"type":"create","rules":2,"title":"t","stock":1}"#), Ok(2));
-    for unknown in [0, 14] {
+    for unknown in [0, 15] {
         let json = alloc::format!(r#"{{"type":"create","rules":{unknown},"title":"t","stock":1}}"#);
-        assert_eq!(rules(&json), Err(alloc::format!("rules is {unknown}, it must be 1 to 13")));
+        assert_eq!(rules(&json), Err(alloc::format!("rules is {unknown}, it must be 1 to 14")));
     }
 }
 

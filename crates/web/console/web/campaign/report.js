@@ -112,9 +112,9 @@ export const reportActions = {
     const winner = report?.list.winners.find(({ rank }) => rank === Number(value));
     if (!report || !winner) return;
 
-    const { rank, user, code = '' } = winner;
+    const { rank, user, code = '', confirming_order: order } = winner;
     const offer = { benefit: textOf(data.page.benefit), isPartners: campaign.imported_codes };
-    const isCancelled = await askToCancel({ id: campaign.id, user, code, ...offer });
+    const isCancelled = await askToCancel({ id: campaign.id, user, code, order, ...offer });
     // After a rejection, the row may be out of date too.
     await showWinners(page, report.list);
     if (isCancelled) {

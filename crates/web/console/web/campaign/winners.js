@@ -2,7 +2,7 @@
 /** @import { Campaign, Schemas } from '../api-types.js' */
 import { api, apiUrl, campaignPath } from '../api.js';
 import { nameOf } from '../campaign-texts.js';
-import { reasonWords } from '../coupon-cancel.js';
+import { paidWords, reasonWords } from '../coupon-cancel.js';
 import { grantWords } from '../coupon-grant-words.js';
 import { zone } from '../dates.js';
 import { count, html, Icon, Select } from '../html.js';
@@ -61,6 +61,7 @@ function remarksOf(winner) {
   if (successor) remarks.push(grantWords().replacedBy(String(successor)));
   else if (state === 'used') remarks.push(shortTime(winner.redeemed_at), winner.redeemed_by);
   else if (state === 'cancelled') remarks.push(shortTime(winner.cancelled_at), reason && reasonWords(reason));
+  remarks.push(winner.confirming_order && paidWords(winner.confirming_order));
   return remarks.filter(Boolean).join(' · ');
 }
 

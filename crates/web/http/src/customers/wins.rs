@@ -24,7 +24,7 @@ use crate::{
         extract::{Body, Path, idempotency_key, parse},
         problem::{Problem, ProblemType},
         response::json_response,
-        text::order_of,
+        text::payment_of,
     },
 };
 
@@ -120,7 +120,7 @@ pub async fn confirm(
     let request: Confirm = if body.is_empty() { Confirm::default() } else { parse(&body)? };
     let rank = checked_rank(request.rank)?;
     let key = idempotency_key(&headers)?;
-    let order = request.order.map(order_of).transpose()?.unwrap_or_default();
+    let order = request.order.map(payment_of).transpose()?.unwrap_or_default();
 
     app.check_customer_may_act(&caller, &id)?;
     // With `service_confirms`, only the shop may confirm, and not the customer.
@@ -138,10 +138,14 @@ pub async fn confirm(
 
     let command = Command::Confirm { user: user.into(), rank, key: key.into(), order: order.as_str().into() };
     let command = name_target(&app, &id, &command)?;
-    if let Command::Confirm { rank: Some(rank), .. } = &command
-        && awaits_recall(&app, &id, *rank, &order)
-    {
-        return Err(Problem::new(ProblemType::CancellationPending));
+    if let Command::Confirm { user, rank: Some(rank), .. } = &command {
+        if awaits_recall(&app, &id, *rank, &order) {
+            return Err(Problem::new(ProblemType::CancellationPending));
+        }
+        if is_paid_by_earlier_owner(&app, &id, (user, *rank), &order) {
+            check_order_is_open(&app, &caller, &id, (user, *rank), &order)?;
+            return Err(Problem::new(ProblemType::AlreadyConfirmed).detail(OTHER_ORDER));
+        }
     }
 
     let (verdict, _) = app.send(&id, &command, &caller.key, None).await?;
@@ -167,8 +171,19 @@ pub async fn confirm(
 fn awaits_recall(app: &App, id: &str, rank: Rank, order: &str) -> bool {
     let state = app.flow.partition(id).state();
     let Some(campaign) = state.campaign(id) else { return false };
-    let has_paid = campaign.confirming_order(rank) == Some(order) && !campaign.is_refunded(rank, order);
+    let has_paid = campaign.paying_order(rank) == Some(order) && !campaign.is_refunded(rank, order);
     has_paid && campaign.win_by_rank(rank).is_some_and(|win| campaign.is_recalled(&win))
+}
+
+/// Whether this is a second payment for a coupon that was transferred to its user. The log would take it for
+/// the first. No other payment can land meanwhile, because the earlier owner's coupon is cancelled.
+fn is_paid_by_earlier_owner(app: &App, id: &str, (user, rank): (&str, Rank), order: &str) -> bool {
+    let state = app.flow.partition(id).state();
+    let Some(campaign) = state.campaign(id) else { return false };
+    !order.is_empty()
+        && campaign.win_by_rank(rank).is_some_and(|win| win.user == user)
+        && campaign.confirming_order(rank).is_none()
+        && campaign.paying_order(rank).is_some_and(|paying| paying != order)
 }
 
 /// Rejects a payment that the shop must neither deliver nor refund: it is refunded already, or it has paid
@@ -248,7 +263,7 @@ pub async fn cancel(
         Some(order) => {
             // Only the shop knows whether it has refunded an order.
             caller.must_act_for_users()?;
-            Some(order_of(order)?)
+            Some(payment_of(order)?)
         }
         // The campaign's settings say whether customers can cancel a paid coupon.
         None if caller.is_customer() => None,
@@ -260,6 +275,7 @@ pub async fn cancel(
         key: key.into(),
         by: Some(by),
         order: order.map(Into::into),
+        names_refund: true,
     };
 
     let mut command = name_target(&app, &id, &request)?;

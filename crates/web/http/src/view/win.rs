@@ -195,7 +195,7 @@ impl WinView {
         }
     }
 
-    /// Also has who used or cancelled the coupon, and why.
+    /// Also has who used or cancelled the coupon, and why, and the order of an earlier owner.
     pub fn for_staff(flow: &Flow, campaign: &Campaign, win: Win<'_>) -> WinView {
         WinView {
             api_key: campaign.actor(win.rank).map(Into::into),
@@ -205,6 +205,7 @@ impl WinView {
             replaced_by: campaign
                 .replaced_by(win.rank)
                 .and_then(|new| Some((new, campaign.win_by_rank(new)?.user.into()))),
+            confirming_order: campaign.paying_order(win.rank).map(Into::into),
             is_replaceable: Some(campaign.is_replaceable(&win, now())),
             ..WinView::with_orders(campaign, win)
         }

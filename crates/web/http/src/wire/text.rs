@@ -1,7 +1,7 @@
 //! The short strings that a checkout sends.
 
 use crate::wire::problem::Problem;
-use dibs_model::limits::ORDER_BYTES;
+use dibs_model::limits::{ORDER_BYTES, PAYMENT_BYTES};
 use serde_json::Value;
 
 /// Returns the text of a field, unless it is empty, too long, or has control characters.
@@ -14,10 +14,20 @@ pub fn check_text(name: &str, text: String, max_bytes: usize) -> Result<String, 
     Ok(text)
 }
 
-/// The order 4711 is the order "4711".
+/// The order that redeems a coupon.
 pub fn order_of(value: Value) -> Result<String, Problem> {
+    order_within(value, ORDER_BYTES)
+}
+
+/// The order that pays for a win.
+pub fn payment_of(value: Value) -> Result<String, Problem> {
+    order_within(value, PAYMENT_BYTES)
+}
+
+/// The order 4711 is the order "4711".
+fn order_within(value: Value, max_bytes: usize) -> Result<String, Problem> {
     match value {
-        Value::String(text) => check_text("order", text, ORDER_BYTES),
+        Value::String(text) => check_text("order", text, max_bytes),
         Value::Number(number) if !number.is_f64() => Ok(number.to_string()),
         _ => Err(Problem::invalid("order must be a string or a whole number")),
     }

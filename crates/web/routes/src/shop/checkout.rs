@@ -29,7 +29,7 @@ use crate::{
         extract::{Body, Path, Peer, Query, idempotency_key, parse},
         problem::{Problem, ProblemType},
         response::json_response,
-        text::{check_text, order_of},
+        text::{check_text, order_of, payment_of},
     },
     write::{Done, PreparedWrite, Write, difference, work},
     write_log::WriteLog,
@@ -345,13 +345,14 @@ fn work_on(
     })
 }
 
-/// `POST /v1/coupons/{code}/cancel`: staff cancel an unused coupon.
+/// `POST /v1/coupons/{code}/cancel`: staff or the backend cancel an unused coupon.
 pub(crate) async fn cancel(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
     let CancelCoupon { cancel_reason: reason, order } = write.optional_body()?;
+    let is_staff = write.caller.role().is_some_and(|role| GRANT.contains(&role));
     let order = match order {
-        Some(order) => Some(order_of(order)?.into()),
+        Some(order) => Some(payment_of(order)?.into()),
         // Staff decide about a paid coupon themselves. A backend may only be late with a failed payment.
-        None if write.caller.role().is_some_and(|role| GRANT.contains(&role)) => None,
+        None if is_staff => None,
         None => Some("".into()),
     };
     let (id, rank) = find(&write.app, &write.caller, write.peer, &write.variable, &write.query()?)?;
@@ -361,19 +362,32 @@ pub(crate) async fn cancel(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
     })?;
     let (user, status) = win.expect("a found win exists");
 
-    let by = if reason == Some(CancelReason::Abuse) { Canceller::StaffForAbuse } else { Canceller::Staff };
+    let by = match (is_staff, reason) {
+        (true, Some(CancelReason::Abuse)) => Canceller::StaffForAbuse,
+        (true, _) => Canceller::Staff,
+        (false, Some(CancelReason::Abuse)) => Canceller::BackendForAbuse,
+        (false, _) => Canceller::Backend,
+    };
     let earlier = write.campaign(id.as_str(), |campaign| campaign.cancellation(rank))?;
-    if by == Canceller::StaffForAbuse && earlier.is_some_and(|earlier| earlier.by != Some(by)) {
+    if by.is_for_abuse() && earlier.is_some_and(|earlier| !earlier.by.is_some_and(Canceller::is_for_abuse)) {
         return Err(Problem::new(ProblemType::NoEffect).detail(
             "the coupon was cancelled for another reason, which has freed the limits of its user. That cannot be changed",
         ));
     }
 
-    let command =
-        Command::Cancel { user: user.into(), rank: Some(rank), key: "".into(), by: Some(by), order };
+    let command = Command::Cancel {
+        user: user.into(),
+        rank: Some(rank),
+        key: "".into(),
+        by: Some(by),
+        order,
+        names_refund: true,
+    };
     let predicted_refusal = write.predict(id.as_str(), &command)?;
     let dry_run = try_cancellation(write.clone(), id.clone(), rank, status, predicted_refusal);
-    let work = work_on(&write, "cancel", &id, rank, Some(Status::Cancelled))?;
+    let refunds = write.campaign(id.as_str(), |campaign| campaign.would_owe_refund(&command).into())?;
+    let work =
+        Work { refunds: Some(refunds), ..work_on(&write, "cancel", &id, rank, Some(Status::Cancelled))? };
 
     let effect = async move {
         if status == Status::Won

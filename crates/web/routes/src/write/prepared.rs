@@ -312,6 +312,7 @@ pub(crate) fn shown_work(work: Work) -> Trial {
         is_use_unknown,
         not_found,
         sagas,
+        refunds,
         changes,
         accepted_hazards,
     } = work;
@@ -327,6 +328,7 @@ pub(crate) fn shown_work(work: Work) -> Trial {
         use_unknown,
         not_found,
         sagas,
+        refunds,
         changes: changes.collect(),
         accepted_hazards,
     }

@@ -210,7 +210,7 @@ fn command() -> impl Strategy<Value = Command<'static>> {
         2 => stop().prop_map(|brake| Command::Brake { brake, key: "".into() }),
         2 => correction(),
         5 => (user(), option::of(rank()), params(), any::<[bool; 3]>()).prop_map(|(user, replaces, params, [adds_unit, skips_waitlist, adds_on_top])| {
-            let grant = Grant { reason: GrantReason::Other, replaces, params: Some(params), adds_unit, skips_waitlist, counts_from_opening: true, adds_on_top };
+            let grant = Grant { reason: GrantReason::Other, replaces, params: Some(params), adds_unit, skips_waitlist, counts_from_opening: true, adds_on_top, names_refund: false };
             Command::Grant { user: user.into(), key: "".into(), grant: grant.into() }
         }),
         1 => (1u64..4, per).prop_map(|(units, per)| Command::Restock { units, key: "".into(), per }),

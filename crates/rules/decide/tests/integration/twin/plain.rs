@@ -103,6 +103,8 @@ pub(crate) struct Twin {
     spent: BTreeSet<usize>,
     /// Ranks of the coupons whose cancellation was for abuse.
     abused: BTreeSet<u32>,
+    /// The wins whose cancellation leaves the refund of a payment to the reader of its event.
+    refundable: BTreeSet<u32>,
     waits: bool,
     withheld: u64,
     /// For each earlier restore: the number of ranks before the next one, and its units.
@@ -326,8 +328,8 @@ impl Twin {
             Command::Claim { user, key, .. } => self.claim(&spec, user, key),
             Command::Confirm { user, rank, key, order } => self.confirm(user, *rank, key, order),
             Command::Extend { user, rank, seconds, key } => self.extend(user, *rank, *seconds, key),
-            Command::Cancel { user, rank, key, by, order } => {
-                self.cancel(user, *rank, key, *by, order.as_deref())
+            Command::Cancel { user, rank, key, by, order, names_refund } => {
+                self.cancel(user, *rank, key, *by, order.as_deref(), *names_refund)
             }
             Command::Leave { user, .. } => self.leave(user),
             Command::Checkout { is_in_shop } => {
@@ -385,7 +387,7 @@ impl Twin {
             Command::Close { .. } if self.is_result_fixed() => Verdict::DrawPending,
             Command::Close { key } => self.set_phase("close", key, Twin::close),
             Command::Brake { brake, .. } => self.brake(&spec, brake),
-            Command::Sweep => self.sweep(),
+            Command::Sweep { names_refunds } => self.sweep(*names_refunds),
             Command::Dequeue { counts_from_admission } => self.dequeue(*counts_from_admission),
             Command::Grant { user, key, grant } => self.grant(&spec, user, key, grant),
             Command::DeleteDraft if !spec.draft || !self.in_order(None).is_empty() => Verdict::Conflict,
@@ -785,6 +787,7 @@ impl Twin {
         key: &str,
         by: Option<Canceller>,
         order: Option<&str>,
+        names_refund: bool,
     ) -> Verdict {
         if self.awaits_draw() && self.now >= self.draw_end() && self.waitlist.iter().any(|(u, ..)| u == user)
         {
@@ -815,7 +818,7 @@ impl Twin {
             _ => self.find(user, rank, Status::is_live),
         };
         let Some(i) = found else { return Verdict::NoSuchWin };
-        if order.is_some_and(|order| self.has_other_payment(i, order)) {
+        if order.is_some_and(|order| self.has_other_payment(i, order, names_refund)) {
             return Verdict::WrongOrder;
         }
         let (rank, spec) = (i as u32 + 1, self.spec.as_ref().unwrap());
@@ -823,6 +826,17 @@ impl Twin {
         let is_cancellable = self.wins[i].status.is_pending() || self.wins[i].status == Status::Won;
         if is_cancellable && !self.withdrawing.contains(&rank) && by == Some(Canceller::StaffForAbuse) {
             self.abused.insert(rank);
+        }
+        let is_forbidden = self.wins[i].status == Status::Won && is_late && by == Some(Canceller::Customer);
+        let is_staff = matches!(by, Some(Canceller::Staff | Canceller::StaffForAbuse));
+        let refunds_itself = !is_staff && order.is_some() && order == self.first_payment(i);
+        if is_cancellable
+            && !self.withdrawing.contains(&rank)
+            && !is_forbidden
+            && names_refund
+            && !refunds_itself
+        {
+            self.refundable.insert(rank);
         }
         match self.wins[i].status {
             _ if self.withdrawing.contains(&rank) => Verdict::Withdrawing { rank },

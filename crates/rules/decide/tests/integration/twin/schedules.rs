@@ -182,16 +182,33 @@ fn commands_of_win(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) 
                 .prop_map(|((user, rank, key), seconds)| Command::Extend { user, rank, seconds, key })
                 .boxed(),
         ),
-        CommandKind::Cancel => (
-            24,
+        CommandKind::Cancel => {
             (
-                which(),
-                option::of(select(&[Canceller::Customer, Canceller::Staff, Canceller::StaffForAbuse][..])),
-                option::of(text(&["", "A", "B"])),
+                24,
+                (
+                    which(),
+                    option::of(select(
+                        &[
+                            Canceller::Customer,
+                            Canceller::Backend,
+                            Canceller::Staff,
+                            Canceller::StaffForAbuse,
+                        ][..],
+                    )),
+                    option::of(text(&["", "A", "B"])),
+                    any::<bool>(),
+                )
+                    .prop_map(|((user, rank, key), by, order, names_refund)| Command::Cancel {
+                        user,
+                        rank,
+                        key,
+                        by,
+                        order,
+                        names_refund,
+                    })
+                    .boxed(),
             )
-                .prop_map(|((user, rank, key), by, order)| Command::Cancel { user, rank, key, by, order })
-                .boxed(),
-        ),
+        }
         CommandKind::Checkout => {
             (6, prop::bool::weighted(0.7).prop_map(|is_in_shop| Command::Checkout { is_in_shop }).boxed())
         }
@@ -286,7 +303,9 @@ fn commands_of(kind: CommandKind) -> (u32, BoxedStrategy<Command<'static>>) {
                 .prop_map(|counts_from_admission| Command::Dequeue { counts_from_admission })
                 .boxed(),
         ),
-        CommandKind::Sweep => (8, Just(Command::Sweep).boxed()),
+        CommandKind::Sweep => {
+            (8, any::<bool>().prop_map(|names_refunds| Command::Sweep { names_refunds }).boxed())
+        }
         CommandKind::Grant => (16, grant().boxed()),
         CommandKind::DeleteDraft => (1, Just(Command::DeleteDraft).boxed()),
         CommandKind::Outage => {
@@ -332,7 +351,8 @@ fn grant() -> impl Strategy<Value = Command<'static>> {
                 adds_unit,
                 skips_waitlist,
                 counts_from_opening,
-                adds_on_top: counts_from_opening && is_newest,
+                adds_on_top: counts_from_opening && is_newest && replaces.is_none(),
+                names_refund: counts_from_opening && is_newest && replaces.is_some(),
             };
             Command::Grant { user, key, grant: grant.into() }
         },

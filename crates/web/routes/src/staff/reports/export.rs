@@ -104,12 +104,13 @@ enum Column {
     RedeemedAt,
     RedeemedBy,
     CancelReason,
+    Payment,
 }
 
 fn columns_of(campaign: &Campaign) -> Vec<Column> {
     use Column::{
-        CancelReason, Choice, Code, Quantity, Rank, RedeemedAt, RedeemedBy, Round, State, User, ValidUntil,
-        WonAt,
+        CancelReason, Choice, Code, Payment, Quantity, Rank, RedeemedAt, RedeemedBy, Round, State, User,
+        ValidUntil, WonAt,
     };
     let allotment = &campaign.spec().allotment;
     let mut columns = vec![Rank, User, Code];
@@ -117,6 +118,7 @@ fn columns_of(campaign: &Campaign) -> Vec<Column> {
     columns.extend(allotment.choices().map(Axis::name).map(|name| Choice(name.into())));
     columns.extend((allotment.max_quantity() > 1).then_some(Quantity));
     columns.extend([State, WonAt, ValidUntil, RedeemedAt, RedeemedBy, CancelReason]);
+    columns.extend(campaign.has_payments().then_some(Payment));
     columns
 }
 
@@ -252,6 +254,7 @@ impl Export {
             Column::RedeemedAt => time("사용 시각", "Used at"),
             Column::RedeemedBy => (word("사용처", "Used by"), 20),
             Column::CancelReason => (word("취소 사유", "Reason for cancelling"), 20),
+            Column::Payment => (word("결제 주문", "Paid by order"), 28),
         }
     }
 
@@ -281,6 +284,7 @@ impl Export {
             Column::WonAt => format.time(Some(winner.won_at)),
             Column::ValidUntil => format.time(winner.valid_until),
             Column::RedeemedAt => format.time(winner.redeemed_at),
+            Column::Payment => text(winner.confirming_order.as_deref()),
             Column::RedeemedBy => text(winner.redeemed_by.as_deref()),
             Column::CancelReason if winner.replaced_by_rank.is_some() => {
                 text(Some(format.word("재발급", "Replaced")))

@@ -83,6 +83,7 @@ pub(super) fn winner(
         draw_entry: campaign.draw_entry_of(win),
         won_at: Time(campaign.won_at(win)),
         valid_until: valid_until.map(Time),
+        confirming_order: campaign.paying_order(win.rank).map(Into::into),
         redeemed_at: redemption.map(|used| used.at).or(reading.used_at).map(Time),
         redeemed_by: redemption.map(|used| used.by.to_string()),
         cancelled_at: cancellation.as_ref().map(|cancellation| Time::from_ms(cancellation.at)),

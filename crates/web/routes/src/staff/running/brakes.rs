@@ -77,6 +77,9 @@ pub(crate) async fn recall(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
     let is_usable = |reading: Reading| reading.usage == Usage::Unused || reading.row == RowState::Refunded;
     let is_recalled_now = |win: &Win<'_>| win.is_unused() && is_usable(uses.of(win));
     let (wins, holders) = count(&write, |_, win| is_recalled_now(win)).await?;
+    let (refunds, _) =
+        count(&write, |campaign, win| is_recalled_now(win) && campaign.paying_order(win.rank).is_some())
+            .await?;
     let sagas = count_sagas(&write, is_recalled_now).await?;
     let people = holders + write.campaign(id, Campaign::waiting_without_unused_win)?;
 
@@ -89,6 +92,7 @@ pub(crate) async fn recall(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
         is_use_unknown,
         not_found,
         sagas: sagas.and_then(known),
+        refunds: known(refunds),
         ..work("recall", Some(id))
     };
     if !is_recalled {

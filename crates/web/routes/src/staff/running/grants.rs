@@ -188,6 +188,8 @@ fn read_grant(request: &GrantCoupon, campaign: &Campaign) -> Result<Grant, Probl
         skips_waitlist: request.skip_waitlist == Some(true),
         counts_from_opening: true,
         adds_on_top: adds_unit,
+        // An older program stops at such a record, so only a paid coupon gets it.
+        names_refund: replaces.is_some_and(|rank| campaign.paying_order(rank).is_some()),
     })
 }
 

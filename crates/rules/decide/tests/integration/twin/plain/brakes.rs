@@ -51,7 +51,7 @@ impl Twin {
     }
 
     /// A schedule has fewer wins than one `sweep` takes.
-    pub(super) fn sweep(&mut self) -> Verdict {
+    pub(super) fn sweep(&mut self, names_refunds: bool) -> Verdict {
         for i in self.in_order(None).into_iter().filter(|_| self.recall.is_some()).collect::<Vec<_>>() {
             let rank = i as u32 + 1;
             if std::mem::replace(&mut self.wins[i].is_swept, true) || self.withdrawing.contains(&rank) {
@@ -63,6 +63,9 @@ impl Twin {
                 _ => continue,
             }
             self.recalled.insert(rank);
+            if names_refunds {
+                self.refundable.insert(rank);
+            }
         }
         Verdict::Done
     }

@@ -8,6 +8,7 @@ use super::{ClaimState, Twin, TwinWin};
 impl Twin {
     pub(super) fn grant(&mut self, spec: &CampaignSpec, user: &str, key: &str, grant: &Grant) -> Verdict {
         let earlier = self.grants.iter().find(|(own, used, _)| !key.is_empty() && own == user && used == key);
+        let is_new = earlier.is_none();
         let rank = match (earlier, grant.replaces) {
             (Some((.., rank)), _) => Ok(*rank),
             (None, Some(old)) => self.begin_replacement(old, user, grant.counts_from_opening),
@@ -17,6 +18,9 @@ impl Twin {
             Ok(rank) => rank,
             Err(refusal) => return refusal,
         };
+        if is_new && grant.replaces.is_some() && grant.names_refund {
+            self.refundable.insert(rank);
+        }
         self.grants.push((user.into(), key.into(), rank));
         let old = &self.wins[rank as usize - 1];
         match old.successor.filter(|new| self.wins[*new].user == user) {

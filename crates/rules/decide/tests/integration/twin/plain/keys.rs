@@ -25,15 +25,21 @@ fn scope<'c>(command: &'c Command<'_>) -> Option<(String, &'c str)> {
 
 fn without_sender(command: &Command<'static>) -> Command<'static> {
     match command.clone() {
-        Command::Cancel { user, rank, key, order, .. } => {
-            Command::Cancel { user, rank, key, by: None, order: order.filter(|order| !order.is_empty()) }
-        }
+        Command::Cancel { user, rank, key, order, .. } => Command::Cancel {
+            user,
+            rank,
+            key,
+            by: None,
+            order: order.filter(|order| !order.is_empty()),
+            names_refund: false,
+        },
         Command::UnredeemFor { rank, by, order, key, .. } => {
             Command::UnredeemFor { rank, by, order, key, sender: None, is_order_exact: false }
         }
         Command::Grant { user, key, mut grant } => {
             grant.counts_from_opening = false;
             grant.adds_on_top = false;
+            grant.names_refund = false;
             Command::Grant { user, key, grant }
         }
         other => other,
@@ -63,6 +69,7 @@ impl Twin {
         {
             self.recalled.remove(rank);
             self.abused.remove(rank);
+            self.refundable.remove(rank);
         }
         let verdict = self.carry_out(command);
         self.start_validities();

@@ -18,10 +18,31 @@ impl Twin {
         first.is_some() && till.sender.is_some() && first != till.sender
     }
 
-    pub(super) fn has_other_payment(&self, i: usize, order: &str) -> bool {
+    fn own_payment(&self, i: usize) -> Option<&str> {
+        self.wins[i].payment.as_deref().filter(|paid| !paid.is_empty())
+    }
+
+    /// The payment of a win, or else that of the nearest coupon that it has replaced.
+    pub(super) fn first_payment(&self, i: usize) -> Option<&str> {
+        let replaced = || self.wins.iter().position(|win| win.successor == Some(i));
+        self.own_payment(i).or_else(|| self.first_payment(replaced()?))
+    }
+
+    pub(crate) fn due_refunds(&self) -> Vec<u32> {
+        let is_due = |rank: &u32| {
+            let i = *rank as usize - 1;
+            self.wins[i].status == Status::Cancelled
+                && self.wins[i].successor.is_none()
+                && self.first_payment(i).is_some()
+        };
+        self.refundable.iter().copied().filter(is_due).collect()
+    }
+
+    pub(super) fn has_other_payment(&self, i: usize, order: &str, follows_transfers: bool) -> bool {
+        let payment = if follows_transfers { self.first_payment(i) } else { self.own_payment(i) };
         let last = std::iter::successors(Some(i), |i| self.wins[*i].successor).last().unwrap();
         [Status::Won, Status::Redeemed].contains(&self.wins[last].status)
-            && self.wins[i].payment.as_deref().is_some_and(|paid| !paid.is_empty() && paid != order)
+            && payment.is_some_and(|paid| paid != order)
     }
 
     pub(super) fn needs_order(&self, rank: u32, key: &str) -> bool {

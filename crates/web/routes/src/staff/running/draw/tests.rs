@@ -160,7 +160,7 @@ fn a_long_list_is_drawn_in_steps_through_restarts_and_late_claims() {
         assert_matches!(event.claim("twin", params(0, 1, "1", 0)), Verdict::LimitReached(_));
         event.claim(&format!("late{steps}"), params(0, 1, &format!("late{steps}"), 0));
         event.restart();
-        event.apply(&Command::Sweep);
+        event.apply(&Command::Sweep { names_refunds: false });
         steps += 1;
     }
     assert!(steps > 1 && event.campaign().live() == 900);
