@@ -41,7 +41,7 @@ pub(crate) struct WaitingCommand {
     pub(crate) failed_at: u64,
     /// Number of its saga in the table.
     pub(crate) row: u32,
-    task: Task,
+    pub(crate) task: Task,
 }
 
 impl Failing<'_> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     Action, Machine, SagaState,
-    saga::{Saga, WIN_CANCELLED},
+    saga::{WIN_CANCELLED, WIN_EXPIRED},
     stored::{Direction, Event, EventKind, Header, StoredSaga, Task},
     timeline::{Class, class_of},
     version::Version,
@@ -55,6 +55,8 @@ pub struct Summary {
     pub changed: u64,
     /// The last rejection, error or timeout.
     pub error: Option<String>,
+    /// Whether it has stopped because its win has expired.
+    pub has_expired_win: bool,
     /// Whether it needs attention because `step` has an unknown outcome and no compensation.
     pub has_unknown_outcome: bool,
     /// What the service has said about that step: its success, or else its latest late reply.
@@ -114,6 +116,8 @@ pub struct CommandQueue {
     pub oldest: Option<(u64, String)>,
     /// Those that have timed out or have had two errors. `None` if there are none.
     pub failing: Option<Troubled>,
+    /// Of the commands that wait for their next attempt, the one that has failed last.
+    pub latest_failure: Option<Trouble>,
 }
 
 /// Some sagas that have the same trouble.
@@ -140,7 +144,7 @@ pub struct Trouble {
 
 impl Troubled {
     /// Maximum length of `first`.
-    pub const NAMED: usize = 5;
+    pub const NAMED: usize = 3;
 
     /// Adds the sagas of one partition. `sagas` is in the order of time.
     fn add(&mut self, count: usize, sagas: impl Iterator<Item = Trouble>) {
@@ -223,7 +227,10 @@ impl Machine {
                 |event: &Event<'_>| event.task == Task::execute(step) && event.kind == EventKind::Done;
             saga.events().find(is_success).or_else(|| saga.late_replies(step).last())
         });
+        let is_stopped = header.state == SagaState::NeedsAttention && header.step.is_none();
+        let last_stop = saga.events().filter(|event| event.kind == EventKind::Stopped).last();
         Summary {
+            has_expired_win: is_stopped && last_stop.is_some_and(|event| event.text == WIN_EXPIRED),
             id: saga.id().to_owned(),
             saga: version.definition.name.to_string(),
             version: version.definition.version,
@@ -263,30 +270,19 @@ impl Machine {
         counts.into_iter().map(named).collect()
     }
 
-    /// Counts the unfinished sagas that are older than expected, by name. The time in which their commands
-    /// have waited for their turn does not count. `now` is in ms.
+    /// Counts the sagas that are under way and take longer than expected, by name. `now` is in ms.
     pub fn count_overdue(&self, now: u64) -> BTreeMap<String, u32> {
-        self.count_overdue_if(now, |_| true)
-    }
-
-    /// The same without the sagas that [`CommandQueue::failing`] explains.
-    pub(crate) fn count_overdue_without_failures(&self, now: u64) -> BTreeMap<String, u32> {
-        self.count_overdue_if(now, |saga| saga.failing(&saga.version).iter().all(|task| task.since.is_none()))
-    }
-
-    fn count_overdue_if(&self, now: u64, counts_saga: impl Fn(&Saga) -> bool) -> BTreeMap<String, u32> {
         let mut counts: BTreeMap<String, u32> =
             self.versions.iter().map(|version| (version.definition.name.to_string(), 0)).collect();
         for bytes in self.table.rows.iter().filter(|bytes| !bytes.is_empty()) {
             let header = StoredSaga(bytes).header();
             let definition = &self.versions[usize::from(header.definition)].definition;
-            let late_ms = now.saturating_sub(header.started.saturating_add(definition.expected.ms()));
-            if header.state.is_final() || late_ms == 0 {
-                continue;
-            }
+            let expected = definition.expected.ms();
 
-            let saga = self.open(bytes);
-            if late_ms > saga.waited(&self.queues) && counts_saga(&saga) {
+            // A saga that needs attention has a finding of its own.
+            let is_under_way = !header.state.is_final() && header.state != SagaState::NeedsAttention;
+            let is_old = now.saturating_sub(header.started) > expected;
+            if is_under_way && is_old && self.open(bytes).duration(now, &self.queues) > expected {
                 counts.entry(definition.name.to_string()).and_modify(|count| *count += 1);
             }
         }
@@ -307,6 +303,10 @@ impl Machine {
             for command in &failures.waiting {
                 self.add_to_queue(queue, command.failed_at, command.row);
             }
+            let latest = failures.waiting.iter().max_by_key(|command| command.failed_at);
+            let latest = latest.map(|command| self.trouble(command.failed_at, command.row, command.task));
+            queue.latest_failure = queue.latest_failure.take().max(latest);
+
             if !failures.reported.is_empty() {
                 let sagas =
                     failures.reported.iter().map(|(since, row, task)| self.trouble(*since, *row, *task));

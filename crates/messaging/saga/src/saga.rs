@@ -8,7 +8,10 @@ mod win;
 use std::sync::Arc;
 
 use self::progress::{Flags, Progress, Status, apply};
-pub(crate) use self::{retries::Failing, win::WIN_CANCELLED};
+pub(crate) use self::{
+    retries::Failing,
+    win::{WIN_CANCELLED, WIN_EXPIRED},
+};
 use crate::{
     Action, SagaState,
     holds::Holds,
@@ -134,7 +137,7 @@ impl Saga {
     /// Whether the saga is being undone, or was.
     fn is_failing(&self) -> bool {
         let mut forward = self.progress.iter().step_by(2);
-        self.flags.is_aborted || self.flags.is_win_cancelled || forward.any(|step| step.is_stuck())
+        self.flags.aborted_at.is_some() || forward.any(|step| step.is_stuck())
     }
 
     /// Whether a step may have had an effect. A timeout and an error are ambiguous.
@@ -335,8 +338,17 @@ impl Saga {
         matches!(self.progress(task), Progress { status: Status::Done, attempts: 1, .. })
     }
 
+    /// How long it has taken so far, in ms, apart from waiting for a busy or a broken service. An abort can come
+    /// weeks after its completion, so the time begins again there.
+    pub(crate) fn duration(&self, now: u64, queues: &Queues) -> u64 {
+        let since = self.flags.aborted_at.unwrap_or(StoredSaga(&self.bytes).header().started);
+        now.saturating_sub(since)
+            .saturating_sub(self.waited(queues))
+            .saturating_sub(self.waited_for_services(now))
+    }
+
     /// How long its commands have waited for their turn, in ms.
-    pub(crate) fn waited(&self, queues: &Queues) -> u64 {
+    fn waited(&self, queues: &Queues) -> u64 {
         let earlier = StoredSaga(&self.bytes).entries().map(|entry| match entry {
             Entry::Mark(_, Mark::Waited(ms)) => ms,
             _ => 0,

@@ -72,12 +72,18 @@ function eventItem(t, { reason, count: total, since, event }) {
 
 function stuckSagaItem(t, sagas) {
   if (sagas[0].unknown_outcome) return unknownOutcomeItem(t, sagas);
-  return sagas[0].step ? sagaItem(t, sagas) : endedWinItem(t, sagas);
+  if (sagas[0].win_expired) return expiredWinItem(t, sagas);
+  return sagas[0].step ? sagaItem(t, sagas) : stoppedItem(t, sagas, t.lostWin);
+}
+
+// A retry would only stop again.
+function expiredWinItem(t, sagas) {
+  return { ...stoppedItem(t, sagas, { ...t.lostWin, ...t.expiredWin }), tryOne: undefined, rest: undefined };
 }
 
 // A saga without a step has stopped, because its win has expired or a restore has lost it.
-function endedWinItem(t, sagas) {
-  const words = { ...t.sagas, ...t.endedWin };
+function stoppedItem(t, sagas, own) {
+  const words = { ...t.sagas, ...own };
   const [{ id }] = sagas;
   return {
     ...sagaItem(t, sagas),

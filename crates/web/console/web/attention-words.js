@@ -48,12 +48,16 @@ export const words = {
       rest: (n) => `나머지 ${count(n)}건 다시 시도`,
       other: '1건 완료로 처리',
       ask: (id) =>
-        `주문 ${id}의 이 단계를 직접 되돌린 것으로 기록하고 다음 단계로 넘어갑니다. 서비스에는 요청하지 않습니다.`,
+        `주문 ${id}의 이 단계를 직접 되돌린 것으로 기록합니다. 이어서 앞 단계도 되돌리므로, 결제한 주문이라면 환불됩니다.`,
       skipped: '완료로 처리했습니다',
     },
-    endedWin: {
-      title: (n) => `당첨이 만료되거나 복원으로 유실되어 주문 ${count(n)}건이 멈췄습니다`,
-      cause: '주문을 되돌리세요. 유실된 당첨은 영수증으로 복구한 뒤 다시 시도할 수도 있습니다.',
+    expiredWin: {
+      title: (n) => `당첨이 만료되어 주문 ${count(n)}건이 멈췄습니다`,
+      cause: '그 수량은 다른 고객에게 갔을 수 있습니다. 주문을 되돌리세요.',
+    },
+    lostWin: {
+      title: (n) => `복원으로 당첨이 유실되어 주문 ${count(n)}건이 멈췄습니다`,
+      cause: '영수증으로 당첨을 복구한 뒤 다시 시도하거나, 주문을 되돌리세요.',
       other: '1건 되돌리기',
       ask: (id) => `주문 ${id}에서 이미 처리한 단계를 모두 되돌립니다.`,
       skipped: '되돌리기를 시작했습니다',
@@ -186,12 +190,16 @@ export const words = {
       rest: (n) => `Retry the other ${count(n)}`,
       other: 'Mark one as done',
       ask: (id) =>
-        `Records that you have undone this step of ${id} yourself, and goes on. The service gets no request.`,
+        `Records that you have undone this step of ${id} yourself. The earlier steps are then undone too, so a payment is refunded.`,
       skipped: 'Marked as done',
     },
-    endedWin: {
-      title: (n) => `Orders whose wins have expired, or were lost in a restore: ${count(n)}`,
-      cause: 'Undo the order. If a win was lost, you can also recover it from its receipt, and retry.',
+    expiredWin: {
+      title: (n) => `Orders that have stopped, because their wins have expired: ${count(n)}`,
+      cause: 'Another customer may have the unit now, so undo the order.',
+    },
+    lostWin: {
+      title: (n) => `A restore has lost the ${n === 1 ? 'win of an order' : `wins of ${count(n)} orders`}`,
+      cause: 'Recover the win from its receipt and retry, or undo the order.',
       other: 'Undo one',
       ask: (id) => `Undoes all steps of ${id}.`,
       skipped: 'The order is being undone',

@@ -19,6 +19,7 @@ const words = {
       '이 수량은 돌아오지 않습니다. 다른 고객에게 주려면 번호와 수량을 추가해 주세요.',
     ],
     refund: (order) => `주문 ${order}에서 결제한 쿠폰입니다. 쇼핑몰 시스템에 환불을 요청합니다.`,
+    sagas: '이 쿠폰으로 시작한 주문도 되돌립니다. 이미 끝난 결제와 배송도 포함됩니다.',
     paid: (order) => `결제 주문 ${order}`,
     erased: '삭제된 고객',
     reason: '취소 사유',
@@ -49,6 +50,7 @@ const words = {
       'Nobody else gets this coupon. To give out another one, add a code and raise the quantity.',
     ],
     refund: (order) => `The order ${order} has paid for it. The shop’s system is asked to refund that.`,
+    sagas: 'The order that it has started is undone too, including a completed payment or delivery.',
     paid: (order) => `Paid by order ${order}`,
     erased: 'Erased user',
     reason: 'Reason',
@@ -81,8 +83,14 @@ export const userWords = (user) => (user && isErased(user) ? own().erased : user
  */
 export async function askToCancel({ id, user, code, order, benefit, isPartners }, onRefusal) {
   const t = own();
-  const effects = [...(isPartners ? t.partnerEffects : t.effects), ...(order ? [t.refund(order)] : [])];
   const path = `coupons/${encodeURIComponent(code)}/cancel?${new URLSearchParams({ campaign: id })}`;
+  // The cancellation itself explains a rejection.
+  const dryRun = await api(`${path}&dry_run=true`, { method: 'POST', body: {} }).catch(() => undefined);
+  const effects = [
+    ...(isPartners ? t.partnerEffects : t.effects),
+    order && t.refund(order),
+    dryRun?.trial.sagas && t.sagas,
+  ].filter(Boolean);
   const isCancelled = await ask({
     title: t.title,
     yes: t.yes,

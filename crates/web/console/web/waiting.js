@@ -9,8 +9,8 @@ let isSignedOut = false;
 // Sagas that stopped at the same step with the same error are one decision. Each unknown outcome is its own.
 const groupSagas = ({ sagas }) =>
   Object.values(
-    Object.groupBy(sagas, ({ id, saga, step, error, unknown_outcome: isUnknown }) =>
-      JSON.stringify(isUnknown ? [id] : [saga, step, error]),
+    Object.groupBy(sagas, ({ id, saga, step, error, unknown_outcome: isUnknown, win_expired: hasExpired }) =>
+      JSON.stringify(isUnknown ? [id] : [saga, step, error, hasExpired]),
     ),
   );
 

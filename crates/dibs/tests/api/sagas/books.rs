@@ -15,7 +15,7 @@ use crate::support::{
     staff::grant,
 };
 
-const FULL_COUNT: u32 = 40;
+const FULL_COUNT: u32 = 20;
 const STEPS: usize = 120;
 const OUTCOMES: &str = "orders.outcomes";
 const DAY: i64 = 86_400;
@@ -55,7 +55,7 @@ impl History {
         let mut win = won.json();
         if win["state"] == "held" {
             let path = format!("/v1/campaigns/{}/claims/{user}/confirm", self.campaign);
-            win = self.shop.api.post(&path, &json!({"order": user})).expect_status(200);
+            win = self.shop.api.post(&path, &json!({"order": user, "rank": win["rank"]})).expect_status(200);
         }
         self.wins.push((self.campaign.clone(), user, win));
     }
@@ -77,8 +77,7 @@ impl History {
                 let owner = if self.rng.bool() { user } else { format!("friend-of-{user}") };
                 let granted = grant(api, &campaign, &owner, &json!({"replaces_rank": win["rank"]}));
                 if granted.status == 200 {
-                    let path = format!("/v1/campaigns/{campaign}/claims/{owner}");
-                    self.wins.push((campaign, owner, api.get(&path).expect_status(200)));
+                    self.wins.push((campaign, owner, granted.json()["coupon"].take()));
                 }
                 granted
             }

@@ -38,6 +38,24 @@ fn orders_wait_through_a_long_outage_as_one_finding() {
 }
 
 #[test]
+fn an_order_that_always_fails_hides_no_outage_from_the_log() {
+    let shop = Shop::start(&documented_definition("saga.md"));
+    shop.sell("mug", &["kim"]);
+    shop.api.advance(31);
+    shop.server.wait_for_log("commands=1");
+
+    let buyers = Vec::from_iter((0..10).map(|buyer| format!("buyer-{buyer}")));
+    shop.sell("cup", &Vec::from_iter(buyers.iter().map(String::as_str)));
+    shop.api.advance(31);
+    shop.server.wait_for_log("commands=11");
+
+    let commands = shop.commands("payments.commands");
+    let is_of_first = |id: &[u8]| commands[0].0.split_last().unwrap().1 == id.split_last().unwrap().1;
+    commands.iter().filter(|(id, _)| !is_of_first(id)).for_each(|command| shop.reply_paid(command));
+    shop.server.wait_for_log("most saga commands to payments.commands have gone on");
+}
+
+#[test]
 fn a_saga_that_uses_up_its_retries_is_reported_for_a_day() {
     let step = "name = 'ship', command = 'parcels', compensate = 'parcels', retries = 0, reply.success.field = 'status'";
     let shop = Shop::start(&format!("[saga.gift]\nstep = [{{ {step} }}]"));

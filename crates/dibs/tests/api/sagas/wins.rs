@@ -102,6 +102,7 @@ fn an_expired_reservation_stops_its_saga_before_the_next_command() {
         shop.settle();
     }
     assert_eq!((directions(&shop, "points"), directions(&shop, "parcels")), (json!(["execute"]), json!([])));
+    assert_eq!(shop.api.get("/v1/sagas/pair:a").expect_status(200)["win_expired"], true);
     assert_eq!(shop.values("outcomes")[0]["obstacle"], json!({"type": "expiry"}));
 }
 
@@ -137,7 +138,7 @@ fn a_cancellation_undoes_a_completed_saga_and_can_start_another_one() {
 }
 
 #[test]
-fn a_recall_says_how_many_sagas_it_undoes() {
+fn a_dry_run_says_how_many_sagas_are_undone() {
     let shop = complete();
     replace(&shop);
     let reason = json!({"recall_reason": "the price was wrong"});
@@ -145,6 +146,9 @@ fn a_recall_says_how_many_sagas_it_undoes() {
         shop.api.post("/v1/campaigns/c/recall?dry_run=true", &reason).expect_status(200)["trial"]["sagas"],
         1
     );
+    let code = shop.api.get("/v1/campaigns/c/claims/7").expect_status(200)["code"].take();
+    let cancel = format!("/v1/coupons/{}/cancel?dry_run=true", code.as_str().unwrap());
+    assert_eq!(shop.api.post(&cancel, &json!({})).expect_status(200)["trial"]["sagas"], 1);
     assert_eq!(state(&shop), "completed");
 
     shop.api.post("/v1/campaigns/c/recall", &reason).expect_status(200);

@@ -174,13 +174,12 @@ impl Sagas {
         })
     }
 
-    /// Counts the sagas that take longer than expected, by the name of their definition. It leaves out those
-    /// whose commands fail, which [`Sagas::queues`] has.
+    /// Counts the sagas that take longer than expected, by the name of their definition.
     pub fn count_overdue(&self) -> BoxFuture<'_, Result<BTreeMap<String, u32>, SagaError>> {
         Box::pin(async move {
             let mut counts = BTreeMap::new();
             for partition in &self.node().await?.partitions {
-                for (saga, count) in partition.read().machine.count_overdue_without_failures(super::now()) {
+                for (saga, count) in partition.read().machine.count_overdue(super::now()) {
                     *counts.entry(saga).or_default() += count;
                 }
             }

@@ -243,6 +243,7 @@ impl Duty<'_> {
             // A topic of start events that appears or disappears needs a new assignment.
             if tick_count.is_multiple_of(TICKS_PER_SEARCH) {
                 self.gauges.update(self.node);
+                self.failure_log.log_trends(self.node);
                 let found = existing_sources(self.node).await;
                 if found.is_ok_and(|found| found != self.sources) {
                     // The topic may have been deleted and created again. Its old positions would skip the

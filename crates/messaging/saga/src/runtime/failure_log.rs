@@ -1,43 +1,59 @@
 //! Logs when the commands to a topic begin to fail, when the last one goes on, and when sagas give up.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, btree_map::Entry};
 
 use super::node::Node;
 use crate::{Trouble, Troubled};
 
+/// Factor by which the number of failing commands must change for another line.
+const TREND: usize = 10;
+
 /// What this node has logged.
 pub(super) struct FailureLog {
-    failing_topics: BTreeSet<String>,
+    /// The number of failing commands in the latest line of each topic that has some.
+    failing: BTreeMap<String, usize>,
     /// For each partition, the time from which its sagas that have given up are news, in ms.
     gave_up_from: Vec<u64>,
 }
 
 impl FailureLog {
     pub(super) fn new(node: &Node) -> FailureLog {
-        FailureLog {
-            failing_topics: BTreeSet::new(),
-            gave_up_from: vec![node.started; node.partitions.len()],
-        }
+        FailureLog { failing: BTreeMap::new(), gave_up_from: vec![node.started; node.partitions.len()] }
     }
 
     /// Logs each topic that has begun or ceased to have failing commands.
     pub(super) fn log_topics(&mut self, node: &Node) {
-        let mut failing = BTreeSet::new();
-        for partition in &node.partitions {
-            let replica = partition.read();
-            let topics = replica.machine.failures.by_topic().filter(|(_, topic)| !topic.reported.is_empty());
-            failing.extend(topics.map(|(topic, _)| topic.to_owned()));
-        }
-
-        for topic in failing.difference(&self.failing_topics) {
-            let troubled = node.queues().remove(topic).and_then(|queue| queue.failing).unwrap_or_default();
-            let first = describe_first(&troubled);
-            tracing::warn!("saga commands to {topic} time out or fail, and Dibs retries them{first}");
-        }
-        for topic in self.failing_topics.difference(&failing) {
+        let failing = count_failing(node);
+        for topic in self.failing.keys().filter(|topic| !failing.contains_key(*topic)) {
             tracing::info!("no saga waits for a failing command to {topic} any more");
         }
-        self.failing_topics = failing;
+        self.failing.retain(|topic, _| failing.contains_key(topic));
+
+        for (topic, count) in failing {
+            if let Entry::Vacant(new) = self.failing.entry(topic) {
+                log_failures(node, new.key(), count);
+                new.insert(count);
+            }
+        }
+    }
+
+    /// Logs each topic whose failing commands have become many more or many fewer. Otherwise one order that
+    /// always fails would hide both ends of an outage.
+    pub(super) fn log_trends(&mut self, node: &Node) {
+        for (topic, count) in count_failing(node) {
+            let Some(logged) = self.failing.get_mut(&topic) else { continue };
+            if count >= *logged * TREND {
+                log_failures(node, &topic, count);
+            } else if count * TREND <= *logged {
+                tracing::info!(
+                    commands = count,
+                    "most saga commands to {topic} have gone on, and some still fail"
+                );
+            } else {
+                continue;
+            }
+            *logged = count;
+        }
     }
 
     /// Logs the sagas that have used up their retries since the last call, in one line.
@@ -56,6 +72,25 @@ impl FailureLog {
             tracing::warn!(sagas = given_up.count, "sagas have used up their retries, and are undone{first}");
         }
     }
+}
+
+/// The number of failing commands of each topic that has some.
+fn count_failing(node: &Node) -> BTreeMap<String, usize> {
+    let mut failing = BTreeMap::new();
+    for partition in &node.partitions {
+        for (topic, failures) in partition.read().machine.failures.by_topic() {
+            if !failures.reported.is_empty() {
+                *failing.entry(topic.to_owned()).or_default() += failures.reported.len();
+            }
+        }
+    }
+    failing
+}
+
+fn log_failures(node: &Node, topic: &str, commands: usize) {
+    let troubled = node.queues().remove(topic).and_then(|queue| queue.failing).unwrap_or_default();
+    let first = describe_first(&troubled);
+    tracing::warn!(commands, "saga commands to {topic} time out or fail, and Dibs retries them{first}");
 }
 
 /// The error itself can have personal data, so only `dibs status` shows it.

@@ -86,11 +86,16 @@ pub(super) async fn withhold<'c>(
 ///
 /// It begins with all ended wins, because nothing says how far the previous node has come.
 pub(super) async fn watch(node: Arc<Node>) {
+    let task = node.health.register(TaskKind::Sagas, "wins");
+    // A win that is read before its saga is here would be passed.
+    while task.track(node.catch_up()).await.is_err() {
+        sleep(INTERVAL).await;
+    }
+
     let rows = |machine: &Machine| 0..machine.table.rows.len() as u32;
     let unread_rows = node.running().map(|(number, own)| (number, rows(&own.read().machine))).collect();
     *node.wins.position.lock().await = Position { unread_rows, ..Position::default() };
 
-    let task = node.health.register(TaskKind::Sagas, "wins");
     loop {
         let followed = task.rest(follow_news(&node)).await;
         task.report(&followed);

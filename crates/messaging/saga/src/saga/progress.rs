@@ -47,8 +47,8 @@ impl Progress {
 /// What has happened to a saga as a whole.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Flags {
-    /// An operator has asked for its compensation.
-    pub(super) is_aborted: bool,
+    /// When an operator or the cancellation of its win has begun to undo it, in ms.
+    pub(super) aborted_at: Option<u64>,
     pub(super) is_win_cancelled: bool,
     /// Its unit may belong to another user, and no operator has seen that yet.
     pub(super) is_win_expired: bool,
@@ -77,8 +77,11 @@ pub(super) fn apply(progress: &mut [Progress], flags: &mut Flags, entry: &Entry<
 
 fn apply_event(progress: &mut [Progress], flags: &mut Flags, event: &Event<'_>) {
     match event.kind {
-        EventKind::Aborted => flags.is_aborted = true,
-        EventKind::WinCancelled => flags.is_win_cancelled = true,
+        EventKind::Aborted => flags.aborted_at = Some(event.at),
+        EventKind::WinCancelled => {
+            flags.aborted_at = Some(event.at);
+            flags.is_win_cancelled = true;
+        }
         EventKind::Stopped => flags.is_stopped = true,
         EventKind::Resumed => {
             flags.is_stopped = false;

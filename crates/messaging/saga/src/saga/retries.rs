@@ -77,6 +77,19 @@ impl Saga {
         self.version.retries(task).is_none() && self.version.topic(task).is_some()
     }
 
+    /// How long its commands without `retries` have failed, in ms.
+    pub(super) fn waited_for_services(&self, now: u64) -> u64 {
+        let open = self.open_tasks();
+        let tasks =
+            (0..self.version.coupon_step()).flat_map(|step| [Task::execute(step), Task::compensate(step)]);
+        let waits = tasks.filter(|task| self.waits_for_service(*task)).filter_map(|task| {
+            let Progress { failing_since, at, .. } = self.progress(task);
+            let until = if open.contains(&task) { now } else { at };
+            Some(until.saturating_sub(failing_since?))
+        });
+        waits.fold(0, u64::saturating_add)
+    }
+
     /// Handles commands whose time is up.
     pub(crate) fn expire(&mut self, now: u64, holds: &Holds, queues: &Queues) {
         for task in self.open_tasks() {

@@ -10,7 +10,7 @@ use crate::{
 /// Reason of the event that stops a saga after a restore.
 pub(super) const WIN_LOST: &[u8] = b"the restored log lacks its win. Recover that and retry, or compensate";
 /// Reason of the event that stops a saga after an expiry.
-const WIN_EXPIRED: &[u8] =
+pub(crate) const WIN_EXPIRED: &[u8] =
     b"its win has expired, so another user may have the unit. Compensate, or retry if all steps are done";
 /// The last error of a saga whose win was cancelled.
 pub(crate) const WIN_CANCELLED: &[u8] = b"the win was cancelled";

@@ -386,8 +386,12 @@ pub(crate) async fn cancel(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
     let predicted_refusal = write.predict(id.as_str(), &command)?;
     let dry_run = try_cancellation(write.clone(), id.clone(), rank, status, predicted_refusal);
     let refunds = write.campaign(id.as_str(), |campaign| campaign.would_owe_refund(&command).into())?;
-    let work =
-        Work { refunds: Some(refunds), ..work_on(&write, "cancel", &id, rank, Some(Status::Cancelled))? };
+    let sagas = count_sagas(&write, &id, rank).await?;
+    let work = Work {
+        refunds: Some(refunds),
+        sagas,
+        ..work_on(&write, "cancel", &id, rank, Some(Status::Cancelled))?
+    };
 
     let effect = async move {
         if status == Status::Won
@@ -405,6 +409,16 @@ pub(crate) async fn cancel(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
         Ok(Done::of_json(coupon).changed(status != Status::Cancelled))
     };
     Ok(PreparedWrite::new(work, dry_run, effect).forget_answer())
+}
+
+/// Counts the sagas that the cancellation of a coupon undoes, for a dry run. The cancellation itself must not
+/// wait for them.
+async fn count_sagas(write: &Write, id: &CampaignId, rank: Rank) -> Result<Option<u64>, Problem> {
+    let Some(sagas) = write.app.host.sagas.as_ref().filter(|_| write.dry_run == Some(true)) else {
+        return Ok(None);
+    };
+    let ranks = write.campaign(id.as_str(), |campaign| Vec::from_iter(campaign.with_replaced_ranks(rank)))?;
+    Ok(sagas.count_undoable(id.as_str(), &ranks).await.ok())
 }
 
 /// The dry run of a cancellation. The log cannot predict what the shop's table does, so this reads the row.

@@ -35,6 +35,7 @@ pub(crate) fn summary(saga: &Summary) -> Saga {
         started_at: Time::from_ms(saga.started as i64),
         changed_at: Time::from_ms(saga.changed as i64),
         error: saga.error.clone(),
+        win_expired: saga.has_expired_win.then_some(true),
         unknown_outcome: saga.has_unknown_outcome.then_some(true),
         late_reply: saga.late_reply.as_ref().map(step),
         input: None,

@@ -128,6 +128,8 @@ fn wait_through(outage: u64) {
         shop.run(outage / 2, service);
         assert_eq!((shop.count(SagaState::Retrying), shop.failing().count), (sagas, sagas), "{service:?}");
 
+        assert!(shop.partitions.iter().all(|(_, machine)| machine.count_overdue(shop.now)["s"] == 0));
+
         let mut seconds = 0;
         while shop.count(SagaState::Completed) < sagas {
             assert!(shop.failing().count > 0 && seconds < 300, "{service:?} after {seconds} s");

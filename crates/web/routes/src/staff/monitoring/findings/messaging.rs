@@ -81,8 +81,15 @@ pub(super) async fn find_saga_timeouts(app: &RouteState) -> Vec<Finding> {
         let Some(failing) = queue.failing else { continue };
         let Some(first) = failing.first.first() else { continue };
         let since = Time::from_ms(first.since.cast_signed());
-        let detail = format!("{} in {topic} since {since}{}", failing.count, name_sagas(&failing));
-        found.push(Kind::SagaTimeouts.with(detail));
+        let mut detail = format!("{} in {topic} since {since}", failing.count);
+
+        // The oldest commands are repeated most rarely, so their errors can be out of date.
+        let is_named = |latest: &&Trouble| failing.first.iter().any(|named| named.error == latest.error);
+        if let Some(Trouble { error, .. }) = queue.latest_failure.as_ref().filter(|latest| !is_named(latest))
+        {
+            detail += &format!(". The latest error is {error:.200}");
+        }
+        found.push(Kind::SagaTimeouts.with(detail + &name_sagas(&failing)));
     }
     found
 }
