@@ -197,7 +197,8 @@ step = [{ name = 'ship', command = 'parcels', retries = 0, reply.success.field =
   await page.goto(`${shop.url}/console/person`);
   await page.getByRole('searchbox').fill(id);
   await press(page, '찾기');
-  for (const text of [input.user, 'ship 자동으로 되돌릴 수 없음', 'ship 늦게 온 응답: 완료', 'P-17']) await see(page, text);
+  for (const text of [input.user, 'ship 자동으로 되돌릴 수 없음', 'ship 늦게 온 응답: 완료', 'P-17'])
+    await see(page, text);
   await page.finish();
   await shop.stop();
 });

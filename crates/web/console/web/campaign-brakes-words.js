@@ -214,7 +214,9 @@ const en = {
         sagas > 0 && `Orders (${count(sagas)}) are undone, also those that are completed.`,
         'POS terminals reject them at once. Used coupons stay as they are.',
         refunds > 0 && `Paid coupons (${count(refunds)}) are cancelled too. The shop’s system is asked to refund them.`,
-        !isCounted && Boolean(c.hold_seconds) && 'Paid coupons are cancelled too. The shop’s system is asked to refund them.',
+        !isCounted &&
+          Boolean(c.hold_seconds) &&
+          'Paid coupons are cancelled too. The shop’s system is asked to refund them.',
         c.state === 'closed' ? 'This cannot be undone.' : 'The event ends too. This cannot be undone.',
       ],
     },
