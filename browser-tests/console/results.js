@@ -215,6 +215,16 @@ await test('English results have names in lower case within a sentence', async (
   await page.finish();
 });
 
+await test('the entrants of a draw and the waitlist are Excel files', async () => {
+  await server.api('campaigns', { id: 'raffle', stock: 1, opens_at: new Date().toISOString(), draw_seconds: 3600 });
+  await server.api('campaigns/raffle/claims', { user: '=1+1' });
+  const page = await signIn('campaigns#campaign=raffle', { lang: 'en', key: viewer });
+  const [[, row]] = Object.values(await readInLibreOffice(page, 'Entrants'));
+  equal(row.filter(Boolean), ['=1+1', 'raffle#1', 'Not drawn yet']);
+  await page.getByRole('link', { name: 'Waitlist' }).waitFor();
+  await page.finish();
+});
+
 await test('the uses of partner codes are unknown, and not 0%', async () => {
   await server.api('campaigns/gift/codes', 'GIFT-1001\nGIFT-1002');
   await server.api('campaigns', { id: 'gift', title: 'Gift', stock: 2, imported_codes: true });

@@ -98,7 +98,7 @@ await test('Excel for one day has its winners, without the cancelled one', async
 
   const page = await openPage('campaigns', 'days');
   await page.locator('#round').selectOption('1');
-  await page.locator('#excel [href*="round=1"]').waitFor();
+  await page.locator('#excel [href*="winners.xlsx"][href*="round=1"]').waitFor();
   const { Winners: rows } = await readInLibreOffice(page, 'Excel');
   equal(
     rows.slice(1).map(([, user]) => user),

@@ -121,6 +121,8 @@ def draw_seats(server: Server) -> None:
     server.prepare("/v1/clock/advance", {"seconds": 7200})
     server.record("GET", f"{tasting}/draw/entries")
     server.record("POST", f"{tasting}/draw", {"seed": "lottery numbers 3 11 19 27 34 42"})
+    for part in ("draw/entrants", "draw/entrants.xlsx?lang=en", "waitlist", "waitlist.xlsx?lang=en"):
+        server.record("GET", f"{tasting}/{part}")
 
 
 def operate(server: Server) -> None:

@@ -10,7 +10,9 @@ mod emergency;
 mod grant;
 mod links;
 mod list;
+mod listing;
 mod missing_rows;
+mod participants;
 mod pauses;
 mod quantity;
 mod settings;
@@ -89,6 +91,19 @@ pub(crate) enum CampaignCommand {
     Winners {
         /// ID of the campaign
         id: String,
+    },
+    /// List the waitlist of a campaign, in its order
+    Waitlist {
+        /// ID of the campaign
+        id: String,
+    },
+    /// List the users who have entered a draw, with their results
+    Entrants {
+        /// ID of the campaign
+        id: String,
+        /// Only the draw of this round
+        #[arg(long, value_name = "N")]
+        round: Option<u32>,
     },
     /// Change the settings of a campaign. Some settings are fixed after its first win
     Change(change::ChangeCampaign),
@@ -235,6 +250,8 @@ pub(crate) fn run_campaign(command: &CampaignCommand, api: &ApiClient) -> anyhow
         CampaignCommand::MissingRows(args) => return missing_rows::run(args, api),
         CampaignCommand::Show { id } => return print_body(api, &fetch(api, id)?.json, format_campaign),
         CampaignCommand::Winners { id } => return winners::list(api, id),
+        CampaignCommand::Waitlist { id } => return participants::list_waitlist(api, id),
+        CampaignCommand::Entrants { id, round } => return participants::list_entrants(api, id, *round),
         CampaignCommand::Change(command) => return change::run(command, api),
         CampaignCommand::Quantity(args) => return quantity::run(args, api),
         CampaignCommand::Restock { id, units, per, key, accept, confirm } => {

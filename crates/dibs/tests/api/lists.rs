@@ -28,8 +28,15 @@ const BOUNDED: [(&str, &str); 13] = [
 
 /// Operations whose pages need another server, or have no cursor. The tests of their features turn those
 /// pages.
-const TURNED_ELSEWHERE: [&str; 5] =
-    ["countDeadLetters", "showDeadLetters", "listSagas", "overview", "showTakeOver"];
+const TURNED_ELSEWHERE: [&str; 7] = [
+    "countDeadLetters",
+    "showDeadLetters",
+    "listEntrants",
+    "listSagas",
+    "listWaitlist",
+    "overview",
+    "showTakeOver",
+];
 
 /// The path, the operation and the name of the list, for each read whose answer has a list that no setting
 /// limits.

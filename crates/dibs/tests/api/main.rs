@@ -63,6 +63,7 @@ mod outbox;
 mod overload;
 mod pace;
 mod pages;
+mod participants;
 mod partner_codes;
 mod payments;
 mod plans;

@@ -62,6 +62,7 @@ fn call_one_server(coverage: &Coverage) {
     plans::check_validity(&api);
     plans::find_by_label(&api);
     plans::prepare_draws(&api);
+    crate::participants::check_answers(&api);
     import_codes(&api);
     offers::check_pages(&api);
     offers::check_files_of_codes(&api);

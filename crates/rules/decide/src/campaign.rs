@@ -38,6 +38,7 @@ mod openings;
 mod orders;
 mod outlook;
 mod pace;
+mod participants;
 mod parts;
 mod quantities;
 mod recall;
@@ -74,6 +75,7 @@ pub use self::{
     history::{CampaignChange, ChangeKind},
     orders::Till,
     outlook::Left,
+    participants::{Entrant, Participant, Waiter},
     parts::Stop,
     quantities::Quantities,
     rows::QuantityEffect,

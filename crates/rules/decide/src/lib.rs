@@ -32,9 +32,9 @@ mod token_bucket;
 mod winners;
 
 pub use campaign::{
-    Admission, Campaign, CampaignChange, Cancellation, ChangeKind, ChangeRejection, Claim, Drawn, Forecast,
-    Futility, Granted, LatestClaim, Left, Mutability, NoTarget, Obstacle, Phase, Quantities, QuantityEffect,
-    Stop, Till, Units,
+    Admission, Campaign, CampaignChange, Cancellation, ChangeKind, ChangeRejection, Claim, Drawn, Entrant,
+    Forecast, Futility, Granted, LatestClaim, Left, Mutability, NoTarget, Obstacle, Participant, Phase,
+    Quantities, QuantityEffect, Stop, Till, Units, Waiter,
 };
 pub use code_numbers::CodeNumbers;
 pub use event::{Event, Redemption};

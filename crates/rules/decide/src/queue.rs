@@ -5,7 +5,12 @@
 
 mod reorder;
 
-use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
+use alloc::{
+    boxed::Box,
+    collections::{BTreeMap, BinaryHeap},
+    vec::Vec,
+};
+use core::cmp::Reverse;
 
 use dibs_model::{Offset, Timestamp};
 
@@ -130,6 +135,15 @@ impl Queue {
         in_order(core::mem::take(self).lines.into_values().flat_map(|line| line.claims))
     }
 
+    /// Gives each claim a new shape. The tickets stay, because readers of the list continue after one.
+    pub(crate) fn reshape(&mut self, new_shape: impl Fn(Shape) -> Shape) {
+        let before = core::mem::take(self);
+        self.next = before.next;
+        for (ticket, claim) in before.lines.into_values().flat_map(|line| line.claims) {
+            self.insert(ticket, WaitingClaim { shape: new_shape(claim.shape), ..claim });
+        }
+    }
+
     /// Sorts the claims, and keeps the first `keep` of them. Equal ones keep their order.
     pub(crate) fn sort_and_truncate<K: Ord>(&mut self, key: impl Fn(&WaitingClaim) -> K, keep: usize) {
         let mut claims: Vec<_> = self.take().collect();
@@ -142,6 +156,19 @@ impl Queue {
     /// All claims, in order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &WaitingClaim> {
         in_order(self.unordered().map(|(ticket, claim)| (*ticket, claim)))
+    }
+
+    /// The claims whose ticket is at least `from`, in order. It reads only as many as the caller takes.
+    pub(crate) fn iter_from(&self, from: Ticket) -> impl Iterator<Item = (Ticket, &WaitingClaim)> {
+        let head = |shape: Shape, from: Ticket| {
+            self.lines[&shape].claims.range(from..).next().map(|(ticket, _)| Reverse((*ticket, shape)))
+        };
+        let mut heads = BinaryHeap::from_iter(self.shapes().filter_map(|shape| head(shape, from)));
+        core::iter::from_fn(move || {
+            let Reverse((ticket, shape)) = heads.pop()?;
+            heads.extend(head(shape, ticket + 1));
+            Some((ticket, &self.lines[&shape].claims[&ticket]))
+        })
     }
 
     /// All claims with their tickets, in an unspecified order.
@@ -286,6 +313,7 @@ mod tests {
                 }
             }
             let left: Vec<_> = waitlist.iter().cloned().collect();
+            prop_assert!(waitlist.iter_from(0).map(|(_, claim)| claim).eq(&left));
             prop_assert_eq!(left, plain.into_iter().map(waiting).collect::<Vec<_>>());
         }
     }

@@ -52,6 +52,7 @@ pub mod links;
 pub mod live;
 pub mod operations;
 mod page;
+pub mod participants;
 pub mod people;
 mod plain;
 pub mod plan;

@@ -102,6 +102,8 @@ fn use_a_coupon(shell: &Shell, api: &Api<'_>, at: &str) {
     let win = shell.json(&format!("claim winter jiwoo {at}"));
     let (code, receipt) = (win["code"].as_str().unwrap(), win["receipt"].as_str().unwrap());
     shell.expect(&format!("campaign winners winter {at}"), code);
+    shell.expect(&format!("campaign waitlist winter {at}"), "POSITION");
+    shell.expect(&format!("campaign entrants winter {at}"), "RESULT");
     let state = || shell.json(&format!("coupon show {code} {at}"))["state"].clone();
     shell.run(&format!("coupon redeem {code} --by till-7 {at}"));
     assert_eq!(state(), "redeemed");

@@ -19,18 +19,21 @@ use crate::{
 /// Sorts a claim that came after the last attempt behind all entries.
 const LATE: SortKey = [u8::MAX; 32];
 
+/// The entry of each user who takes part in a draw.
+type Entries = BTreeMap<Box<str>, Entry>;
+
 #[derive(Default)]
 pub(super) struct Draws {
     /// Its seed is empty until the current draw has begun.
     result: Drawn,
     /// Whether the draw has its seed, and the waitlist does not have its order yet.
     is_drawing: bool,
-    /// The entry of each user who takes part in it. It stays after the draw, so that everybody can check it.
-    entries: BTreeMap<Box<str>, Entry>,
+    /// They stay after the draw, so that everybody can check it.
+    entries: Entries,
     /// Highest number so far. A number is never used again.
     last_number: u64,
     /// The draws of earlier rounds with their entries, by round.
-    earlier: BTreeMap<u32, (Drawn, Vec<Entry>)>,
+    earlier: BTreeMap<u32, (Drawn, Entries)>,
     /// The number of each win of those rounds that had an entry.
     numbers_of_wins: BTreeMap<Rank, u64>,
     /// Number of entries that have asked for each combination. The public list has the quotas of these
@@ -139,7 +142,7 @@ impl Campaign {
         self.draws.result.earlier_wins = self.win_count();
         self.draws.combinations.clear();
         if !result.seed.is_empty() {
-            self.draws.earlier.insert(number, (result, entries.into_values().collect()));
+            self.draws.earlier.insert(number, (result, entries));
         }
     }
 
@@ -156,7 +159,7 @@ impl Campaign {
 
     /// The combinations that the public lists of all draws name.
     pub(super) fn entered_combinations(&self) -> impl Iterator<Item = u32> {
-        let earlier = self.draws.earlier.values().flat_map(|(_, entries)| entries);
+        let earlier = self.draws.earlier.values().flat_map(|(_, entries)| entries.values());
         earlier.map(|entry| entry.combination).chain(self.draws.combinations.keys().copied())
     }
 
@@ -170,6 +173,12 @@ impl Campaign {
     /// Users who take part in the draw, before and after it, in the order of their ids.
     pub fn draw_entries(&self) -> impl Iterator<Item = &str> {
         self.draws.entries.keys().map(|user| &**user)
+    }
+
+    /// The entries of each draw, in the order of the rounds.
+    pub(super) fn entries_by_round(&self) -> impl Iterator<Item = (u32, &Entries)> {
+        let earlier = self.draws.earlier.iter().map(|(round, (_, entries))| (*round, entries));
+        earlier.chain([(self.draw_number(), &self.draws.entries)])
     }
 
     /// Number of lines in the public list of a round.
@@ -191,7 +200,7 @@ impl Campaign {
         Some(self.entry(win.user, self.number_of(win)?))
     }
 
-    fn number_of(&self, win: &Win<'_>) -> Option<u64> {
+    pub(super) fn number_of(&self, win: &Win<'_>) -> Option<u64> {
         if win.ordinal <= self.draws.result.earlier_wins {
             return self.draws.numbers_of_wins.get(&win.rank).copied();
         }
@@ -202,7 +211,7 @@ impl Campaign {
         self.draws.entries.get(win.user).map(|entry| entry.number)
     }
 
-    fn entry(&self, user: &str, number: u64) -> String {
+    pub(super) fn entry(&self, user: &str, number: u64) -> String {
         let id = self.id().as_str();
         if self.spec().has(Rule::NumberedEntries) { numbered_entry(id, number) } else { entry(id, user) }
     }
@@ -219,7 +228,7 @@ impl Campaign {
         let needs_users = !self.spec().has(Rule::NumberedEntries);
         let current = self.draws.entries.iter().take_while(|_| is_current);
         let current = current.map(|(user, entry)| (*entry, needs_users.then(|| user.clone())));
-        let earlier = self.draws.earlier.get(&round).into_iter().flat_map(|(_, entries)| entries);
+        let earlier = self.draws.earlier.get(&round).into_iter().flat_map(|(_, entries)| entries.values());
 
         EntryList {
             campaign: self.id().clone(),
@@ -264,7 +273,7 @@ impl Campaign {
 
     /// Gives the entries their combinations in an allotment that has replaced `before`.
     pub(super) fn renumber_entries(&mut self, before: &Allotment) {
-        let earlier = self.draws.earlier.values_mut().flat_map(|(_, entries)| entries);
+        let earlier = self.draws.earlier.values_mut().flat_map(|(_, entries)| entries.values_mut());
         let combinations = self.draws.entries.values_mut().chain(earlier).map(|entry| &mut entry.combination);
         let allotment = &self.definition.spec.allotment;
         allotment.renumber(before, combinations);

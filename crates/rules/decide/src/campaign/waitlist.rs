@@ -124,16 +124,13 @@ impl Campaign {
 
     /// Gives the waiting claims their combinations in an allotment that has replaced `before`.
     pub(super) fn renumber_waitlist(&mut self, before: &Allotment) {
-        for waiting in self.waitlist.take() {
-            let combination = self
-                .spec()
-                .allotment
-                .combination_from(before, waiting.shape.combination)
-                .expect("all values stay");
-            let shape =
-                self.shape_of(&Demand { combination, quantity: waiting.shape.quantity, ..Demand::PLAIN });
-            self.waitlist.push(WaitingClaim { shape, ..waiting });
-        }
+        let mut waitlist = core::mem::take(&mut self.waitlist);
+        waitlist.reshape(|Shape { combination, quantity, .. }| {
+            let combination =
+                self.spec().allotment.combination_from(before, combination).expect("all values stay");
+            self.shape_of(&Demand { combination, quantity, ..Demand::PLAIN })
+        });
+        self.waitlist = waitlist;
     }
 
     pub(super) fn empty_waitlist(&mut self) {

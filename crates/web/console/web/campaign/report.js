@@ -10,6 +10,7 @@ import { html } from '../html.js';
 import { notice } from '../ui.js';
 import { hasWinners, recount } from './data.js';
 import { keepPagerFocus } from './pager.js';
+import { ParticipantFiles } from './participants.js';
 import { changeSelection, tableActions } from './table-controls.js';
 import { hasTable, QuantityTable } from './table.js';
 import { hasTrend, scrollToPeak, Trend } from './trend.js';
@@ -24,10 +25,12 @@ export function Report({ campaign, page, report }) {
   if (!report) return html`<p class="soft" role="status">${eventWords().counting}</p>`;
 
   const shown = { campaign, page, ...report };
+  const hasOnlyEntrants = !hasWinners(report.results) && Boolean(campaign.draw?.entries);
   return html`
     ${hasTable(report.quantities) && html`<section id="quantities">${QuantityTable(shown)}</section>`}
     ${hasTrend(report.results) && html`<section id="trend">${Trend(report)}</section>`}
-    ${hasWinners(report.results) && html`<section>${Winners(shown)}</section>`}`;
+    ${hasWinners(report.results) && html`<section>${Winners(shown)}</section>`}
+    ${hasOnlyEntrants && html`<section class="row">${ParticipantFiles(campaign)}</section>`}`;
 }
 
 /** @param {unknown} problem */

@@ -11,6 +11,7 @@ import { quantityWords } from '../quantities-words.js';
 import { keyName } from '../rules.js';
 import { clockTime, day } from '../times.js';
 import { canCancel } from '../ui.js';
+import { ParticipantFiles } from './participants.js';
 import { Pager, Search } from './pager.js';
 import { eventWords } from './words.js';
 
@@ -36,7 +37,7 @@ export async function readWinners(id, { filter, cursors }) {
 }
 
 /** A plain link lets the browser write a million rows to the disk while they arrive. @param {Campaign} campaign @param {Wanted} list */
-export function Excel({ id }, list) {
+export function Excel(campaign, list) {
   const filter = given(list.filter);
   const query = new URLSearchParams({
     lang: document.documentElement.lang,
@@ -46,8 +47,10 @@ export function Excel({ id }, list) {
     // Unless a state is chosen, the sheet has as many coupons as the tables call won.
     ...(!filter.state && { without_cancelled: 'true' }),
   });
-  const href = apiUrl(`${campaignPath(id)}/winners.xlsx?${query}`);
-  return html`<a class="button quiet" href="${href}" download>${Icon('download')}${eventWords().excel}</a>`;
+  const href = apiUrl(`${campaignPath(campaign.id)}/winners.xlsx?${query}`);
+  return html`
+    ${ParticipantFiles(campaign, filter.round)}
+    <a class="button quiet" href="${href}" download>${Icon('download')}${eventWords().excel}</a>`;
 }
 
 /** @param {string} [at] */
@@ -165,7 +168,7 @@ export function Winners(shown) {
   return html`
     <div class="heading">
       <h2>${t.winners}</h2>
-      <div id="excel">${Excel(campaign, list)}</div>
+      <div id="excel" class="row">${Excel(campaign, list)}</div>
     </div>
     <form class="row filters" role="search" name="winners" aria-label="${t.winners}">
       ${Search('find', find, t.find, t.findHint)}

@@ -95,6 +95,8 @@ const ko = {
   winners: '당첨자',
   winnerList: '당첨자 목록',
   excel: '엑셀',
+  entrantsFile: '응모자 명단',
+  waitlistFile: '대기 명단',
   /** @type {(time: string, zone?: string) => string} */
   asOf: (time, zone) => `${time} 기준입니다(${zone}).`,
   find: '당첨자 검색',
@@ -209,6 +211,8 @@ const en = {
   winners: 'Winners',
   winnerList: 'Winner list',
   excel: 'Excel',
+  entrantsFile: 'Entrants',
+  waitlistFile: 'Waitlist',
   asOf: (time, zone) => `As of ${time} (${zone}).`,
   find: 'Search winners',
   findHint: 'User ID or coupon code',

@@ -5,6 +5,7 @@ pub(crate) mod export;
 pub(crate) mod journal;
 pub(crate) mod live;
 pub(crate) mod overview;
+pub(crate) mod participants;
 pub(crate) mod people;
 pub(crate) mod presses;
 pub(crate) mod results;

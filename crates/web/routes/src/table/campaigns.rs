@@ -13,6 +13,7 @@ use dibs_api::{
     keys::WallPass,
     links::{LinkSheet, Links, ListOptions, MakeLinks, WithdrawLinks, WithdrawnLinks},
     live::{CampaignChecks, Live, Proof, Rehearsal, Rehearse},
+    participants::{EntrantFilter, EntrantPage, WaitlistPage},
     people::{OfUser, Person, PersonSearch, PressesOfUser},
     quantities::NewQuantity,
     results::{LeanResults, Results, ResultsBy, WinnerFilter, WinnerPage},
@@ -36,7 +37,7 @@ use crate::{
     staff::{
         monitoring::{checks, rehearsal},
         planning::{apply, edits, pages, quantity},
-        reports::{export, journal, live, overview, people, presses, results, winners},
+        reports::{export, journal, live, overview, participants, people, presses, results, winners},
         running::{campaigns, codes, draw, grants, links, missing_rows, pauses},
     },
     wire::problem::ProblemType::{
@@ -355,6 +356,25 @@ fn reports() -> Vec<Route> {
             .query::<FormatOptions>()
             .query::<export::ExportOptions>()
             .sends(WORKBOOK, "A workbook with a sheet for each million winners. Ids and codes are texts."),
+        read(Key(READ_USER), "/v1/campaigns/{id}/waitlist", participants::waitlist)
+            .named("console", "listWaitlist", "List the waitlist, in its order")
+            .note("A draw changes the order, so the pages after it repeat users. A new round ends the list.")
+            .query::<participants::PageOfParticipants>()
+            .answers::<WaitlistPage>(),
+        read(Key(READ_USER), "/v1/campaigns/{id}/waitlist.xlsx", participants::export::waitlist)
+            .named("console", "exportWaitlist", "Download the waitlist for Excel")
+            .query::<FormatOptions>()
+            .sends(WORKBOOK, "A workbook with a sheet for each million users. Ids are texts."),
+        read(Key(READ_USER), "/v1/campaigns/{id}/draw/entrants", participants::entrants)
+            .named("console", "listEntrants", "List the users who have entered a draw, with their results")
+            .query::<EntrantFilter>()
+            .query::<participants::PageOfParticipants>()
+            .answers::<EntrantPage>(),
+        read(Key(READ_USER), "/v1/campaigns/{id}/draw/entrants.xlsx", participants::export::entrants)
+            .named("console", "exportEntrants", "Download the entrants and their results for Excel")
+            .query::<EntrantFilter>()
+            .query::<FormatOptions>()
+            .sends(WORKBOOK, "A workbook with a sheet for each million entrants. Ids are texts."),
         read(Key(READ), "/v1/people", people::find)
             .named("claims", "findPerson", "Find a customer by user id, coupon code or order number")
             .query::<PersonSearch>()
