@@ -34,6 +34,7 @@ async function strawberryWeek(id) {
     opens_at: new Date(Date.now() - 2.5 * DAY).toISOString(),
     rounds: { every_seconds: 86_400, count: 7 },
     choices: { store: Object.keys(STORES), cup: ['hot', 'ice'] },
+    accept: ['codes_ignore_choice'],
     limits: [{ per: ['round', 'store'], max: 10 }],
   });
   const names = { store: '매장', cup: '온도', hot: '따뜻하게', ice: '차갑게', ...STORES };

@@ -214,7 +214,8 @@ impl Shop {
     /// Creates a campaign, whatever rows and policies it shares with others.
     fn create(&self, campaign: &Value) {
         let mut campaign = campaign.clone();
-        campaign["accept"] = json!(["rows_exist", "key_shared", "stock_in_first_round", "not_enforced"]);
+        campaign["accept"] =
+            json!(["rows_exist", "key_shared", "stock_in_first_round", "not_enforced", "no_rows"]);
         self.api().post("/v1/campaigns", &campaign).expect_status(201);
     }
 

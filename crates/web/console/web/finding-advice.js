@@ -39,6 +39,8 @@ export const ADVICE = {
   rows_exist: [NEW_POLICY, 'editor'],
   rows_unknown: [LATER],
   not_enforced: ['Your checkout must check that itself.'],
+  no_rows: ['Enter those values, unless the event needs no coupons, like a sale of goods.', 'editor'],
+  codes_ignore_choice: ['Create one event for each gift.', 'editor'],
   stock_in_first_round: ['Set a quantity per day or round.', 'editor'],
   periods_shifted: [''],
   never_erased: ['Set a closing time.', 'editor'],

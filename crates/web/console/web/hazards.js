@@ -29,6 +29,7 @@ const words = {
 
 /** The setting or question that removes a hazard. @type {Record<string, string>} */
 const REMEDIES = {
+  no_rows: 'data',
   key_shared: 'data',
   rows_exist: 'data',
   rows_unknown: 'data',

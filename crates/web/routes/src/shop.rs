@@ -5,4 +5,4 @@ pub(crate) mod coupons;
 pub(crate) mod guesses;
 pub(crate) mod saga_view;
 pub(crate) mod sagas;
-mod stores;
+pub(crate) mod stores;

@@ -64,6 +64,15 @@ fn a_definition_has_its_finding_in_every_view_until_it_is_changed() {
             json!({"closes_at": end}),
         ),
         (
+            Kind::CodesIgnoreChoice,
+            json!({
+                "imported_codes": true,
+                "choices": {"gift": ["coffee", "pizza"]},
+                "accept": ["codes_ignore_choice", "codes_missing"],
+            }),
+            json!({"imported_codes": false}),
+        ),
+        (
             Kind::CodesMissing,
             json!({"imported_codes": true, "accept": ["codes_missing"]}),
             json!({"imported_codes": false}),
@@ -223,7 +232,13 @@ fn the_checks_name_a_bounded_number_of_changed_quantities() {
 
 #[test]
 fn a_page_needs_an_address_a_login_and_a_way_to_pay() {
-    let server = Server::start(&["--admin-key", ADMIN_KEY, "--jwt-hmac-secret-file", &fixture("hs256.txt")]);
+    let server = Server::start(&[
+        "--admin-key",
+        ADMIN_KEY,
+        "--jwt-user-claim=sub",
+        "--jwt-hmac-secret-file",
+        &fixture("hs256.txt"),
+    ]);
     let api = Api::new(&server.address);
     schedule(&server, "c", &json!({"hold_seconds": 60, "customers_claim": true}));
     schedule(&server, "other", &json!({}));

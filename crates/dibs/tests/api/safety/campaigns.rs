@@ -249,3 +249,31 @@ fn the_history_names_the_accepted_hazards_that_a_campaign_has() {
         assert_eq!(accepted, [&json!(["stock_in_first_round"])], "{id}: {history}");
     }
 }
+
+#[test]
+fn imported_codes_are_a_hazard_with_any_choice_but_the_store() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    let partner = |id: &str, more: Value| {
+        merged(json!({"id": id, "stock": 2, "imported_codes": true, "accept": ["codes_missing"]}), &more)
+    };
+    let two = json!(["a", "b"]);
+    for (id, safe) in [
+        ("named", json!({"choices": {"store": two}})),
+        ("declared", json!({"choices": {"cinema": two}, "store_choice": "cinema"})),
+        ("single", json!({"choices": {"gift": ["a"]}})),
+    ] {
+        api.post("/v1/campaigns", &partner(id, safe)).expect_status(201);
+    }
+
+    let hazard = json!(["codes_ignore_choice"]);
+    let gifts = partner("gifts", json!({"choices": {"store": two, "gift": two}}));
+    assert_eq!(rejected(&api, "/v1/campaigns", &gifts), hazard);
+    let second_gift = json!({"choices": {"gift": two}, "accept": ["codes_missing"]});
+    assert_eq!(rejected(&api, "/v1/campaigns/single/change", &second_gift), hazard);
+
+    let accepted = merged(gifts.clone(), &json!({"accept": ["codes_missing", "codes_ignore_choice"]}));
+    api.post("/v1/campaigns/gifts/apply", &accepted).expect_status(200);
+    api.post("/v1/campaigns/gifts/apply", &gifts).expect_status(200);
+    api.post("/v1/campaigns/gifts/change", &json!({"title": "Gifts"})).expect_status(200);
+}

@@ -54,8 +54,31 @@ fn an_id_that_does_not_fit_takes_no_unit() {
     let batch = api.post("/v1/claims", &json!({ "claims": claims })).expect_status(200);
     assert_eq!([0, 1, 2].map(|index| batch["results"][index]["status"].clone()), [201, 422, 201]);
 
-    api.post("/v1/campaigns", &json!({"id": "without-rows", "stock": 1})).expect_status(201);
+    api.post("/v1/campaigns", &json!({"id": "without-rows", "stock": 1, "accept": ["no_rows"]}))
+        .expect_status(201);
     api.claim("without-rows", MAIL).expect_status(201);
+}
+
+#[test]
+fn a_campaign_without_rows_is_a_hazard_unless_it_is_stored_already() {
+    let folder = folder_with_table();
+    let stored = json!({"id": "stored", "stock": 1});
+    let mut server = Server::start_in(folder.path(), &["--admin-key", ADMIN_KEY]);
+    Api::new(&server.address).post("/v1/campaigns/stored/apply", &stored).expect_status(200);
+    server.stop();
+
+    let server = start(&folder, &[]);
+    let api = Api::new(&server.address);
+    let rejection = api.post("/v1/campaigns/new/apply", &json!({"id": "new", "stock": 1}));
+    assert_eq!(rejection.expect_problem(422, "hazardous")["hazards"], json!(["no_rows"]));
+    api.post("/v1/campaigns/stored/apply", &stored).expect_status(200);
+    api.post("/v1/campaigns/stored/change", &json!({"title": "Shoes"})).expect_status(200);
+
+    // The upgrade step.
+    let is_ready = || api.get_as_admin("/v1/campaigns/stored/checks").expect_status(200)["ready"] == true;
+    assert!(!is_ready());
+    api.post("/v1/campaigns/stored/change", &json!({"accept": ["no_rows"]})).expect_status(200);
+    assert!(is_ready());
 }
 
 #[test]

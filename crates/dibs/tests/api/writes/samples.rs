@@ -102,7 +102,7 @@ impl World {
         let args = [
             &args[..],
             &["--events", &url, "--webhook-secret-file", &secret, "--public-url", &public],
-            &["--coupon-table", &table, "--user-header=x-user"],
+            &["--coupon-table", &table, "--user-header=x-user", "--accept=no_rows"],
         ]
         .concat();
         let mut server = Server::start_in(&folder.path().join("data"), &args);

@@ -224,9 +224,6 @@ kinds! {
         TableRows("table_rows", Info)
             "The rows of your coupon table differ from the coupons that Dibs has issued."
             "`dibs audit` lists the differences. `dibs campaign missing-rows` can insert the rows that are missing."
-        NoRows("no_rows", Info)
-            "The campaign has no data, so its coupons get no rows in your coupon table."
-            "If they need rows, set `\"data\": {\"FIELD\": VALUE}` (--data)."
         RejectedClaims("rejected_claims", Critical)
             "The claims of signed-in customers get no verdict."
             "Remove the cause. This ends with the next verdict, or after an hour without a rejection."
@@ -294,6 +291,9 @@ kinds! {
         ParentMissing("parent_missing", Critical, Rejected)
             "The campaign's data breaks a foreign key of your coupon table, so winners get no row."
             "Correct the id in data, or first create the row that it refers to."
+        NoRows("no_rows", Critical, Acceptable)
+            "The campaign has no data, so its coupons get no rows in your coupon table."
+            "Set it with `\"data\": {\"FIELD\": VALUE}` (--data). If it needs no rows, as in a sale of goods, accept this hazard."
         KeyShared("key_shared", Critical, Acceptable)
             "A coupon of another campaign can have the same key in your coupon table, and the second gets no row."
             "Give this campaign its own policy with `\"data\": {\"FIELD\": VALUE}`, or add campaign to the key. See \"Change the key\" in docs/coupon-table.md."
@@ -308,6 +308,9 @@ kinds! {
         NotEnforced("not_enforced", Critical, Acceptable)
             "Your checkout uses coupons in your own table, where Dibs cannot enforce valid_from or max_redemptions."
             "Remove the setting, or check it in your checkout and accept this hazard."
+        CodesIgnoreChoice("codes_ignore_choice", Critical, Acceptable)
+            "Imported codes are one list, so a winner can get a code for another gift than the chosen one."
+            "Create one campaign for each gift. If the choice is the store, name it in store_choice. If each code is valid for all values, accept this hazard."
         StockInFirstRound("stock_in_first_round", Critical, Acceptable)
             "The first round can give away the stock of all rounds."
             "Set a quantity per round or period, such as `\"limits\": [{\"per\": [\"round\"], \"max\": NUMBER}]`."

@@ -67,7 +67,7 @@ pub(super) fn check_any(app: &RouteState, id: &CampaignId, rank: Rank, at: &AtSt
 }
 
 /// The choice that the campaign declares as its store, or else those that have such a name.
-fn store_choices<'s>(spec: &'s CampaignSpec, page: &Offer) -> Vec<&'s str> {
+pub(crate) fn store_choices<'s>(spec: &'s CampaignSpec, page: &Offer) -> Vec<&'s str> {
     if !spec.store_choice.is_empty() {
         return vec![&spec.store_choice];
     }

@@ -39,11 +39,8 @@ fn find_in_certificate(app: &RouteState, subject: &Subject) -> Option<Finding> {
     (is_expiring(expiry) && expiry < subject.opens_at).then(|| Kind::CertificateBeforeOpening.found())
 }
 
-fn find_in_mapping(app: &RouteState, Subject { id, spec, .. }: &Subject) -> Option<Finding> {
-    let table = app.host.coupon_table.as_ref()?;
-    if table.skips(&spec.data) {
-        return Some(Kind::NoRows.found().of(id.as_str()));
-    }
+fn find_in_mapping(app: &RouteState, subject: &Subject) -> Option<Finding> {
+    let table = app.host.table_of(&subject.spec)?;
     table.status_warning().or(table.cancellation_obstacle()).map(|why| Kind::TableMapping.with(why))
 }
 

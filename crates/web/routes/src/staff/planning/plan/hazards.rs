@@ -6,10 +6,10 @@ use dibs_api::{
     plan::StatementValue as Value,
     rounds::RoundsSetting,
 };
-use dibs_model::{CampaignSpec, Timestamp};
+use dibs_model::{CampaignSpec, CodeSource, Timestamp};
 
 use super::{has_endless_rounds, periods};
-use crate::RouteState;
+use crate::{RouteState, shop::stores::store_choices};
 
 /// The longest day, at the end of daylight saving time.
 const DAY_SECONDS: u32 = 25 * 3_600;
@@ -31,8 +31,25 @@ pub(super) fn find(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<Findi
     if app.flow.partition(id).state().is_checkout_in_shop() {
         found.extend(not_enforced(spec));
     }
+    found.extend(codes_ignore_choice(app, id, spec));
     found.extend(starts_no_saga(app, spec));
     found
+}
+
+/// Winners get imported codes in the order of their import, whatever they choose. A partner's code is valid
+/// in all of its stores, but not for all of its gifts.
+fn codes_ignore_choice(app: &RouteState, id: &str, spec: &CampaignSpec) -> Vec<Finding> {
+    if spec.codes != CodeSource::Imported {
+        return Vec::new();
+    }
+
+    let stores = store_choices(spec, &app.offer(id));
+    let choices = spec.allotment.choices().filter(|axis| axis.parts().count() > 1);
+    let gifts = choices.filter(|axis| !stores.contains(&axis.name()));
+    Vec::from_iter(gifts.map(|axis| {
+        let found = Kind::CodesIgnoreChoice.with(format!("the campaign has the choice {}", axis.name()));
+        found.valued(Value { field: Some(axis.name().into()), ..Value::default() })
+    }))
 }
 
 fn starts_no_saga(app: &RouteState, spec: &CampaignSpec) -> Option<Finding> {

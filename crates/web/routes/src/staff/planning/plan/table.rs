@@ -33,9 +33,12 @@ fn longest_wait(app: &RouteState, id: &str) -> Duration {
 
 /// Returns what the mapping alone tells: why the campaign's coupons would not fit into the shop's table.
 pub(super) fn find_in_mapping(app: &RouteState, spec: &CampaignSpec) -> Vec<Finding> {
-    let Some(table) = app.host.table_of(spec) else { return Vec::new() };
-    let mut found = Vec::new();
+    let Some(table) = &app.host.coupon_table else { return Vec::new() };
+    if table.skips(&spec.data) {
+        return vec![Kind::NoRows.found()];
+    }
 
+    let mut found = Vec::new();
     if table.lacks_data(&spec.data) {
         found.push(missing_data(table));
     }
