@@ -6,6 +6,8 @@ x-dibs: &dibs
     DIBS_PUBLIC_TLS_CERT: /run/secrets/customers.pem
     DIBS_PUBLIC_TLS_KEY: /run/secrets/customers.pem
     DIBS_JWT_HMAC_SECRET_FILE: /run/secrets/jwt-secret
+    # The claim that holds the member's id. It must differ between the tokens of two members.
+    DIBS_JWT_USER_CLAIM: sub
   secrets: [customers.pem, jwt-secret]
 
 services:

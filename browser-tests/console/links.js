@@ -182,7 +182,7 @@ await test('an expired login is in the checks and in the reply, and a new event 
   const [secret, file] = ['a secret that is long enough for a login', secretFile()];
   writeFileSync(file, secret);
   // The page of this address is the first server's, which has no such event.
-  const shop = await serve(['--jwt-hmac-secret-file', file, '--public-url', server.url]);
+  const shop = await serve(['--jwt-user-claim=sub', '--jwt-hmac-secret-file', file, '--public-url', server.url]);
   const jwt = (seconds) => {
     const parts = [{ alg: 'HS256' }, { sub: 'kim', exp: Math.floor(Date.now() / 1000) + seconds }];
     const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');

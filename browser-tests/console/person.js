@@ -450,7 +450,7 @@ const LOGINS = {
   'a backend': [[], {}],
   'personal links': [['--links-only'], {}],
   'a proxy': [['--user-header', 'X-User'], { 'X-User': 'minji' }],
-  'a JWT': [['--jwt-hmac-secret-file', secretFile()], {}],
+  'a JWT': [['--jwt-user-claim=sub', '--jwt-hmac-secret-file', secretFile()], {}],
 };
 
 for (const [login, [flags, headers]] of Object.entries(LOGINS)) {

@@ -28,7 +28,7 @@ process.on('exit', () => rmSync(folder, { recursive: true }));
 
 // A server that knows its users by the tokens of `jwt`.
 export async function serveWithLogin(args = []) {
-  return serve(['--jwt-hmac-secret-file', join(folder, 'secret'), ...args], KEY);
+  return serve(['--jwt-user-claim=sub', '--jwt-hmac-secret-file', join(folder, 'secret'), ...args], KEY);
 }
 
 // The shop's login. It notes each `return_to`, and returns the customer with the next token.

@@ -833,7 +833,10 @@ await new Promise((resolve) => {
   shopPage.listen(0, '127.0.0.1', resolve);
 });
 const shopUrl = `http://127.0.0.1:${shopPage.address().port}`;
-const signed = await serve(['--jwt-hmac-secret-file', file('secret', SECRET), '--allow-origin', shopUrl], KEY);
+const signed = await serve(
+  ['--jwt-user-claim=sub', '--jwt-hmac-secret-file', file('secret', SECRET), '--allow-origin', shopUrl],
+  KEY,
+);
 await signed.api('campaigns', { id: 'c', stock: 9 });
 
 await test('a token in the address signs the customer in, and does not stay there', async () => {

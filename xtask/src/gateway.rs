@@ -29,6 +29,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let (dibs, folder) = (server::binary(args.binary.as_deref())?, tempfile::tempdir()?);
     let mut serve = Command::new(&dibs);
     serve.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.path().join("data")).args(IDENTITY);
+    serve.arg("--jwt-user-claim=sub");
     // On a busy machine, a slow disk must not cause a 429.
     serve.args(["--hold-ms", "60000"]);
     let (server, nginx) = Nginx::start_with_server(serve, folder.path())?;

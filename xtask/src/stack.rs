@@ -59,7 +59,9 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let mut installation = Installation::start(binary, &folder)?;
     let login = args.jwt_hmac_secret_file.as_ref().map(|file| format!("--jwt-hmac-secret-file={file}"));
     if let Some(login) = &login {
-        installation.node_flags.extend(["--public-listen", "127.0.0.1:0", login].map(String::from));
+        installation
+            .node_flags
+            .extend(["--public-listen", "127.0.0.1:0", "--jwt-user-claim=sub", login].map(String::from));
     }
     installation.start_nodes(args.nodes.into())?;
     let nodes = Vec::from_iter((0..installation.node_count()).map(|number| installation.node(number)));

@@ -190,6 +190,7 @@ fn measure((way, token, people, within): Row, dibs: &Path, serving: &Path) -> an
         &people.to_string(),
     ]);
     serve.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.path().join("data"));
+    serve.arg("--jwt-user-claim=sub");
     if token == "ES256" {
         rush.arg("--jwt-signing-key").arg(file(TOKEN_KEYS, "p256.pem"));
         serve.arg("--jwt-key").arg(file(TOKEN_KEYS, "p256.pub.pem"));

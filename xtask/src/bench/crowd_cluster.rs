@@ -63,7 +63,8 @@ pub(super) fn run(binary: PathBuf, rounds: usize, people: u32) -> anyhow::Result
     let folder = tempfile::tempdir()?;
     eprintln!("starting Kafka and PostgreSQL");
     let mut installation = Installation::start(binary, folder.path())?;
-    installation.node_flags = vec![SECRET_FLAG.to_owned(), secret().display().to_string()];
+    installation.node_flags =
+        vec!["--jwt-user-claim=sub".to_owned(), SECRET_FLAG.to_owned(), secret().display().to_string()];
     let mut bench = Bench { installation, folder: folder.path(), people, campaigns: 0 };
     eprintln!("warming Kafka up");
     bench.warm_up()?;

@@ -58,7 +58,12 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         let log = format!("--log={}?schema={schema}", postgres.url);
         let flags = [&log, "--secret", &"ab".repeat(32), "--public-listen", "127.0.0.1:0", &login_flag()];
         let data = folder.path().join(format!("{schema}{number}"));
-        Server::start_with(&binary, &data, &data.with_extension("log"), &[&flags, more].concat())
+        Server::start_with(
+            &binary,
+            &data,
+            &data.with_extension("log"),
+            &[&flags[..], &["--jwt-user-claim=sub"], more].concat(),
+        )
     };
     let certificate = format!("--public-tls-cert={CERTIFICATES}/localhost.pem");
     let key = format!("--public-tls-key={CERTIFICATES}/localhost.key.pem");

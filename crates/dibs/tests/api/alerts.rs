@@ -77,8 +77,16 @@ fn ruin_an_opening(served: &mut Served) {
     write_log(folder.path(), &[("c", json!({}))], &["ann"]);
     let (chain, key, secret) = (fixture("p256.expired.pem"), fixture("p256.pem"), fixture("hs256.txt"));
     let tls = ["--tls-cert", &chain, "--tls-key", &key, "--public-listen", "127.0.0.1:0"];
-    let login = ["--jwt-hmac-secret-file", &secret, "--jwt-audience", "app", "--admin-key", ADMIN_KEY];
-    let server = Server::start_in(folder.path(), &[tls, login].concat());
+    let login = [
+        "--jwt-user-claim=sub",
+        "--jwt-hmac-secret-file",
+        &secret,
+        "--jwt-audience",
+        "app",
+        "--admin-key",
+        ADMIN_KEY,
+    ];
+    let server = Server::start_in(folder.path(), &[&tls[..], &login].concat());
     let api = Api::new(&server.address);
     // Prometheus sees no increase in a counter that begins above 0.
     served.expect(&server, "dibs_jwt_refusals_total{reason=\"audience\"}", is_zero);
@@ -118,7 +126,7 @@ fn read_a_topic_twice(served: &mut Served) {
 
 fn lose_the_identity_provider(served: &mut Served) {
     let provider = Endpoint::start(Tls::Off, &[("500 Internal Server Error", ""); 8]);
-    let server = Server::start(&["--jwt-key", &provider.url]);
+    let server = Server::start(&["--jwt-user-claim=sub", "--jwt-key", &provider.url]);
     served.expect(&server, "dibs_jwt_key_fetches_total{result=\"failed\"}", is_positive);
     served.expect(&server, "dibs_ready", is_zero);
 }

@@ -23,7 +23,13 @@ fn open_page(server: &Server) -> Connection {
 #[test]
 fn presses_keep_their_order_of_arrival_under_overload() {
     allow_all_files();
-    let server = start_with_args(&["--jwt-key", &fixture("ed25519.pub.pem"), "--idle-ms", "600000"]);
+    let server = start_with_args(&[
+        "--jwt-user-claim=sub",
+        "--jwt-key",
+        &fixture("ed25519.pub.pem"),
+        "--idle-ms",
+        "600000",
+    ]);
     let (key, mut pages) = (ed25519(), (0..1_300).map(|_| open_page(&server)).collect::<Vec<_>>());
     // The order of the presses is not that of the connections.
     pages.reverse();
@@ -174,7 +180,13 @@ fn a_crowd_that_waits_for_a_draw_is_no_problem() {
 
 #[test]
 fn a_rush_sends_a_crowd_and_reports_its_order() {
-    let server = Server::start(&["--jwt-key", &fixture("p256.pub.pem"), "--admin-key", ADMIN_KEY]);
+    let server = Server::start(&[
+        "--jwt-user-claim=sub",
+        "--jwt-key",
+        &fixture("p256.pub.pem"),
+        "--admin-key",
+        ADMIN_KEY,
+    ]);
     let (url, key) = (server.url(), fixture("p256.pem"));
     let rush = |campaign: &str, more: &[&str]| {
         let at = [

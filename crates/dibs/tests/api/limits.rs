@@ -128,7 +128,7 @@ fn unused_coupons_return_with_the_next_round_and_each_round_has_its_events() {
 
 #[test]
 fn facts_come_from_the_token_and_never_from_the_customer() {
-    let server = start_with_args(&["--jwt-hmac-secret-file", &fixture("hs256.txt")]);
+    let server = start_with_args(&["--jwt-user-claim=sub", "--jwt-hmac-secret-file", &fixture("hs256.txt")]);
     let api = Api::new(&server.address);
     let campaign = json!({"id": "vip", "customers_claim": true, "stock": 9, "require": {"shop.grade": "gold"}, "limits": [{"per": ["device"], "max": 1}]});
     api.post("/v1/campaigns", &campaign).expect_status(201);
@@ -152,7 +152,7 @@ fn facts_come_from_the_token_and_never_from_the_customer() {
 
 #[test]
 fn no_other_claim_of_a_token_hides_a_forbidden_fact() {
-    let server = start_with_args(&["--jwt-hmac-secret-file", &fixture("hs256.txt")]);
+    let server = start_with_args(&["--jwt-user-claim=sub", "--jwt-hmac-secret-file", &fixture("hs256.txt")]);
     let api = Api::new(&server.address);
     api.post(
         "/v1/campaigns",

@@ -63,7 +63,11 @@ pub(crate) fn check_answers(coverage: &Coverage) {
 #[test]
 fn on_every_route_a_link_opens_only_the_coupons_of_its_person_in_its_event() {
     let secret = fixture("hs256.txt");
-    let logins = [&["--links-only"][..], &["--user-header", "x-user"], &["--jwt-hmac-secret-file", &secret]];
+    let logins = [
+        &["--links-only"][..],
+        &["--user-header", "x-user"],
+        &["--jwt-user-claim=sub", "--jwt-hmac-secret-file", &secret],
+    ];
     for login in logins {
         let server = start(login);
         let api = Api::new(&server.address);
@@ -297,7 +301,7 @@ fn a_link_ends_with_its_coupon() {
 
 #[test]
 fn support_sees_an_expired_login_and_when_the_chosen_store_sold_out() {
-    let server = start(&["--jwt-hmac-secret-file", &fixture("hs256.txt")]);
+    let server = start(&["--jwt-user-claim=sub", "--jwt-hmac-secret-file", &fixture("hs256.txt")]);
     let api = Api::new(&server.address);
     let event = json!({"id": "c", "stock": 9, "choices": {"store": ["a", "b"]}, "limits": [{"per": ["store"], "max": 1}]});
     api.post("/v1/campaigns", &event).expect_status(201);

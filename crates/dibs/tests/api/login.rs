@@ -8,9 +8,10 @@ use dibs_log::{DiskStorage, Store, StoreConfig};
 use serde_json::{Value, json};
 
 use crate::support::{
+    commands::expect_exit,
     contract::{Api, Coverage, OPENAPI},
     endpoint::{Endpoint, Tls},
-    server::{ADMIN_KEY, Server, fixture, wait_until},
+    server::{ADMIN_KEY, Server, fixture, run_dibs, wait_until},
     tokens::{claim, ed25519, hs256, read, rsa, secret, signed, start_with_args, token, valid_claims},
 };
 
@@ -47,7 +48,7 @@ fn wait_for_first_fetch(api: &Api<'_>) {
 #[test]
 fn a_token_with_a_new_key_makes_the_server_fetch_the_keys_again() {
     let provider = Endpoint::start(Tls::Off, &[published(0), published(1)]);
-    let server = start_with_args(&["--jwt-key", &format!("{}/certs", provider.url)]);
+    let server = start_with_args(&["--jwt-user-claim=sub", "--jwt-key", &format!("{}/certs", provider.url)]);
     let (api, [old, new]) = (Api::new(&server.address), tokens());
     wait_for_first_fetch(&api);
     claim(&api, &old).expect_status(201);
@@ -60,20 +61,22 @@ fn a_token_with_a_new_key_makes_the_server_fetch_the_keys_again() {
 /// Causes `not_ready` reliably. Elsewhere it depends on timing, as while the sagas start.
 pub(crate) fn check_unavailable_keys(coverage: &Coverage) {
     let provider = Endpoint::start(Tls::Off, &[DOWN]);
-    let server = Server::start(&["--jwt-key", &provider.url]);
+    let server = Server::start(&["--jwt-user-claim=sub", "--jwt-key", &provider.url]);
     Api::with_coverage(&server.address, coverage).get("/readyz").expect_problem(503, "not_ready");
 }
 
 #[test]
 fn known_keys_outlast_their_provider_and_a_restart() {
     let provider = Endpoint::start(Tls::Off, &[published(0), DOWN, DOWN, DOWN]);
-    let mut server = start_with_args(&["--jwt-key", &provider.url]);
+    let mut server = start_with_args(&["--jwt-user-claim=sub", "--jwt-key", &provider.url]);
     let [known, unknown] = tokens();
     claim(&Api::new(&server.address), &known).expect_status(201);
     server.stop();
 
-    let mut again =
-        Server::start_in(server.folder(), &["--admin-key", ADMIN_KEY, "--jwt-key", &provider.url]);
+    let mut again = Server::start_in(
+        server.folder(),
+        &["--admin-key", ADMIN_KEY, "--jwt-user-claim=sub", "--jwt-key", &provider.url],
+    );
     again.wait_for_log("responds with status 500. The former keys stay in use");
     let api = Api::new(&again.address);
     claim(&api, &unknown).expect_problem(503, "not_ready");
@@ -84,7 +87,7 @@ fn known_keys_outlast_their_provider_and_a_restart() {
 
     let other = Server::start_in(
         server.folder(),
-        &["--admin-key", ADMIN_KEY, "--jwt-key", &format!("{}/other", provider.url)],
+        &["--admin-key", ADMIN_KEY, "--jwt-user-claim=sub", "--jwt-key", &format!("{}/other", provider.url)],
     );
     let api = Api::new(&other.address);
     claim(&api, &known).expect_problem(503, "not_ready");
@@ -140,7 +143,9 @@ fn a_key_of_a_partner_signs_no_token_of_the_shop_whichever_issuers_are_configure
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, json!({ "keys": [key(0, "shop"), key(1, "partner")] }).to_string()).unwrap();
     for issuers in [&["--jwt-issuer", "shop,partner"][..], &["--jwt-issuer", "shop"], &[]] {
-        let server = start_with_args(&[&["--jwt-key", file.path().to_str().unwrap()], issuers].concat());
+        let server = start_with_args(
+            &[&["--jwt-user-claim=sub", "--jwt-key", file.path().to_str().unwrap()], issuers].concat(),
+        );
         let mut claims = valid_claims("kim");
         claims["iss"] = "shop".into();
         let tokens = [token("RS256", &claims, &rsa()), token("EdDSA", &claims, &ed25519())];
@@ -174,7 +179,7 @@ fn a_reload_changes_to_the_keys_of_a_url_after_a_failed_fetch() {
     let provider = Endpoint::start(Tls::Off, &[DOWN, published(1), published(1), published(1)]);
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("dibs.toml");
-    std::fs::write(&file, format!("jwt_key = {:?}", fixture("rsa.pub.pem"))).unwrap();
+    std::fs::write(&file, format!("jwt_key = {:?}\njwt_user_claim = 'sub'", fixture("rsa.pub.pem"))).unwrap();
     let server = start_with_args(&["--config", file.to_str().unwrap()]);
     let (api, [old, new]) = (Api::new(&server.address), tokens());
     std::fs::write(&file, format!("jwt_key = {:?}\njwt_user_claim = 'iss'", provider.url)).unwrap();
@@ -191,11 +196,15 @@ fn new_rules_hold_for_the_former_keys_while_the_provider_is_down() {
     let provider = Endpoint::start(Tls::Off, &[DOWN; 16]);
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("dibs.toml");
-    std::fs::write(&file, format!("jwt_key = {:?}", fixture("rsa.pub.pem"))).unwrap();
+    std::fs::write(&file, format!("jwt_key = {:?}\njwt_user_claim = 'sub'", fixture("rsa.pub.pem"))).unwrap();
     let server = start_with_args(&["--config", file.to_str().unwrap()]);
     let (api, [old, _]) = (Api::new(&server.address), tokens());
     claim(&api, &old).expect_status(201);
-    std::fs::write(&file, format!("jwt_key = {:?}\njwt_require = ['type=access']", provider.url)).unwrap();
+    std::fs::write(
+        &file,
+        format!("jwt_key = {:?}\njwt_user_claim = 'sub'\njwt_require = ['type=access']", provider.url),
+    )
+    .unwrap();
     server.send_sighup();
     server.wait_for_log("The former keys stay in use");
     wait_until("the token lacks a claim", || (claim(&api, &old).status == 401).then_some(()));
@@ -232,21 +241,44 @@ pub(crate) fn token_with(user: &str, more: &Value) -> String {
 }
 
 #[test]
+fn only_an_openid_issuer_needs_no_user_claim() {
+    let (secret, key) = (fixture("hs256.txt"), fixture("rsa.pub.pem"));
+    let issuer = "https://127.0.0.1:1";
+    let start = |flags: &[&str]| run_dibs(&[&["serve", "--print-config"], flags].concat());
+    for own_login in [
+        &["--jwt-hmac-secret-file", &secret][..],
+        &["--jwt-key", &key],
+        &["--jwt-key", issuer],
+        &["--jwt-hmac-secret-file", &secret, "--jwt-issuer", issuer],
+    ] {
+        let error = expect_exit(&start(own_login), 2);
+        assert!(error.contains("jwt_user_claim") && error.contains("two members' tokens"), "{error}");
+        expect_exit(&start(&[own_login, &["--jwt-user-claim=sub"]].concat()), 0);
+    }
+    expect_exit(&start(&["--jwt-issuer", issuer]), 0);
+}
+
+#[test]
 fn an_unreadable_token_is_refused_with_its_cause() {
     let claims = format!(r#"{{"type":"access","name":"\ud83d",{}"#, &valid_claims("kim").to_string()[1..]);
     let token = signed(&json!({"alg": "HS256"}), &claims, &hs256());
-    for flag in ["--jwt-require=type=access", "--jwt-user-claim=type"] {
-        let server = start_with_args(&["--jwt-hmac-secret-file", &fixture("hs256.txt"), flag]);
+    for flags in [&["--jwt-user-claim=sub", "--jwt-require=type=access"][..], &["--jwt-user-claim=type"]] {
+        let server = start_with_args(&[&["--jwt-hmac-secret-file", &fixture("hs256.txt")], flags].concat());
         let answer = claim(&Api::new(&server.address), &token);
-        assert!(answer.status == 401 && answer.json().to_string().contains("broken Unicode"), "{flag}");
+        assert!(answer.status == 401 && answer.json().to_string().contains("broken Unicode"), "{flags:?}");
     }
 }
 
 #[test]
 fn a_token_without_the_required_claims_opens_no_route_of_users() {
     let required = "type=access,app.name=web,app.name=ios,verified=true";
-    let server =
-        start_with_args(&["--jwt-hmac-secret-file", &fixture("hs256.txt"), "--jwt-require", required]);
+    let server = start_with_args(&[
+        "--jwt-user-claim=sub",
+        "--jwt-hmac-secret-file",
+        &fixture("hs256.txt"),
+        "--jwt-require",
+        required,
+    ]);
     let api = Api::new(&server.address);
     let login = json!({ "type": "access", "app": { "name": ["ios", "watch"] }, "verified": true });
     claim(&api, &token_with("kim", &login)).expect_status(201);
@@ -276,7 +308,7 @@ fn a_token_without_the_required_claims_opens_no_route_of_users() {
 #[test]
 fn the_same_id_at_two_issuers_is_two_users_unless_they_are_shared() {
     let secret = fixture("hs256.txt");
-    let issuers = ["--jwt-hmac-secret-file", &secret, "--jwt-issuer", "shop,partner"];
+    let issuers = ["--jwt-user-claim=sub", "--jwt-hmac-secret-file", &secret, "--jwt-issuer", "shop,partner"];
     let of = |issuer: &str, user: &str| token_with(user, &json!({ "iss": issuer }));
     let server = start_with_args(&issuers);
     let api = Api::new(&server.address);
@@ -296,7 +328,7 @@ fn the_same_id_at_two_issuers_is_two_users_unless_they_are_shared() {
 #[test]
 fn a_new_key_gets_no_final_refusal_just_after_a_fetch() {
     let provider = Endpoint::start(Tls::Off, &[published(0), published(0), published(1)]);
-    let server = start_with_args(&["--jwt-key", &format!("{}/certs", provider.url)]);
+    let server = start_with_args(&["--jwt-user-claim=sub", "--jwt-key", &format!("{}/certs", provider.url)]);
     let (api, [_, new]) = (Api::new(&server.address), tokens());
     wait_for_first_fetch(&api);
     let forged = signed(&json!({"alg": "RS256", "kid": "unknown"}), &valid_claims("kim"), &rsa());
@@ -306,7 +338,13 @@ fn a_new_key_gets_no_final_refusal_just_after_a_fetch() {
 
 #[test]
 fn refused_tokens_are_counted_by_reason() {
-    let server = start_with_args(&["--jwt-hmac-secret-file", &fixture("hs256.txt"), "--jwt-issuer", "login"]);
+    let server = start_with_args(&[
+        "--jwt-user-claim=sub",
+        "--jwt-hmac-secret-file",
+        &fixture("hs256.txt"),
+        "--jwt-issuer",
+        "login",
+    ]);
     let api = Api::new(&server.address);
     let with = |name: &str, value: Value| {
         let mut claims = valid_claims("kim");
@@ -357,7 +395,7 @@ fn ids_that_look_the_same_are_one_user_in_every_route() {
 /// The login may have an account `kim ` next to `kim`.
 #[test]
 fn a_token_never_opens_the_coupon_of_an_id_that_looks_the_same() {
-    let server = start_with_args(&["--jwt-hmac-secret-file", &fixture("hs256.txt")]);
+    let server = start_with_args(&["--jwt-user-claim=sub", "--jwt-hmac-secret-file", &fixture("hs256.txt")]);
     let api = Api::new(&server.address);
     api.claim("c", "kim").expect_status(201);
     let similar = token("HS256", &valid_claims("kim "), &hs256());

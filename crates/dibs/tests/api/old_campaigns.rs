@@ -74,7 +74,15 @@ fn the_oldest_installations_have_the_same_defaults_and_declare_the_users_of_seve
     server.stop();
 
     let (secret, key) = (Secret::new([7; 32]).to_hex(), fixture("hs256.txt"));
-    let login = ["--secret", &secret, "--jwt-hmac-secret-file", &key, "--jwt-issuer", "shop,partner"];
+    let login = [
+        "--secret",
+        &secret,
+        "--jwt-user-claim=sub",
+        "--jwt-hmac-secret-file",
+        &key,
+        "--jwt-issuer",
+        "shop,partner",
+    ];
     let data = ["serve", "--listen", "127.0.0.1:0", "--data", folder.path().to_str().unwrap()];
     let undeclared = run_dibs(&[&data[..], &login].concat());
     assert!(String::from_utf8_lossy(&undeclared.stderr).contains("--jwt-issuer-users"), "{undeclared:?}");

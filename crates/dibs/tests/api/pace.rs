@@ -133,7 +133,13 @@ fn the_checks_warn_if_coupons_expire_before_their_turn() {
 
 #[test]
 fn the_checks_ask_for_tokens_that_outlast_the_wait() {
-    let server = Server::start(&["--admin-key", ADMIN_KEY, "--jwt-hmac-secret-file", &fixture("hs256.txt")]);
+    let server = Server::start(&[
+        "--admin-key",
+        ADMIN_KEY,
+        "--jwt-user-claim=sub",
+        "--jwt-hmac-secret-file",
+        &fixture("hs256.txt"),
+    ]);
     let api = Api::new(&server.address);
     api.post("/v1/campaigns", &json!({"id": "summer", "stock": 6_000, "pace_per_minute": 100}))
         .expect_status(201);

@@ -183,7 +183,13 @@ pub(crate) fn check_that_an_admin_key_remains(coverage: &Coverage) {
 /// user.
 #[test]
 fn service_keys_act_for_any_user_beside_jwts() {
-    let server = Server::start(&["--jwt-key", &fixture("rsa.pub.pem"), "--admin-key", ADMIN_KEY]);
+    let server = Server::start(&[
+        "--jwt-user-claim=sub",
+        "--jwt-key",
+        &fixture("rsa.pub.pem"),
+        "--admin-key",
+        ADMIN_KEY,
+    ]);
     let api = Api::new(&server.address);
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 5, "hold_seconds": 600})).expect_status(201);
     let [service, till, viewer] = ["service", "till", "viewer"].map(|role| create_key(&api, role, role));

@@ -175,7 +175,7 @@ fn server_logs_contain_no_secret() {
     fs::write(&kafka, format!("listeners=PLAINTEXT://127.0.0.1:0\nssl.key.password={MARKER}\n")).unwrap();
     let hex = "ab".repeat(32);
     let args = [("--config", &config), ("--jwt-hmac-secret-file", &secret), ("--kafka-config", &kafka)];
-    let mut all = vec!["-vv"];
+    let mut all = vec!["-vv", "--jwt-user-claim=sub"];
     all.extend(args.iter().flat_map(|(flag, file)| [*flag, file.to_str().unwrap()]));
     let mut server = Server::start_with_env(&folder.path().join("data"), &all, &[("DIBS_SECRET", &hex)]);
     let api = Api::new(&server.address);
@@ -202,6 +202,7 @@ fn a_secret_comes_from_its_variable_or_from_a_file() {
         ("DIBS_ADMIN_KEY", ""),
         ("DIBS_ADMIN_KEY_FILE", key.to_str().unwrap()),
         ("DIBS_JWT_HMAC_SECRET", &hmac),
+        ("DIBS_JWT_USER_CLAIM", "sub"),
     ];
     let server = Server::start_with_env(&folder.path().join("data"), &[], &env);
     let create = |flags: &[&str]| {
@@ -244,7 +245,7 @@ fn a_variable_can_replace_each_file_of_a_server() {
             "table = 't'\nkey = ['code']\ncheckout_in_shop = false\ncolumns = { code = 'code', member = 'user' }".into(),
         ),
     ];
-    let mut command = dibs_command(&["serve", "--print-config"]);
+    let mut command = dibs_command(&["serve", "--print-config", "--jwt-user-claim=sub"]);
     for (number, (flag, content)) in files.iter().enumerate() {
         command.arg(format!("{flag}=env:V{number}")).env(format!("V{number}"), content);
     }

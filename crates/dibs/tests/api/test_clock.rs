@@ -191,8 +191,14 @@ fn repeated_presses_are_counted_when_the_clock_has_moved() {
 #[test]
 fn tokens_of_users_keep_the_real_time_and_commands_follow_the_clock() {
     let secret = fixture("hs256.txt");
-    let server =
-        Server::start(&["--test-clock", "--admin-key", ADMIN_KEY, "--jwt-hmac-secret-file", &secret]);
+    let server = Server::start(&[
+        "--test-clock",
+        "--admin-key",
+        ADMIN_KEY,
+        "--jwt-user-claim=sub",
+        "--jwt-hmac-secret-file",
+        &secret,
+    ]);
     let (url, api) = (server.url(), Api::new(&server.address));
     api.advance(400 * DAY);
     api.post("/v1/campaigns", &json!({"id": "c", "customers_claim": true, "stock": 1})).expect_status(201);

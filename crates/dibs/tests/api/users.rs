@@ -16,7 +16,7 @@ use crate::support::{
 
 fn start_with_key_file(file: &str) -> Server {
     let flag = if file.starts_with("hs") { "--jwt-hmac-secret-file" } else { "--jwt-key" };
-    start_with_args(&[flag, &fixture(file)])
+    start_with_args(&[flag, &fixture(file), "--jwt-user-claim=sub"])
 }
 
 fn p256() -> SigningKey {
@@ -363,6 +363,7 @@ fn a_jwks_can_contain_an_hmac_secret() {
 #[test]
 fn configured_issuer_and_audience_are_required() {
     let server = start_with_args(&[
+        "--jwt-user-claim=sub",
         "--jwt-key",
         &fixture("ed25519.pub.pem"),
         "--jwt-issuer",
@@ -424,7 +425,11 @@ fn a_rush_identifies_its_users_as_the_server_expects() {
         cases.push((["--jwt-key".into(), file(".pub.pem")], ["--jwt-signing-key".into(), file(".pem")]));
     }
     for (server_args, rush_args) in cases {
-        let server = Server::start(&server_args.each_ref().map(String::as_str));
+        let mut flags = Vec::from(server_args.each_ref().map(String::as_str));
+        if flags != header {
+            flags.push("--jwt-user-claim=sub");
+        }
+        let server = Server::start(&flags);
         let url = server.url();
         let rush = ["rush", "--url", &url, "--campaign", "c", "--users", "20", "--user-prefix", "김-"];
         let create = ["--create-stock", "5", "--opens-in", "0s"];

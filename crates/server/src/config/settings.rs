@@ -258,7 +258,8 @@ pub struct ServerSettings {
     #[serde(default)]
     pub jwt_hmac_secret_base64: bool,
 
-    /// Claim of users' JWTs that contains the user's ID, such as memberId or member.id [default: sub]
+    /// Claim of users' JWTs that contains the user's ID, such as sub, memberId or member.id. Required with a
+    /// key or a secret [default: sub for an OpenID issuer]
     #[arg(long, env = "DIBS_JWT_USER_CLAIM", value_name = "NAME", help_heading = "Logins")]
     pub jwt_user_claim: Option<String>,
 

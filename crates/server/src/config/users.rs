@@ -12,6 +12,11 @@ use ipnet::IpNet;
 
 use super::settings::ServerSettings;
 
+const NO_USER_CLAIM: &str = "set jwt_user_claim (--jwt-user-claim, DIBS_JWT_USER_CLAIM) to the claim of your JWTs that \
+    holds the member's id, such as sub or memberId. To check it, decode the middle part of two members' tokens: the claim \
+    must differ between them, and stay the same at each login. If all have the same value, such as AccessToken in sub, \
+    all customers share one coupon. Earlier releases read sub, so jwt_user_claim = \"sub\" keeps the stored user ids";
+
 /// Works out from the flags what identifies the user of a request, and rejects flags that contradict each
 /// other.
 pub(super) fn source(settings: &ServerSettings, listen: &[(Port, SocketAddr)]) -> anyhow::Result<UserSource> {
@@ -52,6 +57,10 @@ pub(super) fn source(settings: &ServerSettings, listen: &[(Port, SocketAddr)]) -
              can identify the user"
         ),
         (None, Some(key)) => {
+            // Only OpenID defines `sub` as the user. Many other logins write the kind of the token there.
+            let is_openid = matches!(&key, KeySource::Url(url) if url.is_issuer);
+            let knows_user_claim = is_openid || user_claim.is_some();
+
             let config = JwtConfig {
                 key,
                 issuer,
@@ -60,7 +69,9 @@ pub(super) fn source(settings: &ServerSettings, listen: &[(Port, SocketAddr)]) -
                 required,
                 shares_users: shares_users == Some(true),
             };
-            Ok(UserSource::Jwt(Arc::new(Verifier::open(config)?)))
+            let verifier = Verifier::open(config)?;
+            ensure!(knows_user_claim, NO_USER_CLAIM);
+            Ok(UserSource::Jwt(Arc::new(verifier)))
         }
         (_, None) if issuer.is_some() || audience.is_some() || user_claim.is_some() => bail!(
             "--jwt-issuer, --jwt-audience and --jwt-user-claim need --jwt-key or --jwt-hmac-secret-file, or an issuer that is \

@@ -89,7 +89,7 @@ fn security_schemes() -> Value {
             "type": "http",
             "scheme": "bearer",
             "bearerFormat": "JWT",
-            "description": "With `--jwt-key`, a JWT identifies the user: `sub` or the claim of `--jwt-user-claim` is the user's ID, \
+            "description": "With `--jwt-key`, a JWT identifies the user: the claim of `--jwt-user-claim` is the user's ID, \
                 and `exp` is required. With `--user-header`, a header of the reverse proxy identifies the user. Otherwise the body or the \
                 path does. The token of a personal link is accepted too, for its campaign.",
         },

@@ -119,7 +119,8 @@ fn run_sql(folder: &TempDir, statement: &str) {
 /// Starts a server with a login, and the campaign `c`.
 fn start(folder: &TempDir, flags: &[&str]) -> Server {
     let (mapping, key) = (folder.path().join("table.toml"), fixture("hs256.txt"));
-    let usual = ["--test-clock", "--admin-key", ADMIN_KEY, "--jwt-hmac-secret-file", &key];
+    let usual =
+        ["--test-clock", "--admin-key", ADMIN_KEY, "--jwt-user-claim=sub", "--jwt-hmac-secret-file", &key];
     let server = Server::start_in(
         folder.path(),
         &[&usual[..], &["--coupon-table", mapping.to_str().unwrap()], flags].concat(),

@@ -211,7 +211,13 @@ fn the_status_checks_ten_openings_and_names_a_finding_of_the_server_once() {
 }
 
 fn start_with_audience() -> Server {
-    let server = Server::start(&["--jwt-hmac-secret-file", &fixture("hs256.txt"), "--jwt-audience", "shop"]);
+    let server = Server::start(&[
+        "--jwt-user-claim=sub",
+        "--jwt-hmac-secret-file",
+        &fixture("hs256.txt"),
+        "--jwt-audience",
+        "shop",
+    ]);
     schedule(&server, "summer", &json!({}));
     server
 }
@@ -266,10 +272,13 @@ fn forged_expired_and_repeated_tokens_leave_the_login_good() {
 #[test]
 fn a_node_is_not_ready_without_the_keys_of_its_identity_provider() {
     let provider = Endpoint::start(Tls::Off, &[("500 Internal Server Error", ""); 64]);
-    let mut server = Server::start(&["--jwt-key", &provider.url]);
+    let mut server = Server::start(&["--jwt-user-claim=sub", "--jwt-key", &provider.url]);
     create_campaign(&server);
     let seen = see(&server, Kind::NotReady).saying("keys");
 
     server.stop();
-    seen.ends(&Server::start_in(server.folder(), &["--jwt-key", &fixture("jwks.json")]));
+    seen.ends(&Server::start_in(
+        server.folder(),
+        &["--jwt-user-claim=sub", "--jwt-key", &fixture("jwks.json")],
+    ));
 }

@@ -198,16 +198,20 @@ fn unreachable_beacon() -> Case {
 
 fn unreachable_identity_provider() -> Case {
     let provider = Endpoint::start(Tls::Off, &[("200 OK", KEYS); 8]);
-    behind_valve("--jwt-key", &provider.url, Fault::Cut, "cannot fetch")
+    behind_valve("--jwt-user-claim sub --jwt-key", &provider.url, Fault::Cut, "cannot fetch")
         .with_work(|event| event.server.send_sighup())
 }
 
 fn emptied_key_file() -> Case {
     let file = NamedTempFile::new().unwrap();
     fs::copy(fixture("jwks.json"), &file).unwrap();
-    case(format!("--jwt-key {}", file.path().display()), "former keys", move |_, is_blocked| {
-        fs::write(&file, if is_blocked { "" } else { KEYS }).unwrap();
-    })
+    case(
+        format!("--jwt-user-claim sub --jwt-key {}", file.path().display()),
+        "former keys",
+        move |_, is_blocked| {
+            fs::write(&file, if is_blocked { "" } else { KEYS }).unwrap();
+        },
+    )
 }
 
 fn unwritable_time() -> Case {

@@ -87,8 +87,8 @@ fn a_token_with_critical_extensions_is_refused() {
 
 #[test]
 fn a_refresh_token_is_no_login() {
-    for name in ["type", "typ", "token_type", "token_use"] {
-        for kind in ["refresh", "Refresh", "REFRESH"] {
+    for name in ["type", "typ", "token_type", "token_use", "tokenType", "TOKEN_TYPE", "Type"] {
+        for kind in ["refresh", "Refresh", "REFRESH", "REFRESH_TOKEN", "RefreshToken"] {
             assert!(judge(&secret(), &json!({ name: kind })).unwrap_err().contains("access token"), "{name}");
         }
         assert!(accepts(&secret(), &json!({ name: "access" })) && accepts(&secret(), &json!({ name: 7 })));

@@ -11,7 +11,7 @@ use jsonwebtoken::{
 };
 use serde::{
     Deserialize, Deserializer,
-    de::{IgnoredAny, MapAccess, Visitor, value::MapAccessDeserializer},
+    de::{self, IgnoredAny, MapAccess, Visitor, value::MapAccessDeserializer},
 };
 use serde_json::{Value, json};
 
@@ -117,7 +117,7 @@ impl<'t> Token<'t> {
                 Ok(claims) if claims.expires() + LEEWAY < jsonwebtoken::get_current_timestamp() => {
                     return Err(reason(&ErrorKind::ExpiredSignature.into()));
                 }
-                Ok(claims) if claims.is_of_refresh_token() => return Err(REFRESH_TOKEN),
+                Ok(claims) if claims.is_of_refresh_token => return Err(REFRESH_TOKEN),
                 Ok(claims) => return Ok(claims),
                 Err(error) => error,
             };
@@ -238,33 +238,104 @@ fn reason(error: &Error) -> Refusal {
 }
 
 /// The claims that Dibs reads itself.
-#[derive(Deserialize)]
 pub(super) struct Claims {
-    #[serde(default)]
     sub: Value,
-    #[serde(default)]
     aud: Value,
-    #[serde(default)]
     exp: Value,
-    #[serde(default, rename = "type")]
-    kind: Value,
-    #[serde(default)]
-    typ: Value,
-    #[serde(default)]
-    token_type: Value,
-    #[serde(default)]
-    token_use: Value,
+    /// Whether one of [`KIND_CLAIMS`] marks a refresh token.
+    is_of_refresh_token: bool,
+}
+
+/// The claims in which logins say what kind of token it is, as [`is_spelling_of`] compares them.
+const KIND_CLAIMS: [&str; 4] = ["type", "typ", "tokentype", "tokenuse"];
+
+/// Compares without case and underscores, so that `token_type` and `tokenType` are the same.
+fn is_spelling_of(text: &str, word: &str) -> bool {
+    text.bytes().filter(|byte| *byte != b'_').map(|byte| byte.to_ascii_lowercase()).eq(word.bytes())
 }
 
 fn says_refresh(kind: &Value) -> bool {
-    kind.as_str().is_some_and(|kind| kind.eq_ignore_ascii_case("refresh"))
+    kind.as_str().is_some_and(|kind| is_spelling_of(kind, "refresh") || is_spelling_of(kind, "refreshtoken"))
+}
+
+/// The name of a claim. Reading it allocates nothing, because each request of a customer does it.
+enum ClaimName {
+    Sub,
+    Aud,
+    Exp,
+    Kind,
+    Other,
+}
+
+impl<'de> Deserialize<'de> for ClaimName {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<ClaimName, D::Error> {
+        deserializer.deserialize_identifier(NameVisitor)
+    }
+}
+
+struct NameVisitor;
+
+impl Visitor<'_> for NameVisitor {
+    type Value = ClaimName;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("the name of a claim")
+    }
+
+    fn visit_str<E>(self, name: &str) -> Result<ClaimName, E> {
+        Ok(match name {
+            "sub" => ClaimName::Sub,
+            "aud" => ClaimName::Aud,
+            "exp" => ClaimName::Exp,
+            _ if KIND_CLAIMS.iter().any(|kind| is_spelling_of(name, kind)) => ClaimName::Kind,
+            _ => ClaimName::Other,
+        })
+    }
+}
+
+impl<'de> Deserialize<'de> for Claims {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Claims, D::Error> {
+        deserializer.deserialize_map(ClaimsVisitor)
+    }
+}
+
+struct ClaimsVisitor;
+
+impl<'de> Visitor<'de> for ClaimsVisitor {
+    type Value = Claims;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("an object of claims")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Claims, A::Error> {
+        let (mut sub, mut aud, mut exp) = (None, None, None);
+        let mut is_of_refresh_token = false;
+        while let Some(name) = map.next_key()? {
+            let is_repeated = match name {
+                ClaimName::Sub => sub.replace(map.next_value()?).is_some(),
+                ClaimName::Aud => aud.replace(map.next_value()?).is_some(),
+                ClaimName::Exp => exp.replace(map.next_value()?).is_some(),
+                ClaimName::Kind => {
+                    is_of_refresh_token |= says_refresh(&map.next_value()?);
+                    false
+                }
+                ClaimName::Other => {
+                    map.next_value::<IgnoredAny>()?;
+                    false
+                }
+            };
+            if is_repeated {
+                return Err(de::Error::custom("a claim occurs twice"));
+            }
+        }
+
+        let [sub, aud, exp] = [sub, aud, exp].map(Option::<Value>::unwrap_or_default);
+        Ok(Claims { sub, aud, exp, is_of_refresh_token })
+    }
 }
 
 impl Claims {
-    fn is_of_refresh_token(&self) -> bool {
-        [&self.kind, &self.typ, &self.token_type, &self.token_use].into_iter().any(says_refresh)
-    }
-
     /// Reads the claims of a token that [`Token::verify`] has accepted before.
     pub(super) fn of_verified(token: &str) -> Result<Claims, Refusal> {
         insecure_decode_claims(token).map_err(|error| reason(&error))
