@@ -422,7 +422,9 @@ await test('an open page follows the rounds, and a winner can press again in the
 await test('a refusal ends with its round, and the page ends with the campaign', async () => {
   const page = await beginRounds({ id: 'once', stock: 9, rounds: { every_seconds: 2 } });
   const { code: won } = await server.api('campaigns/once/claims', { user: 'once' });
-  equal((await pressWhenOpen(page)).answer.verdict, 'limit_reached');
+  // In the round of the win, the press gets it. In a later one, the refusal names it.
+  const { answer } = await pressWhenOpen(page);
+  equal((answer.win ?? answer).code, won);
   // The coupon from elsewhere fills the limit in all rounds, so the page shows it instead of a button.
   await state(page, 'won');
   equal(await code(page), won);

@@ -88,6 +88,7 @@ def reserve_goods(server: Server) -> None:
     for user in ("kim", "lee"):
         server.prepare(f"{goods}/claims", {"user": user, "choice": {"item": "mug"}})
     server.record("GET", f"{goods}/choices")
+    server.record("POST", f"{goods}/availability", {"user": "kim", "choice": {"item": "bag"}})
     server.record("POST", f"{goods}/claims/kim/extend", {"hold_seconds": 5400})
     server.record("POST", f"{goods}/claims/kim/confirm", {"order": "A-1001"})
     server.record("POST", f"{goods}/claims/lee/cancel")

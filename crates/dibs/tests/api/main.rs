@@ -8,6 +8,7 @@
 mod alerts;
 mod apply;
 mod audit;
+mod availability;
 mod backup;
 mod batches;
 mod brakes;
@@ -82,6 +83,7 @@ mod safety;
 mod sagas;
 mod scenario;
 mod scripts;
+mod second_claims;
 mod secrets;
 mod sessions;
 mod settings;

@@ -71,6 +71,7 @@ fn call_one_server(coverage: &Coverage) {
     claim_again(&api);
     claim_coupons(&api);
     crate::batches::check_answers(&api);
+    crate::availability::check_responses(&api);
     confirm_wins(&api);
     cancel_wins(&api);
     claim_several_coupons_per_user(&api);

@@ -16,6 +16,7 @@
 
 mod admission;
 mod admission_times;
+mod availability;
 mod brakes;
 mod change_rules;
 mod checks;
@@ -37,6 +38,7 @@ mod lower_limits;
 mod openings;
 mod orders;
 mod outlook;
+mod own_wins;
 mod pace;
 mod participants;
 mod parts;
@@ -67,6 +69,7 @@ use dibs_model::{CampaignId, CampaignSpec, Command, Rule, Timestamp, Verdict};
 
 pub use self::{
     admission::{Admission, Claim},
+    availability::Availability,
     change_rules::{ChangeRejection, Mutability, Obstacle},
     draw::Drawn,
     forecast::{Forecast, Units},
@@ -75,6 +78,7 @@ pub use self::{
     history::{CampaignChange, ChangeKind},
     orders::Till,
     outlook::Left,
+    own_wins::WinAtLimit,
     participants::{Entrant, Participant, Waiter},
     parts::Stop,
     quantities::Quantities,

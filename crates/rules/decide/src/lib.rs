@@ -32,9 +32,9 @@ mod token_bucket;
 mod winners;
 
 pub use campaign::{
-    Admission, Campaign, CampaignChange, Cancellation, ChangeKind, ChangeRejection, Claim, Drawn, Entrant,
-    Forecast, Futility, Granted, LatestClaim, Left, Mutability, NoTarget, Obstacle, Participant, Phase,
-    Quantities, QuantityEffect, Stop, Till, Units, Waiter,
+    Admission, Availability, Campaign, CampaignChange, Cancellation, ChangeKind, ChangeRejection, Claim,
+    Drawn, Entrant, Forecast, Futility, Granted, LatestClaim, Left, Mutability, NoTarget, Obstacle,
+    Participant, Phase, Quantities, QuantityEffect, Stop, Till, Units, Waiter, WinAtLimit,
 };
 pub use code_numbers::CodeNumbers;
 pub use event::{Event, Redemption};

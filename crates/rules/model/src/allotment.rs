@@ -257,15 +257,43 @@ impl Allotment {
     /// Validates claim parameters, apart from the facts that identify a person.
     pub fn demand_without_persons(&self, params: &ClaimParams) -> Result<Demand<'static>, ParamsError> {
         let combination = self.combination(&params.choice, &params.facts)?;
-        if !(1..=self.max_quantity).contains(&params.quantity) {
+        self.check_quantity(params.quantity)?;
+        Ok(Demand { combination, quantity: params.quantity, ..Demand::PLAIN })
+    }
+
+    /// Validates claim parameters that may lack choices and facts. Also returns a bit for each axis that has
+    /// a value. The other axes add nothing to the combination.
+    pub fn partial_demand<'a>(&self, params: &'a ClaimParams) -> Result<(Demand<'a>, u32), ParamsError> {
+        let given =
+            |axis: &Axis| if axis.is_fact() { &params.facts } else { &params.choice }.get(axis.name());
+        let axes = (0..).zip(&self.axes);
+        let fixed = axes.filter(|(_, axis)| given(axis).is_some()).map(|(index, _)| 1_u32 << index).sum();
+
+        let combination = self.combination_in(&params.choice, &params.facts, fixed)?;
+        self.check_quantity(params.quantity)?;
+
+        let mut demand: Demand<'a> = Demand { combination, quantity: params.quantity, ..Demand::PLAIN };
+        for (person, name) in demand.persons.iter_mut().zip(&self.persons) {
+            *person = params.facts.get(name).unwrap_or_default();
+        }
+        Ok((demand, fixed))
+    }
+
+    fn check_quantity(&self, quantity: u32) -> Result<(), ParamsError> {
+        if !(1..=self.max_quantity).contains(&quantity) {
             let problem = format!("quantity must be 1 to {}", self.max_quantity);
             return Err(ParamsError { field: "quantity", problem });
         }
-        Ok(Demand { combination, quantity: params.quantity, ..Demand::PLAIN })
+        Ok(())
     }
 
     /// The combination of a choice and its listed facts.
     pub fn combination(&self, choice: &Keys, facts: &Keys) -> Result<u32, ParamsError> {
+        self.combination_in(choice, facts, u32::MAX)
+    }
+
+    /// The combination of the axes that have a bit in `fixed`.
+    fn combination_in(&self, choice: &Keys, facts: &Keys, fixed: u32) -> Result<u32, ParamsError> {
         if let Some(unknown) = choice.names().find(|name| self.choices().all(|axis| axis.name() != *name)) {
             let known = axis::some_of(self.choices().map(Axis::name));
             let problem = format!("the campaign has no choice {unknown:?}. Its choices: {known}");
@@ -273,7 +301,7 @@ impl Allotment {
         }
 
         let mut combination = 0;
-        for axis in &self.axes {
+        for (_, axis) in (0..).zip(&self.axes).filter(|(index, _)| fixed & 1_u32 << index != 0) {
             let (field, given) = if axis.is_fact() { ("facts", facts) } else { ("choice", choice) };
             combination +=
                 axis.part(given.get(axis.name())).map_err(|problem| ParamsError { field, problem })?;

@@ -112,7 +112,7 @@ names! {
 }
 
 /// A coupon or a reservation.
-#[derive(Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Win {
     /// Everything but its proof.
     #[serde(flatten)]
@@ -124,7 +124,7 @@ pub struct Win {
 
 /// A win without its receipt.
 #[skip_serializing_none]
-#[derive(Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct WinDetails {
     /// Result of this request. For a GET request, `queued`, `held` or `won`.
     pub verdict: WinVerdict,
@@ -213,7 +213,7 @@ pub struct WinDetails {
 
 /// What a win has got in a campaign with rounds, choices, limits or quantities.
 #[skip_serializing_none]
-#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Terms {
     /// Round of the win. Only in a campaign with rounds.
     pub round: Option<u32>,
@@ -245,7 +245,7 @@ pub fn values_of(keys: &dibs_model::Keys) -> Option<BTreeMap<String, String>> {
 }
 
 /// A record of `dibs.claims`.
-#[derive(Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct LogPosition {
     /// Its partition.
     pub partition: u32,
@@ -256,7 +256,7 @@ pub struct LogPosition {
 }
 
 /// Whether a coupon is in the ledger.
-#[derive(Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 #[expect(missing_docs, reason = "each variant is described by its type")]
 pub enum Issuance {
@@ -275,7 +275,7 @@ names! {
 }
 
 /// A coupon that is in the ledger.
-#[derive(Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct IssuedCoupon {
     /// Always `issued`.
     pub state: Issued,
@@ -283,7 +283,7 @@ pub struct IssuedCoupon {
 
 /// A coupon that waits for the ledger.
 #[skip_serializing_none]
-#[derive(Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct PendingCoupon {
     /// Always `pending`.
     pub state: Pending,

@@ -34,6 +34,7 @@ macro_rules! names {
     };
 }
 
+pub mod availability;
 pub mod batch;
 pub mod brakes;
 pub mod campaigns;

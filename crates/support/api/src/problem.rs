@@ -245,6 +245,9 @@ pub struct Problem {
     pub request_id: Option<String>,
     /// The limit that has refused a claim. Only in a campaign with rounds, choices, limits or quantities.
     pub limit: Option<FullLimit>,
+    /// With `limit_reached` for a claim: the user's latest coupon or reservation that counts against the
+    /// limit. Absent if other users or cancelled wins have filled it.
+    pub win: Option<Box<crate::claims::Win>>,
     /// With `not_open` or `next_round`: when a claim can win.
     pub opens_at: Option<Time>,
     /// For `not_open` during a pause: its scheduled end.

@@ -7,7 +7,7 @@ use super::world::{CAMPAIGN, PAGE, USER, World};
 use crate::http;
 
 /// Operations that are no `GET` and have no `dry_run`, but change nothing.
-const READS: [&str; 4] = ["audit", "proveCampaign", "makeSymbols", "readCodeFile"];
+const READS: [&str; 5] = ["audit", "proveCampaign", "makeSymbols", "readCodeFile", "showAvailability"];
 /// Optional parameters with which an operation is measured once more.
 const VARIANTS: [(&str, &str); 2] = [("lean", "true"), ("find", USER)];
 const CLAIM: &str = "claim";
@@ -143,6 +143,7 @@ fn body(path: &str, operation: &Value) -> Option<(String, String)> {
     let body = match path.strip_prefix("/v1/campaigns").map_or(path, |rest| rest.trim_start_matches("/{id}"))
     {
         "" => json!({"id": "new", "stock": 10, "data": {"policy_id": 99}}),
+        "/availability" => json!({"user": USER}),
         "/change" => json!({"title": "New"}),
         "/links" | "/links/withdraw" => json!({"link_users": [USER]}),
         "/links/sheet" => json!(USER),

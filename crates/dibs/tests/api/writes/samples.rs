@@ -199,6 +199,7 @@ impl World {
             )
         };
         match rest {
+            "availability" => Sample::new(format!("{campaign}/{rest}"), &json!({"user": USER})),
             "change" => at(json!({"title": "Summer"})).or(json!({"closes_at": "2099-01-01T00:00:00Z"})),
             "apply" => at(json!({"id": id, "stock": 5, "title": "Summer"})).or(json!({"id": id, "stock": 5})),
             "restock" => at(json!({"units": 10})).or(json!({"units": 500})),

@@ -39,6 +39,23 @@ pub struct Asked<'a> {
     pub facts: Option<BorrowedJson<'a>>,
 }
 
+impl Asked<'_> {
+    /// The choice and the quantity, as the log has them. They are not compared with the allotment yet.
+    pub fn without_facts(&self, allotment: &Allotment) -> Result<ClaimParams, ParamsError> {
+        let choice = match &self.choice {
+            None => Keys::new(),
+            Some(choice) => keys_of(choice, allotment)
+                .ok_or_else(|| invalid("choice", "choice must be an object with a string for each choice"))?,
+        };
+        let quantity = match &self.quantity {
+            None => 1,
+            // An invalid quantity becomes 0, so that the error message states the allowed range.
+            Some(number) => number.as_u64().and_then(|number| number.try_into().ok()).unwrap_or(0),
+        };
+        Ok(ClaimParams { choice, quantity, facts: Keys::new() })
+    }
+}
+
 /// Why a claim does not reach the log.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unfit {
@@ -62,28 +79,28 @@ impl Flow {
         allotment: &Allotment,
         asked: &Asked<'_>,
     ) -> Result<Option<Box<ClaimParams>>, Unfit> {
+        let params = self.unchecked_params(campaign, allotment, asked)?;
+        allotment.demand(&params)?;
+        Ok((params != *ClaimParams::PLAIN).then(|| Box::new(params)))
+    }
+
+    /// Like [`Flow::params`], but checks only the facts. The choice may be incomplete or wrong.
+    pub fn unchecked_params(
+        &self,
+        campaign: &str,
+        allotment: &Allotment,
+        asked: &Asked<'_>,
+    ) -> Result<ClaimParams, Unfit> {
         let facts = asked.facts.as_ref();
         if allotment.needs_facts() && facts.is_some_and(|facts| facts.members().is_none()) {
-            return Err(invalid("facts", "facts must be an object"));
+            return Err(invalid("facts", "facts must be an object").into());
         }
         for condition in allotment.conditions() {
             check(condition, facts)?;
         }
 
-        let choice = match &asked.choice {
-            None => Keys::new(),
-            Some(choice) => keys_of(choice, allotment)
-                .ok_or_else(|| invalid("choice", "choice must be an object with a string for each choice"))?,
-        };
-        let quantity = match &asked.quantity {
-            None => 1,
-            // An invalid quantity becomes 0, so that the error message states the allowed range.
-            Some(number) => number.as_u64().and_then(|number| number.try_into().ok()).unwrap_or(0),
-        };
-        let params = ClaimParams { choice, quantity, facts: self.facts_for_log(campaign, allotment, facts)? };
-
-        allotment.demand(&params)?;
-        Ok((params != *ClaimParams::PLAIN).then(|| Box::new(params)))
+        let params = asked.without_facts(allotment)?;
+        Ok(ClaimParams { facts: self.facts_for_log(campaign, allotment, facts)?, ..params })
     }
 
     /// The facts that limits count by. The log gets listed values as they are, and those of a person as
@@ -119,8 +136,8 @@ impl Flow {
     }
 }
 
-fn invalid(field: &'static str, problem: &str) -> Unfit {
-    ParamsError { field, problem: problem.into() }.into()
+fn invalid(field: &'static str, problem: &str) -> ParamsError {
+    ParamsError { field, problem: problem.into() }
 }
 
 fn check(condition: &Condition, facts: Option<&BorrowedJson<'_>>) -> Result<(), Unfit> {

@@ -12,7 +12,7 @@ use std::{
 };
 
 use dibs_decide::Claim;
-use dibs_model::{Allotment, Offset, Rule, Verdict};
+use dibs_model::{Allotment, Offset, Rule, Timestamp, Verdict};
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{
@@ -40,6 +40,14 @@ impl ClaimOutcome {
         match self {
             ClaimOutcome::Refused(verdict) => *verdict,
             ClaimOutcome::Answered(answer) => answer.verdict,
+        }
+    }
+
+    /// The time of its record. `None` if the gate has refused it.
+    pub fn decided_at(&self) -> Option<Timestamp> {
+        match self {
+            ClaimOutcome::Refused(_) => None,
+            ClaimOutcome::Answered(answer) => Some(answer.timestamp),
         }
     }
 }

@@ -89,7 +89,7 @@ impl Campaign {
     ///
     /// `Admission::Refuse` means that the claim changes nothing. So it also carries the verdict of a retry,
     /// which can be a win.
-    fn judge(&self, claim: Claim<'_>, demand: &Demand<'_>, now: Timestamp) -> Admission {
+    pub(super) fn judge(&self, claim: Claim<'_>, demand: &Demand<'_>, now: Timestamp) -> Admission {
         // A retry comes first. It must find its win even if the campaign has closed since.
         if let Some(verdict) = self.verdict_of_repeat(claim, demand, now) {
             return Admission::Refuse(verdict);
@@ -133,7 +133,7 @@ impl Campaign {
 
         // Without a key, only the same round, choice and quantity show that a claim is a retry.
         if key.is_empty()
-            && let Some(win) = self.same_win(user, demand, now)
+            && let Some(win) = self.same_wins(user, demand, now).next()
         {
             return Some(Verdict::AlreadyWon { rank: win.rank });
         }

@@ -294,6 +294,29 @@ impl Campaign {
         Some(if full.is_personal() { Verdict::LimitReached(shortage) } else { Verdict::Full(shortage) })
     }
 
+    /// The user's latest live win that counts in a personal counter without room for this claim.
+    pub(super) fn latest_win_in_full_limit(
+        &self,
+        user: &str,
+        demand: &Demand<'_>,
+        round: u32,
+    ) -> Option<Win<'_>> {
+        let persons = self.persons_in(demand);
+        let latest_in = |full: Touched<'_>| {
+            let counts = |win: &Win<'_>| match (full.limit, self.share(win)) {
+                (Some(limit), Some(share)) => {
+                    is_in_same_counter(limit, &share, round, demand.combination)
+                        && limit.persons().iter().all(|fact| self.has_person(win, *fact, persons[*fact]))
+                }
+                (limit, _) => limit.is_none(),
+            };
+            self.winners.wins_of(user).find(|win| win.status.is_live() && counts(win))
+        };
+
+        let full = self.personal_counters(user, demand, round).filter(Touched::is_full);
+        full.filter_map(latest_in).max_by_key(|win| win.ordinal)
+    }
+
     /// Checks a grant against the limits that count per user and name no other person, such as a card.
     ///
     /// Only wins that still have their units count. The win with the rank `replaced` does not, because the

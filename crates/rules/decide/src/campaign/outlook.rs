@@ -13,7 +13,7 @@ use crate::encoding::{Encoded, Reader};
 
 /// Maximum number of combinations that one query visits. With more, only the limits of the fixed choices
 /// count.
-const COMBINATIONS: u64 = 250_000;
+pub(super) const COMBINATIONS: u64 = 250_000;
 
 /// Caches the first result of each query until the next command, by round or time. Refusals in a rush repeat
 /// the same queries.
@@ -114,7 +114,7 @@ impl Campaign {
     }
 
     /// Counts through the values of some axes like an odometer.
-    fn nth_combination(&self, axes: &[usize], mut number: u64) -> u32 {
+    pub(super) fn nth_combination(&self, axes: &[usize], mut number: u64) -> u32 {
         let mut combination = 0;
         for axis in axes.iter().map(|axis| &self.spec().allotment.axes()[*axis]) {
             combination += axis.nth_part((number % u64::from(axis.len())) as u32);
@@ -146,7 +146,7 @@ impl Campaign {
         open
     }
 
-    fn combinations(&self, axes: &[usize]) -> u64 {
+    pub(super) fn combinations(&self, axes: &[usize]) -> u64 {
         axes.iter().map(|axis| u64::from(self.spec().allotment.axes()[*axis].len())).product()
     }
 

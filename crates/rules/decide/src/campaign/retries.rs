@@ -95,24 +95,30 @@ impl Campaign {
         })
     }
 
-    /// The win that a claim without an idempotency key repeats: it has the same round, choice and quantity.
-    pub(super) fn same_win(&self, user: &str, demand: &Demand<'_>, now: Timestamp) -> Option<Win<'_>> {
+    /// The wins with the round, choice and quantity of a claim that count for their owner, latest first. A
+    /// claim without an idempotency key repeats the first of them.
+    pub(super) fn same_wins(
+        &self,
+        user: &str,
+        demand: &Demand<'_>,
+        now: Timestamp,
+    ) -> impl Iterator<Item = Win<'_>> {
         let spec = self.spec();
         let allotment = &spec.allotment;
         let has_no_round =
             allotment.rounds().is_some() && (spec.is_before_round(now) || now >= spec.closes_at);
         if allotment.is_plain() || has_no_round {
-            return None;
+            return None.into_iter().flatten();
         }
 
         let wanted = (spec.round_at(now), allotment.choice_in(demand.combination), demand.quantity);
-        let is_same = |win: &Win<'_>| {
+        let is_same = move |win: &Win<'_>| {
             self.share(win).is_some_and(|share| {
                 (share.round, allotment.choice_in(share.combination), share.quantity) == wanted
             })
         };
-        self.recent_wins_of(user, |round| round >= wanted.0)
-            .find(|win| is_same(win) && self.counts_for_owner(win))
+        let recent = self.recent_wins_of(user, move |round| round >= wanted.0);
+        Some(recent.filter(move |win| is_same(win) && self.counts_for_owner(win))).into_iter().flatten()
     }
 
     /// The wins of a user, latest first, up to the first whose round fails `is_recent`.

@@ -7,6 +7,7 @@
 //!
 //! A rush keeps thousands of these futures alive. So rare values and rare waits are in boxes.
 
+pub mod availability;
 mod body;
 mod lookup;
 mod reply;
@@ -15,9 +16,9 @@ use std::borrow::Cow;
 
 use axum::http::HeaderMap;
 use dibs_api::Time;
-use dibs_decide::Claim;
+use dibs_decide::{Claim, WinAtLimit};
 use dibs_flow::{Arrival, Asked, ClaimForm, ClaimOutcome, CommandError, Partition};
-use dibs_model::{CampaignId, ClaimParams, Rank, Timestamp, Verdict};
+use dibs_model::{CampaignId, ClaimParams, Rank, Shortage, Timestamp, Verdict};
 use dibs_presses::now_us;
 use dibs_trace::Trace;
 use hyper::{StatusCode, Uri};
@@ -242,10 +243,18 @@ impl CheckedClaim {
             }
         };
 
+        let (verdict, reply) = match outcome.verdict() {
+            Verdict::LimitReached(shortage) => {
+                let (shown, reply) = reply_at_limit(app, id, claim, shortage, outcome.decided_at());
+                (shown, Ok(reply))
+            }
+            verdict => (verdict, reply_to(app, partition, id, claim, outcome)),
+        };
+
         if let (Some(presses), Some(arrived_us)) = (&app.presses, arrived_us) {
-            presses.record(partition, (id, claim), arrived_us, &outcome.verdict(), self.has_rounds);
+            presses.record(partition, (id, claim), arrived_us, &verdict, self.has_rounds);
         }
-        reply_to(app, partition, id, claim, outcome)
+        reply
     }
 }
 
@@ -299,6 +308,46 @@ fn reply_to(
     Ok(Reply::Json(StatusCode::CREATED, body))
 }
 
+/// The response to a claim that a personal limit has refused, and the verdict that it shows.
+///
+/// A user who has just what the claim asks for gets that win, as a claim without an idempotency key does. The
+/// verdict in the log stays.
+fn reply_at_limit(
+    app: &App,
+    id: &str,
+    claim: Claim<'_>,
+    shortage: Shortage,
+    decided_at: Option<Timestamp>,
+) -> (Verdict, Reply) {
+    let refusal = Verdict::LimitReached(shortage);
+    let partition = app.flow.partition(id);
+
+    let state = partition.state();
+    let campaign = state.campaign(id).expect("a campaign with such a verdict exists");
+    let now = decided_at.unwrap_or_else(|| dibs_flow::now().max(state.now()));
+    let other_win = match campaign.win_at_limit(claim, now) {
+        Some(WinAtLimit::Same(win)) => {
+            let rank = win.rank;
+            drop(state);
+            let json = earlier_win_json(app, id, rank, claim.key);
+            return (Verdict::AlreadyWon { rank }, Reply::Json(StatusCode::OK, json));
+        }
+        Some(WinAtLimit::Other(win)) => Some(WinView::new(campaign, win)),
+        None => None,
+    };
+    let mut body = params::shortage_body(campaign, refusal, shortage);
+    drop(state);
+
+    if let Some(win) = other_win {
+        // The win goes before the closing brace.
+        body.pop();
+        body.extend_from_slice(br#","win":"#);
+        body.extend(win.to_json(&app.flow, partition, None));
+        body.push(b'}');
+    }
+    (refusal, Reply::Shortage(body))
+}
+
 /// The response to a claim that did not win now. `decided_at` is the time of its record, unless the gate has
 /// refused it.
 fn reply_without_win(
@@ -310,7 +359,7 @@ fn reply_without_win(
 ) -> Result<Reply, Problem> {
     match verdict {
         Verdict::SoldOut => Ok(Reply::SoldOut),
-        Verdict::Full(shortage) | Verdict::LimitReached(shortage) => {
+        Verdict::Full(shortage) => {
             let state = app.flow.partition(id).state();
             let campaign = state.campaign(id).expect("a campaign with such a verdict exists");
             Ok(Reply::Shortage(params::shortage_body(campaign, verdict, shortage)))

@@ -232,6 +232,12 @@ pub async fn press(
     let (status, body) = entry.reply().await.into_parts(&mut HeaderMap::new());
 
     let mut answer: Value = serde_json::from_slice(&body).unwrap_or_default();
+    // A win that fills the user's limit for good is all that they can get, so the page shows it.
+    if answer["next_round"].is_null()
+        && let Some(win) = answer.get_mut("win")
+    {
+        answer = win.take();
+    }
     add_waiting_times(&app, &id, &mut answer);
     show(page_state(status, &answer), &answer)
 }

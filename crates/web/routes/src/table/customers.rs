@@ -1,6 +1,7 @@
 //! The routes of customers, and of the checkout that takes their coupons.
 
 use dibs_api::{
+    availability::{Availability, AvailabilityRequest},
     batch::{BatchResults, ClaimBatch},
     campaigns::{CampaignStatus, Choices, LaterRound, Lean},
     claims::{CancelledClaim, ClaimOfUser, ClaimRequest, Confirm, Extend, WhichWin, Win},
@@ -89,6 +90,12 @@ fn claims() -> Vec<Route> {
             .note("Each claim has its own key and result, and an invalid one does not affect the others. The body has at most 64 KiB.")
             .body::<ClaimBatch>()
             .answers::<BatchResults>(),
+        route(Question, Key(ACT_FOR_USER), POST, "/v1/campaigns/{id}/availability", claims::availability::show)
+            .named("claims", "showAvailability", "Show whether a user can claim now, what is left, and their wins that count")
+            .for_backend()
+            .note("It changes nothing, and reserves nothing.")
+            .body::<AvailabilityRequest>()
+            .answers::<Availability>(),
         read(User(READ_USER), "/v1/campaigns/{id}/claims/{user}", claims::show)
             .named("claims", "showClaim", "Show a user's latest win or place on the waitlist")
             .for_backend()
