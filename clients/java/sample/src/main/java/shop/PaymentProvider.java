@@ -15,6 +15,6 @@ interface PaymentProvider {
     /** Reads a notice. Throws unless the provider has signed it, and its amount is that of the order. */
     Notice verify(byte[] body, HttpHeaders headers);
 
-    /** Gives a charge back. Send the payment id as the provider's idempotency key, because a crash can repeat this call. */
-    void refund(String paymentId);
+    /** Gives a charge back. The provider refunds once for each key, so a crash, a listener and a button can all ask. */
+    void refund(String paymentId, String idempotencyKey);
 }

@@ -32,9 +32,9 @@ record PaymentWebhook(Dibs dibs, TicketOrders orders, PaymentProvider provider) 
     void confirm(TicketOrder order, String paymentId) {
         Payment payment = order.payment(paymentId);
         switch (dibs.confirm(payment)) {
-            case ConfirmResult.Confirmed(Win win) -> orders.deliver(order.number, win.code());
+            case ConfirmResult.Confirmed(Win win) -> orders.deliver(order.number, paymentId, win.code());
             case ConfirmResult.RefundDue _ -> {
-                provider.refund(paymentId);
+                provider.refund(paymentId, /* idempotencyKey */ paymentId);
                 dibs.refund(payment); // A repeated notice then gets AlreadyRefunded.
             }
             case ConfirmResult.AlreadyRefunded _, ConfirmResult.Replaced _ -> { }

@@ -13,6 +13,10 @@ class TicketOrder {
     String campaign;
     String memberId;
     long winRank;
+    /** The rank of the current ticket. It differs from {@code winRank} after a replacement. */
+    long ticketRank;
+    /** The charge that has bought the ticket. It is null before the delivery. */
+    String paymentId;
     /** The ticket. It is null before the delivery, and after a refund. */
     String code;
     boolean cancelled;
@@ -24,6 +28,7 @@ class TicketOrder {
         campaign = reservation.campaign();
         memberId = reservation.user();
         winRank = reservation.rank();
+        ticketRank = winRank;
     }
 
     Payment payment(String paymentId) {

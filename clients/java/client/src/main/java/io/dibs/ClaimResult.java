@@ -20,8 +20,13 @@ public sealed interface ClaimResult {
     /** The user waits for a cancellation or a draw. The first position is 1. */
     record Waitlisted(long position) implements ClaimResult {}
 
-    /** The user gets nothing. {@code opensAt} is the next opening, if Dibs names one. */
-    record Rejected(Reason reason, String message, @Nullable Instant opensAt) implements ClaimResult {}
+    /**
+     * This call wins nothing.
+     *
+     * @param opensAt the next opening, if Dibs names one
+     * @param win with {@code LIMIT_REACHED}, the user's latest coupon or reservation that counts against the limit
+     */
+    record Rejected(Reason reason, String message, @Nullable Instant opensAt, @Nullable Win win) implements ClaimResult {}
 
     /** A newer server has accepted the claim with a verdict that this library does not know. */
     record Unrecognized(String verdict) implements ClaimResult {}

@@ -74,6 +74,20 @@ public class Dibs implements AutoCloseable {
         return run("claim", key, (timeLeft, call) -> batcher.send(entry, timeLeft, call)).toClaimResult();
     }
 
+    public Availability availability(String campaign, long user) {
+        return availability(campaign, Claim.of(user));
+    }
+
+    public Availability availability(String campaign, String user) {
+        return availability(campaign, Claim.of(user));
+    }
+
+    /** Returns what a page shows before this claim, and changes nothing. A choice that the claim lacks can have any value. */
+    public Availability availability(String campaign, Claim claim) {
+        return call("showAvailability", Request.post(Json.write(claim), null, "campaigns", campaign, "availability"))
+                .read(Availability.class);
+    }
+
     /** Returns a user's latest win or place on the waitlist. Unlike {@link #couponsOf}, it does not read uses from your own table. */
     public Optional<ClaimResult> findClaim(String campaign, String user) {
         return poll(campaign, user) instanceof PollResult.Found found ? Optional.of(found.claim()) : Optional.empty();

@@ -36,7 +36,9 @@ final class Json {
             .registerTypeHierarchyAdapter(TemporalAccessor.class, times())
             .registerTypeHierarchyAdapter(TemporalAmount.class, times())
             .registerTypeHierarchyAdapter(ZoneId.class, times())
-            .registerTypeAdapter(Instant.class, (JsonDeserializer<Instant>) (json, type, context) -> Instant.parse(json.getAsString()))
+            .registerTypeAdapter(Instant.class, (JsonDeserializer<Instant>) (json, type, context) -> parseTime(json))
+            .registerTypeAdapter(Availability.Refusal.class, constants(Availability.Refusal.class))
+            .registerTypeAdapter(CouponEvent.Status.class, constants(CouponEvent.Status.class))
             .registerTypeAdapter(Win.State.class, constants(Win.State.class))
             .registerTypeAdapter(CampaignStatus.State.class, constants(CampaignStatus.State.class))
             .registerTypeAdapter(CampaignSummary.State.class, constants(CampaignSummary.State.class))
@@ -88,6 +90,11 @@ final class Json {
         } catch (IllegalArgumentException newer) {
             return Enum.valueOf(type, "UNRECOGNIZED");
         }
+    }
+
+    /** The API writes a time in RFC 3339, and a coupon event in ms since 1970. */
+    private static Instant parseTime(JsonElement time) {
+        return time.getAsJsonPrimitive().isNumber() ? Instant.ofEpochMilli(time.getAsLong()) : Instant.parse(time.getAsString());
     }
 
     private static JsonSerializer<Object> times() {

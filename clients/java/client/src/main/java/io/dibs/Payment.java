@@ -6,7 +6,7 @@ import java.util.Objects;
 /**
  * One charge for a reservation. Store the campaign, the user and the rank with your order, so that your webhook can name it.
  *
- * @param order identifies the charge in at most 64 bytes. If your provider can charge one order number twice, use its payment id
+ * @param order identifies the charge in at most 255 bytes. If your provider can charge one order number twice, use its payment id
  */
 public record Payment(String campaign, String user, long rank, String order) {
     public Payment {

@@ -73,7 +73,9 @@ record Response(int status, JsonObject body, @Nullable String problem, Duration 
         }
         if (!isSuccess()) {
             Instant opensAt = body.has("opens_at") ? Instant.parse(text("opens_at", "")) : null;
-            return new ClaimResult.Rejected(Json.constant(ClaimResult.Reason.class, outcome()), text("detail", text("title", "")), opensAt);
+            Win win = body.has("win") ? Json.read(body.get("win"), Win.class) : null;
+            ClaimResult.Reason reason = Json.constant(ClaimResult.Reason.class, outcome());
+            return new ClaimResult.Rejected(reason, text("detail", text("title", "")), opensAt, win);
         }
         return switch (outcome()) {
             case "waitlisted" -> new ClaimResult.Waitlisted(body.get("position").getAsLong());
@@ -118,8 +120,8 @@ record Response(int status, JsonObject body, @Nullable String problem, Duration 
             case WON, REDEEMED -> isNew ? new ClaimResult.Won(win) : new ClaimResult.AlreadyWon(win);
             case HELD -> new ClaimResult.Reserved(win);
             case QUEUED -> new ClaimResult.Queued(win);
-            case CANCELLED -> new ClaimResult.Rejected(ClaimResult.Reason.CANCELLED, "The user's win was cancelled", null);
-            case EXPIRED -> new ClaimResult.Rejected(ClaimResult.Reason.EXPIRED, "The user's win has expired", null);
+            case CANCELLED -> new ClaimResult.Rejected(ClaimResult.Reason.CANCELLED, "The user's win was cancelled", null, null);
+            case EXPIRED -> new ClaimResult.Rejected(ClaimResult.Reason.EXPIRED, "The user's win has expired", null, null);
             case UNRECOGNIZED -> new ClaimResult.Unrecognized(text("state", ""));
         };
     }

@@ -16,7 +16,12 @@ import org.jspecify.annotations.Nullable;
 /** Verifies that webhook requests come from Dibs. */
 public final class WebhookVerifier {
     /** A coupon event. It can arrive twice with the same {@code id}. Whole numbers in {@code data} are {@code Long}. */
-    public record Event(String id, String type, Instant timestamp, Map<String, Object> data) {}
+    public record Event(String id, String type, Instant timestamp, Map<String, Object> data) {
+        /** Returns the coupon or reservation in {@code data}. The result is empty for the event of a campaign. */
+        public Optional<CouponEvent> coupon() {
+            return CouponEvent.parse(new String(Json.write(data), StandardCharsets.UTF_8));
+        }
+    }
 
     private final Webhook signatures;
 

@@ -152,12 +152,34 @@ class ContractTest {
         Win win = ((ClaimResult.Won) dibs.claim("shirt", Claim.of(1).choice("size", "M").quantity(2).fact("grade", "vip"))).win();
         assertThat(List.of(win.rank(), win.quantity(), win.choice())).isEqualTo(List.of(1L, 2, Map.of("size", "M")));
         assertThat(dibs.choices("shirt", Map.of()).choices()).isEqualTo(sizes);
+        assertThat(dibs.choices("shirt", Map.of()).remaining()).isEqualTo(Map.of("size", List.of(7L, 7L)));
+        assertThat(dibs.availability("shirt", 1).remaining()).isEqualTo(7);
         assertThat(dibs.cancel(win).state()).isEqualTo(Win.State.CANCELLED);
         Instant opening = Instant.parse("2099-01-01T00:00:00Z");
         dibs.apply(Campaign.of("later", 1).opensAt(opening).validUntil(opening.plusSeconds(60)));
         assertThat(((ClaimResult.Rejected) dibs.claim("later", 1)).opensAt()).isEqualTo(opening);
         dibs.apply(Campaign.of("paced", 9).set("pace_per_minute", 0));
         assertThat(dibs.claim("paced", 1)).isInstanceOf(ClaimResult.Queued.class);
+    }
+
+    @Test
+    void a_second_claim_finds_the_reservation_and_is_never_won_although_responses_are_lost() throws IOException {
+        try (Proxy proxy = Proxy.lossy(node); Dibs dibs = Node.client(proxy.url()).build()) {
+            dibs.apply(Campaign.of("shoes", 9).set("choices", Map.of("size", List.of("260", "270"))).reserveFor(Duration.ofHours(1)));
+            Claim small = Claim.of(7).choice("size", "260");
+            Claim large = Claim.of(7).choice("size", "270");
+            Win held = ((ClaimResult.Reserved) dibs.claim("shoes", small)).win();
+
+            assertThat(((ClaimResult.Reserved) dibs.claim("shoes", small)).win().rank()).isEqualTo(held.rank());
+            ClaimResult.Rejected rejected = (ClaimResult.Rejected) dibs.claim("shoes", large);
+            assertThat(rejected.reason()).isEqualTo(ClaimResult.Reason.LIMIT_REACHED);
+            assertThat(rejected.win().rank()).isEqualTo(held.rank());
+            assertThat(dibs.availability("shoes", large))
+                    .isEqualTo(new Availability(false, Availability.Refusal.LIMIT_REACHED, 8, null, List.of(rejected.win())));
+
+            dibs.confirm(Payment.of(held, "order-1"));
+            assertThat(dibs.claim("shoes", small)).isInstanceOf(ClaimResult.AlreadyWon.class);
+        }
     }
 
     @Test
@@ -230,7 +252,8 @@ class ContractTest {
 
     @Test
     void fields_constants_limits_and_version_are_those_of_the_document() throws IOException {
-        for (Class<?> type : List.of(Win.class, CampaignStatus.class, Choices.class, Applied.class, CampaignSummary.class)) {
+        for (Class<?> type : List.of(
+                Win.class, Availability.class, CampaignStatus.class, Choices.class, Applied.class, CampaignSummary.class)) {
             String schemaName = type == CampaignSummary.class ? "Campaign" : type.getSimpleName();
             for (RecordComponent field : type.getRecordComponents()) {
                 String name = field.getName().replaceAll("[A-Z]", "_$0").toLowerCase(Locale.ROOT);
@@ -278,6 +301,7 @@ class ContractTest {
                     new WebhookVerifier(secret).verify(body.getBytes(StandardCharsets.UTF_8), call.exchange()
                             .getRequestHeaders()::getFirst);
             assertThat(verify.apply(call.body()).data()).containsEntry("title", "여름").containsEntry("stock", 5L);
+            assertThat(verify.apply(call.body()).coupon()).isEmpty();
             assertThatThrownBy(() -> verify.apply(call.body().replace("여름", "겨울"))).isInstanceOf(RejectedException.class);
             assertThatThrownBy(() -> new WebhookVerifier(secret).verify(new byte[0], name -> null)).isInstanceOf(RejectedException.class);
         }
