@@ -19,7 +19,7 @@
 //! - [`LogRecord`]: the records of `dibs.sagas`.
 //! - [`Machine`]: all sagas of one partition. `saga` has the rules of one saga, `stored` its bytes, `holds`
 //!   the paused topics, and `queues` the commands that wait for a reply. `reply_times` tells which of them
-//!   wait for their turn. `failures` has those that wait for a broken service, and `wins` finds the sagas of a
+//!   wait for their turn. `failures` has those that wait for a broken service, and `followers` those of a
 //!   win. `texts` replaces inputs and replies for an erasure.
 //! - [`Replica`]: a machine on a node, which sends commands only while the node runs the partition.
 //! - [`runtime`]: reads the log, sends commands, and takes snapshots.
@@ -30,6 +30,7 @@ mod command;
 mod definition;
 mod draw;
 mod failures;
+mod followers;
 mod holds;
 mod machine;
 mod query;

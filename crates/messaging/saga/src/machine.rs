@@ -182,8 +182,8 @@ impl Machine {
         self.versions.iter().rposition(|version| &*version.definition.name == name)
     }
 
-    /// Commands and outcomes that may not have been sent, because they were caused by records at `offset` or later. For a
-    /// node that takes over the partition.
+    /// Commands and outcomes that may not have been sent, because they were caused by records at `offset` or
+    /// later. For a node that takes over the partition.
     pub fn unanswered_since(&self, offset: u64, out: &mut Vec<Command>) {
         for bytes in self.table.rows.iter().filter(|bytes| !bytes.is_empty()) {
             let header = StoredSaga(bytes).header();

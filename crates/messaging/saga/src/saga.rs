@@ -232,7 +232,8 @@ impl Saga {
         self.summary().0
     }
 
-    /// Notes an outcome for the saga's topic, if the record at `offset` has led to one. Returns whether it has.
+    /// Notes an outcome for the saga's topic, if the record at `offset` has led to one. Returns whether it
+    /// has.
     pub(crate) fn mark_outcome(&mut self, offset: u64) -> bool {
         if self.version.definition.outcome.is_none() {
             return false;
@@ -338,8 +339,8 @@ impl Saga {
         matches!(self.progress(task), Progress { status: Status::Done, attempts: 1, .. })
     }
 
-    /// How long it has taken so far, in ms, apart from waiting for a busy or a broken service. An abort can come
-    /// weeks after its completion, so the time begins again there.
+    /// How long it has taken so far, in ms, apart from waiting for a busy or a broken service. An abort can
+    /// come weeks after its completion, so the time begins again there.
     pub(crate) fn duration(&self, now: u64, queues: &Queues) -> u64 {
         let since = self.flags.aborted_at.unwrap_or(StoredSaga(&self.bytes).header().started);
         now.saturating_sub(since)

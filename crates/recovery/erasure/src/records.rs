@@ -62,8 +62,8 @@ impl Erasure {
         self.survey.owners.get(campaign)?.get(&rank).map(|user| &**user)
     }
 
-    /// The earlier owner whose order a command for a transferred coupon names. The order must change as in that
-    /// owner's `confirm`, or the two would no longer match.
+    /// The earlier owner whose order a command for a transferred coupon names. The order must change as in
+    /// that owner's `confirm`, or the two would no longer match.
     fn payer(&self, campaign: &str, rank: Option<Rank>, order: &str) -> Option<&str> {
         let payment = self.survey.earlier_payments.get(campaign)?.get(&rank?)?;
         (*payment.order == *order).then_some(&payment.user)

@@ -84,8 +84,8 @@ pub enum Command<'a> {
         /// The order that is refunded, or empty for none. A coupon that another order has paid for then
         /// stays. `None` cancels a coupon whichever order has paid for it.
         order: Option<Cow<'a, str>>,
-        /// Whether its event says if a refund is due. A transferred coupon then counts as paid too. The record
-        /// says so with its rules version.
+        /// Whether its event says if a refund is due. A transferred coupon then counts as paid too. The
+        /// record says so with its rules version.
         names_refund: bool,
     },
     /// Gives up a place on the waitlist, and never a win.

@@ -92,7 +92,8 @@ pub const REQUEST_KEYS: usize = 65_536;
 pub const REDEEMER_BYTES: usize = 128;
 /// Longest name of the order that redeems a coupon, in bytes of UTF-8.
 pub const ORDER_BYTES: usize = 64;
-/// Longest name of the order that pays for a win, in bytes of UTF-8. It is often the id of a provider's payment.
+/// Longest name of the order that pays for a win, in bytes of UTF-8. It is often the id of a provider's
+/// payment.
 pub const PAYMENT_BYTES: usize = 255;
 /// Longest name of an API key in a record of the log, in bytes of UTF-8.
 pub const ACTOR_BYTES: usize = 64;

@@ -192,8 +192,8 @@ pub struct WinDetails {
     pub redeemed_at: Option<Time>,
     /// The order that has redeemed the coupon. Not shown to customers, and not in the response to a claim.
     pub order: Option<String>,
-    /// The order that has confirmed the win. It stays after a cancellation. Staff see it after a transfer too.
-    /// Not shown to customers and points of sale, and not in the response to a claim.
+    /// The order that has confirmed the win. It stays after a cancellation. Staff see it after a transfer
+    /// too. Not shown to customers and points of sale, and not in the response to a claim.
     pub confirming_order: Option<String>,
     /// Name of the API key that redeemed or cancelled the coupon. Shown to staff only.
     pub api_key: Option<String>,

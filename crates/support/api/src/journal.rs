@@ -40,7 +40,8 @@ pub struct Trial {
     /// For a recall: number of coupons that it cannot cancel, because your coupon table lacks their rows or
     /// has an undeclared status. Absent unless the rows were counted.
     pub not_found: Option<u64>,
-    /// For a recall or the dry run of a cancellation: number of sagas that it undoes. Absent if the server runs none, or cannot count them.
+    /// For a recall or the dry run of a cancellation: number of sagas that it undoes. Absent if the server
+    /// runs none, or cannot count them.
     pub sagas: Option<u64>,
     /// For a cancellation or a recall: number of `cancelled` events with `refund_due` that it causes.
     pub refunds: Option<u64>,

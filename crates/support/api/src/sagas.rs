@@ -36,8 +36,8 @@ pub struct Saga {
     pub changed_at: Time,
     /// The last rejection, error or timeout.
     pub error: Option<String>,
-    /// `true` if it has stopped because its win has expired. `compensate` resolves that, and so does `retry` if all
-    /// steps are done.
+    /// `true` if it has stopped because its win has expired. `compensate` resolves that, and so does `retry`
+    /// if all steps are done.
     pub win_expired: Option<bool>,
     /// `true` if it needs attention because `step` may have had an effect, and has no compensation. `done` or
     /// `skip` resolves that.

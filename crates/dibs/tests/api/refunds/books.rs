@@ -40,7 +40,8 @@ impl Win {
 /// One charge of the provider. Its index is its id.
 struct Payment {
     win: Win,
-    /// How often the money was given back. The provider's idempotency key is left out, so that it hides nothing.
+    /// How often the money was given back. The provider's idempotency key is left out, so that it hides
+    /// nothing.
     refunds: u32,
 }
 

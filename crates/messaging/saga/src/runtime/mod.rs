@@ -27,6 +27,7 @@ mod starter;
 mod topic_queue;
 mod topics;
 mod unfinished;
+mod win_watcher;
 mod wins;
 
 pub use self::{
@@ -54,7 +55,7 @@ use tokio::{
 use crate::Definition;
 pub use api::{Acted, Page, SagaError, Sagas, Started};
 use node::Node;
-use wins::WinWatcher;
+use win_watcher::WinWatcher;
 
 /// Delay before the node connects again after an error.
 const RETRY: Duration = Duration::from_secs(1);

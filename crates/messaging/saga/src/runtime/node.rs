@@ -17,7 +17,7 @@ use dibs_health::Health;
 use dibs_trace::Recent;
 use tokio::{sync::watch, time::timeout};
 
-use super::{log_writer::LogWriter, wins::WinWatcher};
+use super::{log_writer::LogWriter, win_watcher::WinWatcher};
 use crate::{CommandQueue, Definition, LogRecord, Machine, Name, Replica, SAGAS_TOPIC};
 
 /// How long a caller waits until this node has read the end of the log.

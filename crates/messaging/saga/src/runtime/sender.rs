@@ -195,7 +195,7 @@ mod tests {
     use super::*;
     use crate::{
         Direction, Machine, ReplyProtocol,
-        runtime::{ReadCoupons, log_writer::log_writer, topics, wins::WinWatcher},
+        runtime::{ReadCoupons, log_writer::log_writer, topics, win_watcher::WinWatcher},
     };
 
     #[tokio::test]

@@ -45,7 +45,8 @@ pub(super) async fn settle(node: &Node, now: u64) -> Result<Settled, ClientError
         } else if numbers.clone().all(|number| node.has_sent_all(number))
             && node.cancellations_begun.load(Ordering::Acquire) == cancellations
         {
-            // A probe does not stop the clock. It would do so each minute of a jump, in which no service replies.
+            // A probe does not stop the clock. It would do so each minute of a jump, in which no service
+            // replies.
             let next_due = |number: usize| node.partitions[number].read().machine.due_without_probes();
             return Ok(Settled { next_due: numbers.filter_map(next_due).min(), cancellations });
         } else {

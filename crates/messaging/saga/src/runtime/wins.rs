@@ -1,55 +1,25 @@
 //! Tells the sagas what becomes of their wins (docs/decisions/0069).
 //!
-//! A forward command leaves only if its win permits it. Otherwise it is *withheld*. The watcher reads the wins
-//! of the sagas with such a command, and the wins that have ended. [`Machine::win_record`] says what follows.
+//! A forward command leaves only if its win permits it. Otherwise it is *withheld*. The watcher reads the
+//! wins of the sagas with such a command, and the wins that have ended. [`Machine::win_record`] says what
+//! follows.
 
 use std::{
-    collections::BTreeMap,
-    ops::Range,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
 use dibs_client::ClientError;
 use dibs_health::TaskKind;
-use tokio::{sync::Mutex, task::yield_now, time::sleep};
+use tokio::{task::yield_now, time::sleep};
 
-use super::{EndedWinsPosition, ListEndedWins, ReadCoupons, node::Node};
-use crate::{Command, Coupon, CouponState, Follower, LogRecord, Machine};
+use super::{node::Node, win_watcher::Position};
+use crate::{Command, CouponState, Follower, LogRecord, Machine};
 
 /// Delay between two looks at the wins.
 const INTERVAL: Duration = Duration::from_millis(100);
 /// Sagas that are read under one lock.
 const ROWS_AT_ONCE: u32 = 1_000;
-
-/// The wins, and how far this node has followed them.
-pub(crate) struct WinWatcher {
-    pub(super) read_coupons: ReadCoupons,
-    list_ended_wins: ListEndedWins,
-    position: Mutex<Position>,
-}
-
-#[derive(Clone, Default)]
-struct Position {
-    ended_wins: EndedWinsPosition,
-    /// For each partition that this node has taken over, the rows whose wins it has yet to read once. A restore
-    /// can have lost those, and nothing lists a lost win.
-    unread_rows: BTreeMap<usize, Range<u32>>,
-}
-
-impl WinWatcher {
-    pub(crate) fn new(read_coupons: ReadCoupons, list_ended_wins: ListEndedWins) -> WinWatcher {
-        WinWatcher { read_coupons, list_ended_wins, position: Mutex::default() }
-    }
-
-    async fn read(&self, coupons: Vec<Coupon>) -> Result<Vec<CouponState>, ClientError> {
-        if coupons.is_empty() {
-            return Ok(Vec::new());
-        }
-        let states = (self.read_coupons)(coupons).await;
-        states.map_err(|error| ClientError::Disconnected { address: format!("the campaigns' log ({error})") })
-    }
-}
 
 /// Returns the commands that may be sent, and records that the others are withheld. Each command comes with
 /// the number of its saga's partition.

@@ -1,4 +1,5 @@
-//! Only the order that has paid for a coupon refunds it, and each payment has one refunder (docs/decisions/0068).
+//! Only the order that has paid for a coupon refunds it, and each payment has one refunder
+//! (docs/decisions/0068).
 //!
 //! A payment provider's notices arrive late, twice, and in any sequence.
 //!

@@ -68,8 +68,8 @@ struct World {
     wins: BTreeMap<String, CouponState>,
     /// The values that the shop has got, by the id of their outcome.
     outcomes: BTreeMap<String, BTreeSet<Vec<u8>>>,
-    /// The attempts that a node has withheld, and those whose reply is lost. If another node has sent a withheld
-    /// attempt, only its reply tells of that, so no attempt is in both (docs/decisions/0069).
+    /// The attempts that a node has withheld, and those whose reply is lost. If another node has sent a
+    /// withheld attempt, only its reply tells of that, so no attempt is in both (docs/decisions/0069).
     withheld: BTreeSet<String>,
     unanswered: BTreeSet<String>,
     has_faults: bool,

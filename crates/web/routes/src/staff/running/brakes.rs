@@ -140,8 +140,8 @@ async fn count(write: &Write, is_meant: impl Fn(&Campaign, &Win<'_>) -> bool) ->
     Ok((wins, people))
 }
 
-/// Counts the sagas that the cancellation of some wins undoes. `None` without sagas, or if they cannot be read,
-/// which must not prevent a recall.
+/// Counts the sagas that the cancellation of some wins undoes. `None` without sagas, or if they cannot be
+/// read, which must not prevent a recall.
 async fn count_sagas(write: &Write, is_meant: impl Fn(&Win<'_>) -> bool) -> Result<Option<u64>, Problem> {
     let Some(sagas) = &write.app.host.sagas else { return Ok(None) };
 
