@@ -16,11 +16,11 @@ use dibs_client::DurableTopic;
 use dibs_cluster::{Brokers, DatabaseLog, INSTALLATION};
 use dibs_flow::{BoxFuture, CLAIMS_TOPIC, Flow};
 use dibs_ledger::{
-    AnyLedger, Coupon, EventKind, Insertion, KeyRows, Ledger, Metered, OpenError, OwnRows, Poison,
-    ReferenceProblem, TableComparison, TableKey, event_id,
+    AnyLedger, Coupon, Insertion, KeyRows, Ledger, Metered, OpenError, OwnRows, Poison, ReferenceProblem,
+    TableComparison, TableKey,
 };
 use dibs_log::folder::{LOCK_FILE, OTHER_NODES_FILE, TOPICS_FILE};
-use dibs_model::{Offset, Rank, Timestamp};
+use dibs_model::Timestamp;
 use dibs_presses::PRESSES_TOPIC;
 use dibs_relay::RefusedEvents;
 use dibs_routes::{
@@ -136,10 +136,6 @@ impl LedgerProbe for ServerLedger {
 
     fn find_risks(&self) -> BoxFuture<'_, Vec<Finding>> {
         Box::pin(self.risks.clone().find(self.flow.clone()))
-    }
-
-    fn issued_event(&self, partition: u32, offset: Offset, rank: Rank) -> Box<str> {
-        event_id(partition, offset, EventKind::Issued, rank)
     }
 }
 

@@ -116,10 +116,7 @@ impl Services {
 
         // Everything that reads or writes topics: events, sagas, attempts and intake.
         let (broker, kafka, anonymous) = start_broker(store, cluster.as_ref(), &config).await?;
-        let own_topics = match own_topics {
-            Some(on_brokers) => on_brokers,
-            None => OwnTopics::beside_log(&kafka, &config).await?,
-        };
+        let own_topics = OwnTopics::or_beside_log(own_topics, &kafka, &config).await?;
         let sagas = start_sagas(&mut config, &own_topics, &flow, stopped.clone()).await?;
         let log_in_database = cluster.as_ref().and_then(SharedLog::database);
         let source = log_in_database.map(|log| event_source(log.id()));
@@ -157,16 +154,16 @@ impl Services {
             tokio::spawn(dibs_flow::feed(flow.clone(), intake_topics.clone(), attempts, stopped.clone()));
 
         // The API comes last, because it shows all the other parts.
+        let running_sagas = sagas.as_ref().map(|(_, sagas, _)| sagas.clone());
         let timed_parts = config.flow.has_test_clock.then(|| TimedParts {
             flow: flow.clone(),
             ledger: ledger.clone(),
             intake: local_topics,
-            sagas: sagas.as_ref().map(|(_, sagas, _)| sagas.clone()),
+            sagas: running_sagas.clone(),
             presses: presses.as_ref().map(|presses| presses.recorder.clone()),
             has_event_topic: config.events.as_ref().is_some_and(|events| events.own_topic().is_some()),
         });
-        let test_clock = timed_parts.map(TestClock::new);
-        let host = Host { test_clock, sagas: sagas.as_ref().map(|(_, sagas, _)| sagas.clone()), ..host };
+        let host = Host { test_clock: timed_parts.map(TestClock::new), sagas: running_sagas, ..host };
         let app = App::new(flow.clone(), secret.clone(), config.api, stopped);
         let app = Arc::new(app.with_presses(presses).with_shop(config.shop).with_tls(tls));
         anonymous.attach(&app);

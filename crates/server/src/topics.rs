@@ -69,11 +69,16 @@ impl OwnTopics {
         Ok(Some(OwnTopics::OnBrokers(brokers.clone())))
     }
 
-    /// Uses the brokers of the log. Rejects new topics of the sagas that could lose records.
-    pub(crate) async fn beside_log(
+    /// Uses the brokers of the log, unless others are registered. Rejects new topics of the sagas that could
+    /// lose records.
+    pub(crate) async fn or_beside_log(
+        registered: Option<OwnTopics>,
         client: &ClientConfig,
         config: &ServerConfig,
     ) -> anyhow::Result<OwnTopics> {
+        if let Some(on_brokers) = registered {
+            return Ok(on_brokers);
+        }
         if !config.sagas.is_empty() {
             reject_unsafe_topics(client, &[&DURABLE_TOPICS]).await?;
         }

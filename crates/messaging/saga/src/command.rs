@@ -89,6 +89,7 @@ impl Command {
         add_field(&mut value, "state", Some(state.name()));
         add_field(&mut value, "cause", saga.cause());
         add_field(&mut value, "obstacle", saga.obstacle());
+        add_field(&mut value, "skipped", Some(saga.skipped_steps()).filter(|steps| !steps.is_empty()));
         end_json(saga, &mut value);
 
         Some(Command {

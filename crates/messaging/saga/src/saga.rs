@@ -193,7 +193,7 @@ impl Saga {
         }
 
         for stage in &self.version.stages {
-            let tasks = stage.clone().map(|step| Task::execute(step));
+            let tasks = stage.clone().map(Task::execute);
             let open = Vec::from_iter(tasks.filter(|task| self.is_open(*task)));
             if !open.is_empty() {
                 return Stage::Open(open);

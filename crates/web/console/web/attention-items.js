@@ -119,8 +119,12 @@ function sagaItem(t, sagas) {
       const retried = await post('sagas', { action: 'retry', ...alike, limit: 1000 });
       return words.all(retried.sagas.length);
     },
-    ask: words.ask(id),
-    other: () => one('done'),
+    ask: words.ask(id, step),
+    // A colleague may have resolved this step. The action would then pass over the next one.
+    async other() {
+      const now = await api(`sagas/${encodeURIComponent(id)}`);
+      return now.state === 'needs_attention' && now.step === step ? one('done') : { failed: words.changed };
+    },
   };
 }
 

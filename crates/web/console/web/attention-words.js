@@ -47,8 +47,9 @@ export const words = {
       tryOne: '1건만 다시 시도',
       rest: (n) => `나머지 ${count(n)}건 다시 시도`,
       other: '1건 완료로 처리',
-      ask: (id) =>
-        `주문 ${id}의 이 단계를 직접 되돌린 것으로 기록합니다. 이어서 앞 단계도 되돌리므로, 결제한 주문이라면 환불됩니다.`,
+      ask: (id, step) =>
+        `주문 ${id}의 ‘${step}’ 단계를 이미 직접 되돌렸나요? 이 단계는 더 요청하지 않습니다. 앞 단계가 있으면 이어서 되돌립니다.`,
+      changed: '그 사이에 주문 상태가 바뀌어 처리하지 않았습니다.',
       skipped: '완료로 처리했습니다',
     },
     expiredWin: {
@@ -189,8 +190,9 @@ export const words = {
       tryOne: 'Retry one',
       rest: (n) => `Retry the other ${count(n)}`,
       other: 'Mark one as done',
-      ask: (id) =>
-        `Records that you have undone this step of ${id} yourself. The earlier steps are then undone too, so a payment is refunded.`,
+      ask: (id, step) =>
+        `Have you undone “${step}” of ${id} yourself? Dibs will not request that again. If there are earlier steps, it goes on to undo those.`,
+      changed: 'The order has changed meanwhile, so nothing was done.',
       skipped: 'Marked as done',
     },
     expiredWin: {

@@ -165,8 +165,8 @@ mount({
     rest: (button, t, page) => act(button, t, page, async (item) => ({ done: await item.rest() })),
     other: (button, t, page) =>
       act(button, t, page, async (item) => {
-        await item.other();
-        return { done: item.words.skipped };
+        const failed = (await item.other())?.failed;
+        return failed ? { failed } : { done: item.words.skipped };
       }),
     ask: (button, t, page) => showProgress(button, page, { asking: itemOf(button, t, page).subject }),
     cancel: (button, t, page) => showProgress(button, page, {}),

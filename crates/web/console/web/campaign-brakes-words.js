@@ -99,7 +99,7 @@ const ko = {
           ? `사용하지 않은 당첨 ${count(units)}건을 취소합니다. 고객 ${count(people)}명이 쿠폰이나 대기 순서를 잃습니다.`
           : '사용하지 않은 당첨을 모두 취소합니다. 쇼핑몰 테이블을 읽지 못해 건수는 알 수 없습니다.',
         notFound > 0 && koNotFound(notFound),
-        sagas > 0 && `주문 ${count(sagas)}건을 되돌립니다. 처리가 끝난 주문도 포함됩니다.`,
+        sagas > 0 && `주문 ${count(sagas)}건의 되돌리기를 요청합니다. 처리가 끝난 주문도 포함됩니다.`,
         '계산대에서는 즉시 거절합니다. 이미 사용한 쿠폰은 그대로입니다.',
         refunds > 0 && `결제한 쿠폰 ${count(refunds)}장도 취소하고, 쇼핑몰 시스템에 환불을 요청합니다.`,
         !isCounted && Boolean(c.hold_seconds) && '결제한 쿠폰도 취소하고, 쇼핑몰 시스템에 환불을 요청합니다.',
@@ -211,7 +211,7 @@ const en = {
           ? `Unused wins (${count(units)}) are cancelled. People who lose a coupon or a place: ${count(people)}.`
           : 'All unused wins are cancelled. Their number is unknown, because the shop’s table has not been read.',
         notFound > 0 && enNotFound(notFound),
-        sagas > 0 && `Orders (${count(sagas)}) are undone, also those that are completed.`,
+        sagas > 0 && `Your services are asked to undo orders (${count(sagas)}), also completed ones.`,
         'POS terminals reject them at once. Used coupons stay as they are.',
         refunds > 0 && `Paid coupons (${count(refunds)}) are cancelled too. The shop’s system is asked to refund them.`,
         !isCounted &&

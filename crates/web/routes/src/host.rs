@@ -24,7 +24,7 @@ use dibs_flow::{
         TableComparison, TableKey,
     },
 };
-use dibs_model::{CampaignSpec, Offset, Rank, Timestamp};
+use dibs_model::{CampaignSpec, Timestamp};
 use dibs_relay::RefusedEvents;
 use dibs_saga::{Definition, runtime::Sagas};
 use tokio::sync::Mutex;
@@ -114,9 +114,6 @@ pub trait LedgerProbe: Send + Sync {
 
     /// Finds unsafe commit settings, and events that nobody reads.
     fn find_risks(&self) -> BoxFuture<'_, Vec<Finding>>;
-
-    /// Id of the event that has issued a coupon.
-    fn issued_event(&self, partition: u32, offset: Offset, rank: Rank) -> Box<str>;
 }
 
 /// The shop's own coupon table. Only [`ShopTable::insert_missing_rows`] leaves a row in it.

@@ -13,7 +13,7 @@ use dibs_flow::{
 use dibs_http::{ApiConfig, App, Timeouts, UserSource, caller::port::Port, wire::names::OPENAPI};
 use dibs_keys::Secret;
 use dibs_log::{MemoryStorage, Store, StoreConfig};
-use dibs_model::{Offset, Rank, Timestamp};
+use dibs_model::Timestamp;
 use dibs_routes::{
     CheckFailed, Host, LedgerProbe, Machine, Metrics, RouteState, RowError, ShopTable, SimulatedOpening,
     Unavailable, openapi_document, route_table, router,
@@ -47,9 +47,6 @@ impl LedgerProbe for Unused {
         unreachable!()
     }
     fn find_risks(&self) -> BoxFuture<'_, Vec<dibs_api::findings::Finding>> {
-        unreachable!()
-    }
-    fn issued_event(&self, _: u32, _: Offset, _: Rank) -> Box<str> {
         unreachable!()
     }
 }

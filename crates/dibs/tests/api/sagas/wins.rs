@@ -104,6 +104,10 @@ fn an_expired_reservation_stops_its_saga_before_the_next_command() {
     assert_eq!((directions(&shop, "points"), directions(&shop, "parcels")), (json!(["execute"]), json!([])));
     assert_eq!(shop.api.get("/v1/sagas/pair:a").expect_status(200)["win_expired"], true);
     assert_eq!(shop.values("outcomes")[0]["obstacle"], json!({"type": "expiry"}));
+    shop.server.wait_for_log("sagas need attention");
+
+    let person = shop.api.get_as_admin("/v1/people?find=7").expect_status(200);
+    assert_eq!(person["orders"][0]["id"], "pair:a");
 }
 
 /// Returns a shop whose saga is completed.
@@ -135,6 +139,23 @@ fn a_cancellation_undoes_a_completed_saga_and_can_start_another_one() {
         json!([["pair:a/outcome/1", "completed", null], ["pair:a/outcome/2", "compensated", cause]])
     );
     assert!(shop.values("refunds").iter().any(|command| command["input"]["cancelled_by"] == "backend"));
+}
+
+#[test]
+fn an_outcome_names_the_steps_that_were_not_undone() {
+    let shop = complete();
+    send(&shop, "cancel");
+    shop.settle();
+    for action in ["done", "skip"] {
+        shop.api.post("/v1/sagas", &json!({"action": action, "id": "pair:a"})).expect_status(200);
+    }
+    shop.settle();
+    assert_eq!(
+        Value::from_iter(
+            shop.values("outcomes").iter().map(|event| json!([event["state"], event["skipped"]]))
+        ),
+        json!([["completed", null], ["compensated", ["points"]]])
+    );
 }
 
 #[test]

@@ -155,7 +155,7 @@ pub(crate) fn renumbering(state: &State, index: CampaignIndex, event: &Event) ->
 }
 
 /// What stands for the offset in the id of the event that has issued a coupon.
-pub fn issued_event_offset(state: &State, campaign: &Campaign, win: &Win<'_>) -> Offset {
+pub(crate) fn issued_event_offset(state: &State, campaign: &Campaign, win: &Win<'_>) -> Offset {
     let timeline =
         state.restores().rfind(|restore| restore.offset < win.decided).map_or(0, |restore| restore.timeline);
     Renumbering { timeline, issued: lost_claim(state, campaign, win.rank) }

@@ -203,6 +203,22 @@ impl Sagas {
         })
     }
 
+    /// The sagas that follow a win, with their histories.
+    pub fn followers<'a>(
+        &'a self,
+        campaign: &'a str,
+        rank: u32,
+    ) -> BoxFuture<'a, Result<Vec<History>, SagaError>> {
+        Box::pin(async move {
+            let mut found = Vec::new();
+            for partition in &self.node().await?.partitions {
+                let machine = &partition.read().machine;
+                found.extend(machine.followers(campaign, rank).filter_map(|saga| machine.history(&saga.id)));
+            }
+            Ok(found)
+        })
+    }
+
     /// Counts the sagas that the cancellation of these wins would undo.
     pub fn count_undoable<'a>(
         &'a self,

@@ -244,6 +244,7 @@ impl Duty<'_> {
             if tick_count.is_multiple_of(TICKS_PER_SEARCH) {
                 self.gauges.update(self.node);
                 self.failure_log.log_trends(self.node);
+                self.failure_log.log_stopped(self.node);
                 let found = existing_sources(self.node).await;
                 if found.is_ok_and(|found| found != self.sources) {
                     // The topic may have been deleted and created again. Its old positions would skip the

@@ -1,9 +1,9 @@
-//! Logs when the commands to a topic begin to fail, when the last one goes on, and when sagas give up.
+//! Logs when the commands to a topic begin to fail and when they go on, and when sagas give up or stop.
 
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use super::node::Node;
-use crate::{Trouble, Troubled};
+use crate::{Filter, SagaState, Trouble, Troubled};
 
 /// Factor by which the number of failing commands must change for another line.
 const TREND: usize = 10;
@@ -14,11 +14,17 @@ pub(super) struct FailureLog {
     failing: BTreeMap<String, usize>,
     /// For each partition, the time from which its sagas that have given up are news, in ms.
     gave_up_from: Vec<u64>,
+    /// The number of sagas that needed attention at the last look.
+    stopped: usize,
 }
 
 impl FailureLog {
     pub(super) fn new(node: &Node) -> FailureLog {
-        FailureLog { failing: BTreeMap::new(), gave_up_from: vec![node.started; node.partitions.len()] }
+        FailureLog {
+            failing: BTreeMap::new(),
+            gave_up_from: vec![node.started; node.partitions.len()],
+            stopped: 0,
+        }
     }
 
     /// Logs each topic that has begun or ceased to have failing commands.
@@ -53,6 +59,17 @@ impl FailureLog {
                 continue;
             }
             *logged = count;
+        }
+    }
+
+    /// Logs the number of sagas that need attention, if it has grown.
+    pub(super) fn log_stopped(&mut self, node: &Node) {
+        let filter = Filter { state: Some(SagaState::NeedsAttention), ..Filter::default() };
+        let counts =
+            node.partitions.iter().map(|partition| partition.read().machine.select(&filter, None, 0).0);
+        let sagas = counts.sum();
+        if sagas > std::mem::replace(&mut self.stopped, sagas) {
+            tracing::warn!(sagas, "sagas need attention. See dibs saga list --state needs_attention");
         }
     }
 

@@ -7,9 +7,10 @@ use serde_json::{Map, Value};
 
 use super::{
     Saga,
+    progress::Status,
     win::{WIN_CANCELLED, WIN_LOST},
 };
-use crate::stored::{Direction, Event, EventKind, StoredSaga};
+use crate::stored::{Direction, Event, EventKind, StoredSaga, Task};
 
 /// A reason, as the shop gets it.
 #[derive(Default, Serialize)]
@@ -52,6 +53,14 @@ impl Saga {
             events.filter(|event| event.task == stuck).last()
         };
         latest.map(|event| self.explain(event))
+    }
+
+    /// The steps that an operator has left undone. If the saga is undone, those whose effect has stayed.
+    pub(crate) fn skipped_steps(&self) -> Vec<&str> {
+        let task = if self.is_failing() { Task::compensate } else { Task::execute };
+        let steps = 0..(self.progress.len() / 2) as u8;
+        let skipped = steps.filter(|step| self.progress(task(*step)).status == Status::Skipped);
+        skipped.map(|step| self.version.step_name(step)).collect()
     }
 
     fn explain<'a>(&'a self, event: Event<'a>) -> Cause<'a> {

@@ -153,8 +153,8 @@ kinds! {
             "Replay or drop them in the console, or with `dibs dead-letter`, whose `--bootstrap-server` names your brokers."
         SagaTimeouts("saga_timeouts", Critical)
             "Commands of sagas time out or fail."
-            "Check the service that reads the topic. The sagas wait for it, and go on by themselves. If a step has `retries`, \
-             `dibs saga pause TOPIC` saves them meanwhile."
+            "Check the service that reads the topic. The sagas go on when it is back. If a step has `retries`, \
+             `dibs saga pause TOPIC` saves them meanwhile. End an order that always fails with `dibs saga compensate ID`."
         SagasGaveUp("sagas_gave_up", Warning)
             "In the last 24 hours, sagas have used up their retries, so Dibs undoes them."
             "Check their service and their orders. To let a step wait instead, delete its `retries`, and increase the saga's version."

@@ -167,6 +167,12 @@ pub(crate) async fn show(
     Ok(Json(with_history(&found)))
 }
 
+/// The sagas that follow a win, whatever has started them.
+pub(crate) async fn of_win(app: &RouteState, campaign: &str, rank: u32) -> Result<Vec<Saga>, Problem> {
+    let Some(sagas) = &app.host.sagas else { return Ok(Vec::new()) };
+    Ok(sagas.followers(campaign, rank).await.map_err(failed)?.iter().map(with_history).collect())
+}
+
 /// The sagas that a key has started: an order number, or the id of an event. The id of a saga finds it, too.
 pub(crate) async fn started_by(app: &RouteState, key: &str) -> Result<Vec<Saga>, Problem> {
     let Some(sagas) = &app.host.sagas else { return Ok(Vec::new()) };

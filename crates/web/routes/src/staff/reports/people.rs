@@ -13,7 +13,7 @@ use dibs_api::{
     sagas::Saga,
 };
 use dibs_decide::{Campaign, Listing};
-use dibs_flow::{Spelling, rows::issued_event_offset};
+use dibs_flow::Spelling;
 use dibs_model::{CampaignId, Rank, Timestamp, UserId};
 
 use super::live::read_wins;
@@ -64,7 +64,7 @@ pub(crate) async fn find(
     // A coupon code shows a till its own campaign, and not the others of the same user.
     let (id, rank) = coupons::find(&app, &caller, peer, search.find.trim(), &CouponScope::default())?;
     let user = user_of(&app, &id, rank);
-    Ok(Json(till::person(&user, claims_of(&app, id.as_str(), &user).await?.0)))
+    Ok(Json(till::person(&user, claims_of(&app, id.as_str(), &user).await?)))
 }
 
 async fn find_person(app: Arc<RouteState>, search: PersonSearch) -> Result<Person, Problem> {
@@ -99,16 +99,16 @@ fn other_user_of_order(app: &RouteState, found_by: &FoundBy, user: &str) -> Opti
     Some(user_of(app, &id, rank)).filter(|other| other != user)
 }
 
-/// Adds a person's claims in one campaign, and the sagas that their coupons have started.
+/// Adds a person's claims in one campaign, and the sagas of their wins.
 async fn add_campaign(app: &Arc<RouteState>, person: &mut Person, id: String) -> Result<(), Problem> {
     // The alias of an erased user is no valid id, and stays as it is.
     if let Ok(user) = app.named_user(&id, &person.user) {
         person.user = user.into_owned();
     }
 
-    let (in_campaign, events) = claims_of(app, &id, &person.user).await?;
-    for event in &events {
-        for order in sagas::started_by(app, event).await? {
+    let in_campaign = claims_of(app, &id, &person.user).await?;
+    for claim in &in_campaign.claims {
+        for order in sagas::of_win(app, &id, claim.details.rank.0).await? {
             // The one that was looked for is there already.
             if person.orders.first().is_none_or(|first| first.id != order.id) {
                 person.orders.push(order);
@@ -270,18 +270,13 @@ fn describe_part(
     Some((campaign, at))
 }
 
-/// What a user has in one campaign. Also returns the ids of the events that issued the coupons.
-async fn claims_of(
-    app: &Arc<RouteState>,
-    id: &str,
-    user: &str,
-) -> Result<(PersonInCampaign, Vec<Box<str>>), Problem> {
+/// What a user has in one campaign.
+async fn claims_of(app: &Arc<RouteState>, id: &str, user: &str) -> Result<PersonInCampaign, Problem> {
     let public = shown(app, id)?;
     let partition = app.flow.partition(id);
 
     let mut wins = Vec::new();
     let mut decision_offsets = Vec::new();
-    let mut events = Vec::new();
     let mut found = {
         let state = partition.state();
         let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
@@ -290,9 +285,6 @@ async fn claims_of(
             // claim.
             decision_offsets.push((win.decided != win.offset).then_some(win.decided));
             wins.push(app.view_to_read(campaign, &win, WinView::for_staff(&app.flow, campaign, win)));
-
-            let issued_by = issued_event_offset(&state, campaign, &win);
-            events.push(app.host.ledger.issued_event(partition.number, issued_by, win.rank));
         }
 
         PersonInCampaign {
@@ -313,7 +305,7 @@ async fn claims_of(
         let decided_at = decided.and_then(|offset| partition.time_of(offset)).map(Time);
         found.claims.push(PersonClaim { details, receipt: Some(receipt), decided_at });
     }
-    Ok((found, events))
+    Ok(found)
 }
 
 fn link_of(app: &RouteState, campaign: &str, user: &str) -> Option<PersonLink> {
