@@ -29,13 +29,15 @@ pub(super) fn print_body(
 
 /// Describes the response to a dry run. `None` for any other response.
 fn format_dry_run(body: &Value) -> Option<String> {
-    let Trial { action, campaign, subject, count, people, changes, .. } =
+    let Trial { action, campaign, subject, count, people, refunds, sagas, changes, .. } =
         Trial::deserialize(&body["trial"]).ok()?;
     let mut text = format!("Action: {}", action.replace('_', " "));
     text.extend(campaign.iter().chain(&subject).map(|name| format!(" {name}")));
     text.push('\n');
     text.extend(count.map(|count| format!("  count: {count}\n")));
     text.extend(people.map(|people| format!("  people affected: {people}\n")));
+    text.extend(refunds.map(|refunds| format!("  refunds that become due: {refunds}\n")));
+    text.extend(sagas.map(|sagas| format!("  sagas that are undone: {sagas}\n")));
     text += &format_changes(&changes);
     text += &Preview::of(body).format_rows();
     Some(text + &plan::format(&body["plan"]))

@@ -113,6 +113,7 @@ fn a_plain_campaign_shows_its_limit_its_waitlist_and_its_pause() {
     // A win without a key must not make the question look like a retry.
     api.claim("c", "kim").expect_status(201);
     assert_eq!(show(&api, &kim), json!([null, 2, null, [1]]));
+    assert_eq!(api.post(AVAILABILITY, &kim).expect_status(200)["would_wait"], false);
     win(&api, "a", &kim);
     assert_eq!(show(&api, &kim), json!(["limit_reached", 1, null, [2, 1]]));
 
@@ -125,6 +126,7 @@ fn a_plain_campaign_shows_its_limit_its_waitlist_and_its_pause() {
 
     win(&api, "a", &lee);
     assert_eq!(show(&api, &park), json!([null, 0, null, []]));
+    assert_eq!(api.post(AVAILABILITY, &park).expect_status(200)["would_wait"], true);
     api.claim("c", "park").expect_status(202);
     assert_eq!(show(&api, &park), json!(["waitlisted", 0, null, []]));
     assert_eq!(show(&api, &lee), json!(["sold_out", 0, null, [3]]));

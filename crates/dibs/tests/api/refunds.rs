@@ -154,6 +154,24 @@ fn the_refund_of_a_transferred_ticket_survives_the_erasure_of_either_owner() {
 }
 
 #[test]
+fn the_shop_is_not_told_to_refund_the_valid_ticket_of_an_erased_winner() {
+    let shop = Shop::open();
+    let output = run_dibs(&["erase", "--data", shop.server.folder().to_str().unwrap(), "--user", "kim"]);
+    assert!(output.status.success(), "{output:?}");
+    shop.server.wait_until_ready();
+
+    let send = |action| {
+        shop.api.post(&format!("{SEAT}/claims/kim/{action}"), &json!({"rank": 1, "order": shop.payment}))
+    };
+    for action in ["confirm", "cancel"] {
+        send(action).expect_problem(409, "winner_erased");
+    }
+    shop.post_as("support", &shop.by_code(), &json!({})).expect_status(200);
+    assert!(shop.cancellations()[0][1].as_str().is_some_and(|order| order != shop.payment));
+    send("cancel").expect_problem(409, "no_such_win");
+}
+
+#[test]
 fn dry_runs_count_the_refunds() {
     let shop = Shop::open();
     shop.api.claim("seat", "unpaid").expect_status(201);
@@ -164,6 +182,11 @@ fn dry_runs_count_the_refunds() {
     assert_eq!(refunds("support", shop.by_code(), json!({})), 1);
     assert_eq!(refunds("backend", shop.by_code(), json!({"order": shop.payment})), 0);
     assert_eq!(refunds("operator", format!("{SEAT}/recall"), json!({"recall_reason": "rain"})), 1);
+
+    let url = shop.server.url();
+    let text =
+        run_dibs(&["coupon", "cancel", &shop.code, "--dry-run", "--url", &url, "--admin-key", ADMIN_KEY]);
+    assert!(String::from_utf8_lossy(&text.stdout).contains("refunds that become due: 1"), "{text:?}");
     assert_eq!(shop.cancellations(), json!([]));
 }
 

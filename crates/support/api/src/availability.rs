@@ -44,7 +44,9 @@ names! {
 pub struct Availability {
     /// Whether a new claim would now win, or join the waitlist or the draw.
     pub can_claim: bool,
-    /// Why not. Absent if the user can claim.
+    /// Whether that claim would only join the waitlist or the draw.
+    pub would_wait: bool,
+    /// Why the user cannot claim.
     pub refusal: Option<ClaimRefusal>,
     /// Units of the choice that anybody can win now. It is 0 outside the opening times.
     pub remaining: u64,

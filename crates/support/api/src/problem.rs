@@ -145,6 +145,9 @@ problem_types! {
     Refunded("refunded", 409, "The order has been refunded")
     /// An order has paid for the coupon, and the request names none or another one. The coupon stays valid.
     WrongOrder("wrong_order", 409, "Another order has paid for the coupon")
+    /// An order has paid for the coupon of this rank, but its winner and that order were erased. The coupon
+    /// stays valid. To refund it, let staff cancel it, which makes the refund due.
+    WinnerErased("winner_erased", 409, "The winner of the paid coupon was erased")
     /// The reservation cannot last that long. Nothing was changed.
     HoldLimit("hold_limit", 409, "The hold cannot be extended that far")
     /// The win waits for its turn. Nothing was changed.

@@ -6,7 +6,7 @@
 //! Example: Kim's first card is declined, and order 1002 pays for rank 7 with her second one.
 //! The notice of the first card then cancels rank 7 without an order, and gets `WrongOrder`.
 
-use dibs_model::{Canceller, Command, Rank, Verdict};
+use dibs_model::{Canceller, Command, Rank, Verdict, alias};
 
 use super::Campaign;
 use crate::{
@@ -86,11 +86,28 @@ impl Campaign {
         // Under the older rules, a transfer has hidden the payment.
         let paying = if request.names_refund { self.paying_order(rank) } else { self.confirming_order(rank) };
 
-        let exists = self
-            .winners
-            .get(self.last_replacement(rank))
-            .is_some_and(|win| matches!(win.status, Status::Won | Status::Redeemed));
-        exists && paying.is_some_and(|paying| paying != order)
+        self.has_coupon(rank) && paying.is_some_and(|paying| paying != order)
+    }
+
+    /// Whether a payment's command names a paid coupon whose winner is erased. Its verdict would be
+    /// `NoSuchWin`, on which the shop gives the money back, although the coupon stays valid.
+    pub fn names_erased_payment(&self, command: &Command<'_>) -> bool {
+        let (Command::Confirm { user, rank: Some(rank), order, .. }
+        | Command::Cancel { user, rank: Some(rank), order: Some(order), .. }) = command
+        else {
+            return false;
+        };
+        let is_erased = |owner: &str| alias::is_alias(owner) && owner != user;
+        !order.is_empty()
+            && self.winners.get(*rank).is_some_and(|win| is_erased(win.user))
+            && self.paying_order(*rank).is_some()
+            && self.has_coupon(*rank)
+    }
+
+    /// Whether the coupon of a win exists, perhaps as its replacement.
+    fn has_coupon(&self, rank: Rank) -> bool {
+        let current = self.winners.get(self.last_replacement(rank));
+        current.is_some_and(|win| matches!(win.status, Status::Won | Status::Redeemed))
     }
 
     /// Remembers the order of a `cancel`. After any other `refusal` than these, the customer keeps the coupon

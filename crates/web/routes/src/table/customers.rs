@@ -28,7 +28,7 @@ use crate::{
         CheckoutInShop, Closed, CouponExpired, DrawPending, Expired, HoldLimit, InUse, KafkaFailed,
         LedgerUnavailable, LimitReached, NoClaim, NoEffect, NoSuchWin, NotCancellable, NotEligible, NotOpen,
         NotRedeemed, NotYetValid, Paused, Queued, Recalled, RedemptionsStopped, Refunded, Replaced, SoldOut,
-        TooManyStreams, WrongOrder, WrongStore,
+        TooManyStreams, WinnerErased, WrongOrder, WrongStore,
     },
 };
 
@@ -108,7 +108,7 @@ fn claims() -> Vec<Route> {
             .with_optional_body()
             .answers::<Win>()
             .appends_command()
-            .problems(&[AdminKeyRequired, BackendOnly, NoSuchWin, Queued, Expired, CouponExpired, Recalled, AlreadyConfirmed, Refunded, Replaced, CancellationPending]),
+            .problems(&[AdminKeyRequired, BackendOnly, NoSuchWin, Queued, Expired, CouponExpired, Recalled, AlreadyConfirmed, Refunded, Replaced, WinnerErased, CancellationPending]),
         route(Command, Key(ACT_FOR_USER), POST, "/v1/campaigns/{id}/claims/{user}/extend", wins::extend)
             .named("claims", "extend", "Give a reservation more time, for a slow payment")
             .for_backend()
@@ -123,7 +123,7 @@ fn claims() -> Vec<Route> {
             .with_optional_body()
             .answers::<CancelledClaim>()
             .appends_command()
-            .problems(&[AdminKeyRequired, BackendOnly, NoSuchWin, DrawPending, InUse, Replaced, Expired, NotCancellable, WrongOrder, CancellationPending]),
+            .problems(&[AdminKeyRequired, BackendOnly, NoSuchWin, DrawPending, InUse, Replaced, Expired, NotCancellable, WrongOrder, WinnerErased, CancellationPending]),
         read(User(READ_USER), "/v1/users/{user}/coupons", coupons::of_user)
             .named("coupons", "couponsOfUser", "List a user's coupons of all campaigns")
             .for_backend()

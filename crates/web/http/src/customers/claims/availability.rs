@@ -54,6 +54,7 @@ pub async fn show(
     let refusal = if is_eligible { refusal_of(found.admission) } else { Some(ClaimRefusal::NotEligible) };
     let shown = Availability {
         can_claim: refusal.is_none(),
+        would_wait: refusal.is_none() && found.admission == Admission::Waitlist,
         refusal,
         remaining: found.remaining,
         next_opens_at: found.next_opening.map(Time),

@@ -12,7 +12,7 @@ enum ResponseKind {
             "not_cancellable", "already_confirmed", "hold_limit", "queued", "unconfirmed", "ambiguous_code", "already_redeemed",
             "checkout_in_shop", "wrong_store", "not_redeemed", "coupon_expired", "not_yet_valid", "redemptions_stopped", "recalled",
             "no_effect", "no_draw", "draw_pending", "key_exists", "no_admin_key", "no_rehearsal_now", "wins_may_be_missing",
-            "erasure_running", "no_test_clock", "refunded", "wrong_order"),
+            "erasure_running", "no_test_clock", "refunded", "wrong_order", "winner_erased"),
     /** The request has not reached the rules, and would fail again. */
     INVALID("invalid_request", "idempotency_key_reused", "changed_meanwhile", "admin_key_required", "user_unknown", "wrong_role",
             "foreign_origin", "no_such_route", "method_not_allowed", "too_large", "unknown_campaign", "codes_missing", "stock_limit",

@@ -175,7 +175,7 @@ class ContractTest {
             assertThat(rejected.reason()).isEqualTo(ClaimResult.Reason.LIMIT_REACHED);
             assertThat(rejected.win().rank()).isEqualTo(held.rank());
             assertThat(dibs.availability("shoes", large))
-                    .isEqualTo(new Availability(false, Availability.Refusal.LIMIT_REACHED, 8, null, List.of(rejected.win())));
+                    .isEqualTo(new Availability(false, false, Availability.Refusal.LIMIT_REACHED, 8, null, List.of(rejected.win())));
 
             dibs.confirm(Payment.of(held, "order-1"));
             assertThat(dibs.claim("shoes", small)).isInstanceOf(ClaimResult.AlreadyWon.class);
