@@ -114,6 +114,18 @@ fn one_wrong_file_keeps_all_files_from_being_applied() {
         ("b.json", r#"[["b"]]"#, 2, "each campaign needs one id"),
         ("b.toml", "id = 'b'\nstock = '5'", 1, "stock: invalid type"),
         ("b.toml", "id = 'b'\nstock = 1\n[data]\nn = 1\ndraft = true", 2, "draft is below [data]"),
+        (
+            "b.toml",
+            "id = 'b'\nstock = 1\n[ require ]\ngrade = ['gold']\nvalid_days = 3",
+            2,
+            "valid_days is below [require]",
+        ),
+        (
+            "b.toml",
+            "id = 'b'\nstock = 1\n[choices]\nsize = ['S']\nvalid_days = 3",
+            2,
+            "valid_days is below [choices]",
+        ),
         ("b.json", r#"{"id":"b","stock":1,"dry_run":true}"#, 2, "Use --dry-run"),
         ("b.json", " ", 2, "the file is empty"),
         ("b.yaml", "id: b", 2, "does not read YAML"),

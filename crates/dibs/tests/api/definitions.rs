@@ -161,6 +161,26 @@ fn an_end_that_staff_have_written_holds_and_the_days_behind_it_are_reported() {
 }
 
 #[test]
+fn a_deeply_nested_file_is_rejected_and_a_long_one_is_not() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    let apply = |rest: String| apply_toml(&api, format!("id = 'c'\nstock = 5\n{rest}").as_bytes());
+    let key = |parts| vec!["a"; parts].join(".");
+
+    for deep in [
+        format!("data = {}1{}", format!("{{{} = ", key(70)).repeat(70), "}".repeat(70)),
+        format!("data = {}", format!("[{{{} =\n", key(40)).repeat(30)),
+        format!("data = {}", "[".repeat(10_000)),
+        format!("[data.{}]\n{} = 1", key(40), key(40)),
+    ] {
+        let problem = apply(deep);
+        assert!(problem["detail"].as_str().unwrap().contains("more than 64 levels"), "{problem}");
+    }
+
+    assert_eq!(apply(format!("[data]\nlists = [{}]", "[],".repeat(100)))["result"], "created");
+}
+
+#[test]
 fn a_refusal_names_the_setting_that_must_change_too() {
     let server = Server::start(&["--test-clock"]);
     let api = Api::new(&server.address);
