@@ -115,7 +115,8 @@ STAGES = (
     # The tests that compare a page of the manual with the program.
     Stage(
         "page-tests",
-        "cargo test --workspace --locked --test api -- the_docs arrivals sagas::accounts sagas::queues sagas::starts",
+        "cargo test --workspace --locked --test api -- the_docs arrivals sagas::accounts sagas::books sagas::outages"
+        " sagas::queues sagas::starts sagas::wins",
         30 * MINUTE,
         part_of="tests",
     ),

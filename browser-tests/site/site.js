@@ -115,7 +115,7 @@ for (const [path, questions, searches] of [
       '서버 사양': ['operations', /메모리/],
       '비밀번호 교체': ['operations', /비밀번호 교체/],
     },
-    { 멱등: /멱등성을/, 쿠폰: /쿠폰을/, 리밸런: /리밸런스/ },
+    { 멱등성: /멱등성을/, 쿠폰: /쿠폰을/, 리밸런: /리밸런스/ },
   ],
 ]) {
   await test(`the search answers questions, and finds the start of a word in a guide first, at /${path}`, async () => {
