@@ -166,6 +166,8 @@ fn the_shop_is_not_told_to_refund_the_valid_ticket_of_an_erased_winner() {
     for action in ["confirm", "cancel"] {
         send(action).expect_problem(409, "winner_erased");
     }
+    shop.post_as("backend", &shop.by_code(), &json!({"order": shop.payment}))
+        .expect_problem(409, "winner_erased");
     shop.post_as("support", &shop.by_code(), &json!({})).expect_status(200);
     assert!(shop.cancellations()[0][1].as_str().is_some_and(|order| order != shop.payment));
     send("cancel").expect_problem(409, "no_such_win");

@@ -78,6 +78,10 @@ pub(crate) fn check_erasure(coverage: &Coverage) {
     let api = Api::with_coverage(&server.address, coverage);
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 1})).expect_status(201);
     api.claim("c", "kim").expect_status(201);
+    api.post("/v1/campaigns", &json!({"id": "paid", "stock": 1, "hold_seconds": 600})).expect_status(201);
+    api.claim("paid", "kim").expect_status(201);
+    let confirm = || api.post("/v1/campaigns/paid/claims/kim/confirm", &json!({"rank": 1, "order": "A"}));
+    confirm().expect_status(200);
     // The bytes of the picture spell the id.
     let page = put_page(&api, "c", &json!({ "picture": add_picture(&api) })).expect_status(200);
     let result = |erasure: Value| {
@@ -95,6 +99,7 @@ pub(crate) fn check_erasure(coverage: &Coverage) {
     let erase = || api.post("/v1/erasures", &json!({"user": "kim"})).expect_status(202);
     assert_eq!(fields(&result(erase()), "state left"), json!(["done", 0]));
     api.get_as_admin("/v1/campaigns/c/claims/kim").expect_problem(404, "no_claim");
+    confirm().expect_problem(409, "winner_erased");
     assert_eq!(api.get_as_admin("/v1/campaigns/c/page").expect_status(200), page);
 
     let soon = jiff::Timestamp::now() + jiff::SignedDuration::from_mins(5);

@@ -145,7 +145,7 @@ problem_types! {
     Refunded("refunded", 409, "The order has been refunded")
     /// An order has paid for the coupon, and the request names none or another one. The coupon stays valid.
     WrongOrder("wrong_order", 409, "Another order has paid for the coupon")
-    /// An order has paid for the coupon of this rank, but its winner and that order were erased. The coupon
+    /// An order has paid for the coupon of this rank, but its winner or that order was erased. The coupon
     /// stays valid. To refund it, let staff cancel it, which makes the refund due.
     WinnerErased("winner_erased", 409, "The winner of the paid coupon was erased")
     /// The reservation cannot last that long. Nothing was changed.

@@ -258,6 +258,14 @@ pub fn recalled(app: &App, id: &str) -> Problem {
     Problem::verdict(Verdict::Recalled).with(|members| members.recall_reason = reason)
 }
 
+/// The rejection of a payment that an erasure keeps Dibs from recognising.
+pub fn winner_erased() -> Problem {
+    Problem::new(ProblemType::WinnerErased).detail(
+        "the coupon stays valid, so do not refund this payment yourself. If the customer wants a refund, let staff cancel the \
+         coupon, and its event makes the refund due",
+    )
+}
+
 /// Rejects the cancellation of a replaced coupon while its successor is live. A refund must not leave that
 /// one usable.
 pub fn check_not_replaced(app: &App, caller: &Caller, id: &str, rank: Rank) -> Result<(), Problem> {

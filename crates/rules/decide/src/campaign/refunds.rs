@@ -89,19 +89,19 @@ impl Campaign {
         self.has_coupon(rank) && paying.is_some_and(|paying| paying != order)
     }
 
-    /// Whether a payment's command names a paid coupon whose winner is erased. Its verdict would be
-    /// `NoSuchWin`, on which the shop gives the money back, although the coupon stays valid.
+    /// Whether a payment's command names a paid coupon whose winner or order is erased. Its verdict would say
+    /// that the payment has bought nothing, so the shop would refund a coupon that stays valid.
     pub fn names_erased_payment(&self, command: &Command<'_>) -> bool {
         let (Command::Confirm { user, rank: Some(rank), order, .. }
         | Command::Cancel { user, rank: Some(rank), order: Some(order), .. }) = command
         else {
             return false;
         };
-        let is_erased = |owner: &str| alias::is_alias(owner) && owner != user;
-        !order.is_empty()
-            && self.winners.get(*rank).is_some_and(|win| is_erased(win.user))
-            && self.paying_order(*rank).is_some()
-            && self.has_coupon(*rank)
+        let (Some(win), Some(paying)) = (self.winners.get(*rank), self.paying_order(*rank)) else {
+            return false;
+        };
+        let hides = |stored: &str, named: &str| alias::is_alias(stored) && stored != named;
+        !order.is_empty() && self.has_coupon(*rank) && (hides(win.user, user) || hides(paying, order))
     }
 
     /// Whether the coupon of a win exists, perhaps as its replacement.

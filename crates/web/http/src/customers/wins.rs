@@ -19,7 +19,7 @@ use hyper::StatusCode;
 use crate::{
     App,
     caller::access::Caller,
-    view::{WinView, check_not_replaced},
+    view::{WinView, check_not_replaced, winner_erased},
     wire::{
         extract::{Body, Path, idempotency_key, parse},
         problem::{Problem, ProblemType},
@@ -38,9 +38,6 @@ const MISSING_ORDER: &str =
 const PAID_COUPON: &str = "the coupon stays valid. If another payment has failed or was refunded, nothing is left to do. \
     To refund the coupon, send the order that has paid for it as order";
 
-const ERASED_PAYMENT: &str = "Dibs cannot tell any more whether this order has paid, and the coupon stays valid. Do not refund \
-    it yourself. Let staff cancel the coupon, and its event makes the refund due";
-
 /// Checks the optional rank that a body has named.
 fn checked_rank(rank: Option<dibs_api::claims::Rank>) -> Result<Option<Rank>, Problem> {
     match rank.map(|rank| rank.0) {
@@ -54,7 +51,7 @@ fn name_target<'c>(app: &App, id: &str, request: &Command<'c>) -> Result<Command
     let state = app.flow.partition(id).state();
     let campaign = state.campaign(id).ok_or_else(|| Problem::unknown_campaign(id))?;
     if campaign.names_erased_payment(request) {
-        return Err(Problem::new(ProblemType::WinnerErased).detail(ERASED_PAYMENT));
+        return Err(winner_erased());
     }
     campaign.name_target(request).map_err(|why| match why {
         NoTarget::NoWin => Problem::verdict(Verdict::NoSuchWin).detail("the user has no win. If they have paid, refund them"),

@@ -383,6 +383,9 @@ pub(crate) async fn cancel(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
         order,
         names_refund: true,
     };
+    if !is_staff && write.campaign(id.as_str(), |campaign| campaign.names_erased_payment(&command))? {
+        return Err(view::winner_erased());
+    }
     let predicted_refusal = write.predict(id.as_str(), &command)?;
     let dry_run = try_cancellation(write.clone(), id.clone(), rank, status, predicted_refusal);
     let refunds = write.campaign(id.as_str(), |campaign| campaign.would_owe_refund(&command).into())?;

@@ -188,6 +188,7 @@ fn checkout() -> Vec<Route> {
             .problems(&[
                 InUse,
                 WrongOrder,
+                WinnerErased,
                 Replaced,
                 DrawPending,
                 Expired,
