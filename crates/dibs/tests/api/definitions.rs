@@ -177,7 +177,8 @@ fn a_deeply_nested_file_is_rejected_and_a_long_one_is_not() {
         assert!(problem["detail"].as_str().unwrap().contains("more than 64 levels"), "{problem}");
     }
 
-    assert_eq!(apply(format!("[data]\nlists = [{}]", "[],".repeat(100)))["result"], "created");
+    let fields = Vec::from_iter((0..66).map(|field| format!("{field} = 1"))).join(", ");
+    assert_eq!(apply(format!("data = {{ {fields} }}"))["result"], "created");
 }
 
 #[test]

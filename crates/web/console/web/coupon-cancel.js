@@ -19,7 +19,8 @@ const words = {
       '이 수량은 돌아오지 않습니다. 다른 고객에게 주려면 번호와 수량을 추가해 주세요.',
     ],
     refund: (order) => `주문 ${order}에서 결제한 쿠폰입니다. 쇼핑몰 시스템에 환불을 요청합니다.`,
-    sagas: '이 쿠폰으로 시작한 주문은 끝났더라도 되돌리기를 요청합니다. 이 수량은 바로 다시 판매될 수 있으니, 배송된 상품은 돌아온 뒤에 취소하세요.',
+    sagas:
+      '이 쿠폰으로 시작한 주문은 끝났더라도 되돌리기를 요청합니다. 이 수량은 바로 다시 판매될 수 있으니, 배송된 상품은 돌아온 뒤에 취소하세요.',
     paid: (order) => `결제 주문 ${order}`,
     erased: '삭제된 고객',
     reason: '취소 사유',
@@ -50,7 +51,8 @@ const words = {
       'Nobody else gets this coupon. To give out another one, add a code and raise the quantity.',
     ],
     refund: (order) => `The order ${order} has paid for it. The shop’s system is asked to refund that.`,
-    sagas: 'Your services are asked to undo its order, also a completed one. The unit can be sold again at once, so wait until shipped goods are back.',
+    sagas:
+      'Your services are asked to undo its order, also a completed one. The unit can be sold again at once, so wait until shipped goods are back.',
     paid: (order) => `Paid by order ${order}`,
     erased: 'Erased user',
     reason: 'Reason',
