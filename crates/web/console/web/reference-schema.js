@@ -53,11 +53,14 @@ export function Type(schema) {
   return joined(kinds, ' or ');
 }
 
+/** @param {unknown} value */
+const asText = (value) => (typeof value === 'string' ? value : JSON.stringify(value));
+
 /** @param {Schema} schema */
 function Constraints(schema) {
   const texts = Object.entries({ ...schema.items, ...schema })
     .filter(([name]) => CONSTRAINTS.has(name))
-    .map(([name, value]) => `${CONSTRAINTS.get(name)}: ${[value].flat().map(String).join(', ')}`);
+    .map(([name, value]) => `${CONSTRAINTS.get(name)}: ${[value].flat().map(asText).join(', ')}`);
   return texts.length > 0 && html`<small>${texts.join(' · ')}</small>`;
 }
 
