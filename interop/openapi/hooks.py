@@ -24,8 +24,9 @@ def is_exempt(case: schemathesis.Case, response: schemathesis.Response) -> bool:
         return bool(jsonschema_rs.is_valid(schema, value))
 
     match case.operation.definition.raw["operationId"], case.body:
-        case "claim", body:
-            return not is_valid("ClaimRequest", body) and is_valid("ClaimRequest", normalize_claim(body))
+        case "claim" | "showAvailability" as operation, body:
+            name = "ClaimRequest" if operation == "claim" else "AvailabilityRequest"
+            return not is_valid(name, body) and is_valid(name, normalize_claim(body))
         # `null` counts as no body.
         case _, None:
             return not case.operation.definition.raw["requestBody"].get("required", False)
