@@ -20,14 +20,12 @@ pub struct AvailabilityRequest {
     #[schemars(transform = user_id)]
     pub user: String,
     /// The values that the user has chosen so far. A choice that is left out can have any value.
-    #[serde(default)]
-    pub choice: BTreeMap<String, String>,
+    pub choice: Option<BTreeMap<String, String>>,
     /// As in a claim.
     #[schemars(range(min = 1, max = limits::PER_USER))]
     pub quantity: Option<u32>,
     /// As in a claim.
-    #[serde(default)]
-    pub facts: BTreeMap<String, Value>,
+    pub facts: Option<BTreeMap<String, Value>>,
 }
 
 names! {
