@@ -16,7 +16,9 @@ CRATES = {
     "reconcile backup dead-letters trace outbound setting-file": "databases docs",
     "takeover clock": "databases crash ledger-faults fresh-seeds",
     "erasure": "databases docs cluster-erasure",
-    "api definition http routes": "docs reference console event-page openapi openapi-all-cases java examples gateway",
+    "api calendar definition http routes": (
+        "docs reference console event-page openapi openapi-all-cases java examples gateway"
+    ),
     "console sheets": "console event-page packages pictures",
     "rush": "demo docs gateway",
     "broker certificate": "broker-crash kafka-client broker-crash-long kafka-clients fresh-seeds fuzz",

@@ -121,6 +121,8 @@ STAGES = (
         part_of="tests",
     ),
     debug_suite("reference", "docs-tools/reference/generate.py --check", 10),
+    # Its 2,000 TLS handshakes time out if other stages have the processors.
+    experiment("gateway", "gateway", 10, "nginx", is_gate=True),
     # Most of the next stages keep only one processor busy. Stages that call Maven must not overlap.
     debug_suite("console", "INTEROP_LIMIT=2700 browser-tests/console/run", 50, *BROWSER, is_background=True),
     debug_suite(
@@ -172,7 +174,6 @@ STAGES = (
     experiment("crash", "crash --rounds 10", 10, is_gate=True),
     experiment("broker-crash", "kill-broker --rounds 3", 10, is_gate=True),
     experiment("database-failover", "failover database --quick", 10, "postgresql", is_gate=True),
-    experiment("gateway", "gateway", 10, "nginx", is_gate=True),
     Stage(
         "failover",
         "KAFKA_TIER=1 " + xtask(f"failover nodes --quick --only 'partition leader' --binary {DEBUG}"),

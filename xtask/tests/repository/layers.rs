@@ -5,8 +5,19 @@ use std::path::Path;
 use crate::workspace::{folder_of, read_packages};
 
 /// The folders in `crates`, from the bottom up.
-const LAYERS: [&str; 10] =
-    ["rules", "support", "kafka", "engine", "messaging", "recovery", "web", "testing", "server", "dibs"];
+const LAYERS: [&str; 11] = [
+    "rules",
+    "planning",
+    "support",
+    "kafka",
+    "engine",
+    "messaging",
+    "recovery",
+    "web",
+    "testing",
+    "server",
+    "dibs",
+];
 
 fn layer_of(folder: &Path) -> usize {
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("crates");

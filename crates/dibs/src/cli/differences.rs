@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use dibs_api::{daily::DailySchedule, journal::Difference};
+use dibs_api::journal::Difference;
+use dibs_calendar::DailySchedule;
 use serde_json::{Map, Value};
 
 use super::fields::format_value;

@@ -187,7 +187,7 @@ fn a_coupon_is_valid_from_its_first_time_to_the_end_of_its_last_local_day() {
             let win = api.claim(&format!("c{number}"), &format!("u{step}")).expect_status(201);
             let [won, end] = [&win["claim"]["timestamp"], &win["valid_until"]]
                 .map(|time| time.as_str().unwrap().parse::<Timestamp>().unwrap());
-            let zone: TimeZone = dibs_api::zone(zone).unwrap();
+            let zone: TimeZone = dibs_calendar::zone(zone).unwrap();
             let after_last = won.to_zoned_datetime(zone.clone()).date() + jiff::Span::new().days(7);
             assert_eq!(end, after_last.to_zoned_datetime(zone).unwrap().timestamp(), "won at {won}");
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use dibs_calendar::DailySchedule;
 use dibs_model::limits;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,7 +12,6 @@ use serde_with::skip_serializing_none;
 use crate::{
     Time,
     brakes::{Recalled, StoppedPart},
-    daily::DailySchedule,
     findings::Hazard,
     intake::IntakeStatus,
     journal::Difference,

@@ -3,8 +3,8 @@
 use std::{borrow::Cow, collections::BTreeMap};
 
 use dibs_model::{
-    Setting, Timestamp, Zone,
-    campaign::{self, Fallback, Kind},
+    Setting, Timestamp,
+    campaign::{Fallback, Kind},
     limits,
 };
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use serde_with::skip_serializing_none;
 
-use crate::rounds::RoundsSetting;
 use crate::{Time, findings::Acceptance, schema};
 
 /// Values by their settings. `PLACE` tells which settings can occur.
@@ -28,9 +27,6 @@ pub const IN_CREATION: u8 = 1;
 pub const IN_CHANGE: u8 = 2;
 /// The place of those that people have written.
 pub const IN_DEFINITION: u8 = 3;
-
-/// The field of a change that takes settings out of the definition.
-pub const UNSET: &str = "unset";
 
 /// The settings in a response.
 pub type ShownSettings = Settings<IN_ANSWER>;
@@ -121,7 +117,7 @@ impl<const PLACE: u8> JsonSchema for Settings<PLACE> {
         if PLACE == IN_CHANGE {
             let names = json!({ "type": "string", "enum": Vec::from_iter(WrittenSettings::all().map(Setting::name)) });
             let description = "Settings to take out of the definition, so that they get their defaults.";
-            members.insert(UNSET, json!({ "type": "array", "items": names, "description": description }));
+            members.insert("unset", json!({ "type": "array", "items": names, "description": description }));
         }
         if matches!(PLACE, IN_CREATION | IN_CHANGE) {
             members.insert(
@@ -147,38 +143,6 @@ impl<const PLACE: u8> JsonSchema for Settings<PLACE> {
         }
         schema
     }
-}
-
-/// The value of a setting as the API writes it.
-pub fn json_of(setting: Setting, value: campaign::Value) -> Value {
-    match value {
-        campaign::Value::Time(Timestamp::NEVER) => Value::Null,
-        _ if setting.info().kind.null().as_ref() == Some(&value) => Value::Null,
-        campaign::Value::Text(text) if text.is_empty() => Value::Null,
-        campaign::Value::Text(text) if setting == Setting::ValidZone => Zone::name_in(&text).into(),
-        campaign::Value::Flag(flag) => flag.into(),
-        campaign::Value::Number(number) => number.into(),
-        campaign::Value::Time(at) => json!(Time(at)),
-        campaign::Value::Text(text) if setting.info().kind == Kind::Labels => text.split(',').collect(),
-        campaign::Value::Text(text) if setting == Setting::Rounds => {
-            RoundsSetting::from_log(&text).map_or(Value::Null, |rounds| rounds.to_api())
-        }
-        campaign::Value::Text(text) if matches!(setting.info().kind, Kind::Object | Kind::Json) => {
-            let mut json: Value = serde_json::from_str(&text).unwrap_or_default();
-            if setting == Setting::ChoiceTimes {
-                // By choice, by value, and by the name of the time.
-                for at in fields_of(&mut json).flat_map(fields_of).flat_map(fields_of) {
-                    *at = json!(Time::from_ms(at.as_i64().unwrap_or(0)));
-                }
-            }
-            json
-        }
-        campaign::Value::Text(text) => text.into(),
-    }
-}
-
-fn fields_of(json: &mut Value) -> impl Iterator<Item = &mut Value> {
-    json.as_object_mut().into_iter().flat_map(|fields| fields.values_mut())
 }
 
 /// The times of one value. They narrow those of the campaign.

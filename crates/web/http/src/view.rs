@@ -9,11 +9,11 @@ use dibs_api::{
     brakes::{PartState, Recalled, StoppedPart},
     campaigns::{self as api, CampaignState, DrawState, Issuing, NextOpening, Round},
     claims::values_of,
-    rounds::daily_schedule,
-    settings::{ShownSettings, json_of},
+    settings::ShownSettings,
 };
+use dibs_calendar::daily_schedule;
 use dibs_decide::{Campaign, Mutability, Phase, Record, State, Stop};
-use dibs_definition::{Stored, definition_of};
+use dibs_definition::{Stored, definition_of, json_of};
 use dibs_flow::now;
 use dibs_model::{CampaignSpec, Command, Opening, Rank, Setting, Timestamp, Verdict, campaign::Audience};
 pub use win::{WinView, cancellation, status_of, valid_until, win_state};
@@ -166,7 +166,7 @@ fn described(
         partition,
         created_offset: campaign.created(),
         definition: (is_for_staff && !is_lean)
-            .then(|| definition_of(&Stored::new(campaign, now)).into_settings()),
+            .then(|| definition_of(&Stored::new(campaign, now)).into_settings().collect()),
         settings,
     }
 }

@@ -30,7 +30,7 @@ pub(crate) struct Format {
 
 impl Format {
     pub(crate) fn new(options: &FormatOptions) -> Result<Format, Problem> {
-        let zone = dibs_api::zone(options.zone.as_deref().unwrap_or("UTC")).map_err(Problem::invalid)?;
+        let zone = dibs_calendar::zone(options.zone.as_deref().unwrap_or("UTC")).map_err(Problem::invalid)?;
         Ok(Format { language: options.lang.unwrap_or(Language::En), zone })
     }
 

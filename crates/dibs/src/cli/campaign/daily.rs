@@ -116,7 +116,7 @@ impl DailyRounds {
     /// them.
     fn next_whole_day(&self, zone: &str) -> anyhow::Result<String> {
         let now: ZonedDateTime = now().to_zoned_datetime(
-            dibs_api::zone(zone).ok().context("--zone must be a name such as Asia/Seoul")?,
+            dibs_calendar::zone(zone).ok().context("--zone must be a name such as Asia/Seoul")?,
         );
         let has_passed =
             |text: &String| format!("{text:0>5}").parse::<Time>().is_ok_and(|time| time <= now.time());

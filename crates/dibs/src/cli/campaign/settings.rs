@@ -4,7 +4,8 @@ use clap::{
     Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, error::ErrorKind, parser::ValueSource,
     value_parser,
 };
-use dibs_api::settings::{IN_CHANGE, IN_CREATION, Settings, UNSET};
+use dibs_api::settings::{IN_CHANGE, IN_CREATION, Settings};
+use dibs_definition::UNSET;
 use dibs_model::{
     Setting, Timestamp,
     campaign::{Kind, Value},

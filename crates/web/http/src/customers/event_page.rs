@@ -3,8 +3,6 @@
 use dibs_api::{
     Time,
     campaigns::{CampaignStatus, DrawState, Users},
-    rounds::daily_schedule,
-    settings::json_of,
 };
 use std::{future::ready, sync::Arc};
 
@@ -16,8 +14,10 @@ use axum::{
     response::{Html, IntoResponse, Response},
 };
 use data_encoding::HEXLOWER;
+use dibs_calendar::daily_schedule;
 use dibs_console::{Event, Language, PICTURE_FILE, Shop, UNAVAILABLE_PAGE, cookie};
 use dibs_decide::{Campaign, Phase, Stop};
+use dibs_definition::json_of;
 use dibs_flow::now;
 use dibs_model::{CampaignSpec, Setting, Timestamp, allotment::Part, limits::ROUNDS};
 use hyper::{

@@ -4,8 +4,9 @@ use std::fmt::Display;
 
 use axum::response::IntoResponse;
 use bytes::Bytes;
+use dibs_api::campaigns::ChangeObstacle;
 pub use dibs_api::problem::ProblemType;
-use dibs_definition::Invalid;
+use dibs_definition::{Invalid, Obstacle};
 use dibs_flow::CommandError;
 use dibs_model::Verdict;
 use dibs_presses::TokenRefusal;
@@ -261,7 +262,12 @@ impl From<Invalid> for Problem {
         let kind =
             if invalid.is_conflict { ProblemType::CampaignConflict } else { ProblemType::InvalidRequest };
         Problem::new(kind).detail(invalid.detail).field(&invalid.field).with(|members| {
-            members.obstacle = invalid.obstacle;
+            members.obstacle = invalid.obstacle.map(|obstacle| match obstacle {
+                Obstacle::OlderRules => ChangeObstacle::OlderRules,
+                Obstacle::NoEffect => ChangeObstacle::NoEffect,
+                Obstacle::ExpiresFirst => ChangeObstacle::ExpiresFirst,
+                Obstacle::OpenRound => ChangeObstacle::OpenRound,
+            });
             members.blocked_by = invalid.blocked_by.map(|setting| setting.name().into());
         })
     }

@@ -74,6 +74,7 @@ async fn apply_to_existing(
     let previous = previous_apply::read(&write, &id).await?;
     let Merged { change, kept, edits, replaced } =
         in_context(&write.app, id.as_str(), |context| merge_file(&file, previous, &stored, context))?;
+    let [kept, edits] = [kept, edits].map(|differences| Vec::from_iter(differences.into_iter().map(for_api)));
 
     let kept_total = kept.iter().any(|kept| kept.field == Setting::Stock.name()).then_some(stored.total);
     let with_kept = |outline: Outline| {
@@ -120,6 +121,10 @@ async fn apply_to_existing(
         Ok(answer.revision(write.revision(id.as_str())))
     });
     Ok(prepared.with_outline(outline))
+}
+
+fn for_api(dibs_definition::Difference { field, from, to }: dibs_definition::Difference) -> Difference {
+    Difference { field, from, to }
 }
 
 fn finding_of(Difference { field, from, to }: &Difference) -> Finding {

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use dibs_api::{journal::Difference, settings::json_of};
+use dibs_api::journal::Difference;
 use dibs_decide::{Campaign, Mutability};
 use dibs_definition::{
     Invalid, Stored,
     checks::{check_change, check_changeable, complete_publication},
-    zone_of_rounds,
+    json_of, zone_of_rounds,
 };
 use dibs_flow::{Work, now};
 use dibs_model::{

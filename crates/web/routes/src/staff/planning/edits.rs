@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use dibs_api::settings::json_of;
 use dibs_definition::{
-    Context, Definition, Edit, Invalid, Stored, checks::check_effect, compile, compile_creation,
+    Context, Definition, Edit, Invalid, Stored, checks::check_effect, compile, compile_creation, json_of,
 };
 use dibs_flow::{Work, now};
 use dibs_http::App;

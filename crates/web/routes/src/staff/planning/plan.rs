@@ -16,8 +16,8 @@ use dibs_api::{
     Time,
     findings::{Acceptance, Finding, FindingKind, Scope},
     plan::{CampaignPlan, PlanStatement, StatementKind as Kind, StatementValue as Value},
-    rounds::daily_schedule,
 };
+use dibs_calendar::daily_schedule;
 use dibs_decide::Quantities;
 use dibs_definition::zone_of_rounds;
 use dibs_flow::now;

@@ -4,8 +4,8 @@
 use dibs_api::{
     findings::{Finding, FindingKind as Kind},
     plan::StatementValue as Value,
-    rounds::RoundsSetting,
 };
+use dibs_calendar::RoundsSetting;
 use dibs_model::{CampaignSpec, CodeSource, Timestamp};
 
 use super::{has_endless_rounds, periods};

@@ -4,8 +4,8 @@ use dibs_api::{
     Time,
     findings::{Finding, FindingKind as Kind},
     plan::StatementValue as Value,
-    rounds::daily_schedule,
 };
+use dibs_calendar::daily_schedule;
 use dibs_model::{CampaignSpec, CodeSource, Timestamp, UnusedCoupons, allotment::Limit};
 
 use super::{

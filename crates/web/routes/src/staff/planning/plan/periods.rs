@@ -1,6 +1,6 @@
 //! Periods count rounds, so a new daily schedule can move them off the days or weeks that they stood for.
 
-use dibs_api::rounds::daily_schedule;
+use dibs_calendar::daily_schedule;
 use dibs_model::{CampaignSpec, allotment::Limit};
 use jiff::civil::Date;
 
@@ -14,7 +14,7 @@ struct Layout {
 
 impl Layout {
     fn of(spec: &CampaignSpec, limit: &Limit) -> Option<Layout> {
-        let zone = dibs_api::zone(&daily_schedule(spec)?.zone).ok()?;
+        let zone = dibs_calendar::zone(&daily_schedule(spec)?.zone).ok()?;
         let period_and_date = |round| {
             let start = jiff::Timestamp::from_millisecond(spec.round_start(round).0).ok()?;
             Some((limit.period(round), zone.to_datetime(start).date()))

@@ -2,14 +2,14 @@
 
 use std::ops::RangeInclusive;
 
-use dibs_api::{Time, campaigns::ChangeObstacle, rounds::RoundsSetting};
+use dibs_calendar::{RoundsSetting, Time};
 use dibs_model::{
     CampaignSpec, Rule, Setting, Timestamp,
     allotment::Rounds,
     campaign::{Changes, Commitment},
 };
 
-use crate::Invalid;
+use crate::{Invalid, Obstacle};
 
 /// Rejects a change of a setting that cannot have its effect. Before the opening it checks only `closes_at`,
 /// because people edit a draft one setting at a time.
@@ -69,7 +69,7 @@ impl Changed<'_> {
 
     fn rejection(self, setting: Setting, Idle { why, blocked_by }: &Idle) -> Invalid {
         let expires_first = setting == Setting::ClosesAt && self.end_of_wins(self.spec) < self.spec.ends_at();
-        let obstacle = if expires_first { ChangeObstacle::ExpiresFirst } else { ChangeObstacle::NoEffect };
+        let obstacle = if expires_first { Obstacle::ExpiresFirst } else { Obstacle::NoEffect };
 
         let name = setting.name();
         let invalid = Invalid::new(name, format!("changing {name} would not help, because {why}"));

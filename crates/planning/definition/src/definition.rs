@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dibs_api::{Time, rounds::RoundsSetting, settings::WrittenSettings};
+use dibs_calendar::{RoundsSetting, Time};
 use dibs_model::{CampaignId, Setting};
 use serde_json::{Map, Value as Json, json};
 
@@ -17,7 +17,7 @@ pub(crate) const ACCEPT: &str = "accept";
 pub struct Definition(pub(crate) BTreeMap<Setting, Json>);
 
 impl Definition {
-    /// Reads a [`CreateCampaign`](dibs_api::campaigns::CreateCampaign).
+    /// Reads the request that creates a campaign.
     pub fn read(mut fields: Map<String, Json>) -> Result<(CampaignId, Definition), Invalid> {
         let Some(Json::String(id)) = fields.remove("id") else {
             return Err(Invalid::new("id", "a campaign needs an id, as a string"));
@@ -41,9 +41,9 @@ impl Definition {
         Ok(definition)
     }
 
-    /// The definition as a response shows it.
-    pub fn into_settings(self) -> WrittenSettings {
-        self.0.into_iter().filter(|(setting, _)| WrittenSettings::has(*setting)).collect()
+    /// The definition as a response shows it. Only `publish` ends a draft, so a copy must not be one.
+    pub fn into_settings(self) -> impl Iterator<Item = (Setting, Json)> {
+        self.0.into_iter().filter(|(setting, _)| *setting != Setting::Draft)
     }
 
     pub(crate) fn to_fields(&self) -> Map<String, Json> {

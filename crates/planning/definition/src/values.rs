@@ -1,7 +1,7 @@
 //! Converts the value of one setting between the JSON that people write and the form of the log. Rounds
 //! depend on other settings, so `calendar` converts them.
 
-use dibs_api::{Time, settings::json_of};
+use dibs_calendar::{RoundsSetting, Time};
 use dibs_model::{
     Setting, Timestamp, Zone,
     campaign::{Kind, Value},
@@ -49,6 +49,38 @@ fn join_labels(labels: Vec<&str>) -> Result<String, String> {
         }
     }
     Ok(joined.join(","))
+}
+
+/// The value of a setting as the API writes it.
+pub fn json_of(setting: Setting, value: Value) -> Json {
+    match value {
+        Value::Time(Timestamp::NEVER) => Json::Null,
+        _ if setting.info().kind.null().as_ref() == Some(&value) => Json::Null,
+        Value::Text(text) if text.is_empty() => Json::Null,
+        Value::Text(text) if setting == Setting::ValidZone => Zone::name_in(&text).into(),
+        Value::Flag(flag) => flag.into(),
+        Value::Number(number) => number.into(),
+        Value::Time(at) => json!(Time(at)),
+        Value::Text(text) if setting.info().kind == Kind::Labels => text.split(',').collect(),
+        Value::Text(text) if setting == Setting::Rounds => {
+            RoundsSetting::from_log(&text).map_or(Json::Null, |rounds| rounds.to_api())
+        }
+        Value::Text(text) if matches!(setting.info().kind, Kind::Object | Kind::Json) => {
+            let mut json: Json = serde_json::from_str(&text).unwrap_or_default();
+            if setting == Setting::ChoiceTimes {
+                // By choice, by value, and by the name of the time.
+                for at in fields_of(&mut json).flat_map(fields_of).flat_map(fields_of) {
+                    *at = json!(Time::from_ms(at.as_i64().unwrap_or(0)));
+                }
+            }
+            json
+        }
+        Value::Text(text) => text.into(),
+    }
+}
+
+fn fields_of(json: &mut Json) -> impl Iterator<Item = &mut Json> {
+    json.as_object_mut().into_iter().flat_map(|fields| fields.values_mut())
 }
 
 /// The JSON that gives this value of the log. A response writes an empty value as `null`, which a request

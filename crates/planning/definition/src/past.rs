@@ -3,17 +3,14 @@
 
 use std::ops::Range;
 
-use dibs_api::{
-    campaigns::ChangeObstacle,
-    rounds::{RoundsSetting, daily_schedule},
-};
+use dibs_calendar::{RoundsSetting, daily_schedule};
 use dibs_model::{
     CampaignSpec, Rule, Setting, Timestamp, Zone,
     campaign::{SettingValues, Value},
 };
 use serde_json::Value as Json;
 
-use crate::{Context, Invalid, Stored, merge::key_of_limit, values::as_written};
+use crate::{Context, Invalid, Obstacle, Stored, merge::key_of_limit, values::as_written};
 
 /// A zone is stored with its offsets, which an update of the time zone database can alter. The same name
 /// keeps the stored offsets.
@@ -53,10 +50,7 @@ pub(crate) fn check_new_holidays(
             let close = format!("dibs campaign close-part {} --per round={round}", context.id);
             let why =
                 format!("{date} cannot become a holiday while its round is open. End that first: `{close}`");
-            Err(Invalid {
-                obstacle: Some(ChangeObstacle::OpenRound),
-                ..Invalid::within(Setting::Rounds, why)
-            })
+            Err(Invalid { obstacle: Some(Obstacle::OpenRound), ..Invalid::within(Setting::Rounds, why) })
         }
         _ => Ok(()),
     }

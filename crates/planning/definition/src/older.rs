@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use data_encoding::HEXLOWER;
-use dibs_api::{rounds::RoundsSetting, settings::json_of};
+use dibs_calendar::RoundsSetting;
 use dibs_model::{
     CampaignSpec, Pattern, Setting, Timestamp,
     allotment::Limit,
@@ -12,7 +12,7 @@ use dibs_model::{
 use ring::digest::{SHA256, digest};
 use serde_json::{Map, Value as Json};
 
-use crate::{Definition, Invalid, defaults, values, values::as_written};
+use crate::{Definition, Invalid, defaults, json_of, values, values::as_written};
 
 /// A stored value counts as written unless the defaults of 0.8.0 give it. `first` is the spec of the
 /// creation, and `begun` the number of rounds that must stay.

@@ -3,7 +3,7 @@
 
 use std::{assert_matches, cell::LazyCell};
 
-use dibs_api::Time;
+use dibs_calendar::Time;
 use dibs_decide::{Record, State};
 use dibs_model::{CampaignSpec, ClaimParams, Command, Keys, Setting, Timestamp, Verdict, campaign::Changes};
 use proptest::{collection::vec, option, prelude::*, sample::select};

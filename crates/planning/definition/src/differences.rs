@@ -2,11 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dibs_api::journal::Difference;
 use dibs_model::Setting;
 use serde_json::Value as Json;
 
 use crate::Definition;
+
+/// A single value in two definitions. It is `null` where it is not written.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Difference {
+    /// Its name, such as `rounds.days`.
+    pub field: String,
+    /// Its value in the first definition.
+    pub from: Json,
+    /// Its value in the second one.
+    pub to: Json,
+}
 
 /// Single values by their names, such as `rounds.days` or `limits[round,store].max.Mapo`.
 pub(crate) type SingleValues = BTreeMap<String, Json>;

@@ -2,12 +2,11 @@
 
 mod effects;
 
-use dibs_api::campaigns::ChangeObstacle;
 use dibs_decide::Campaign;
 use dibs_model::{CampaignSpec, Rule, Setting, SpecChange, Timestamp, allotment::Limit, campaign::Value};
 
 pub use self::effects::check_effect;
-use crate::{Invalid, choice_times, values::AT_ONCE};
+use crate::{Invalid, Obstacle, choice_times, values::AT_ONCE};
 
 /// `existing` is the campaign that has this id already.
 pub(crate) fn check_creation(
@@ -31,7 +30,7 @@ pub fn check_changeable(change: &SpecChange, campaign: &Campaign) -> Result<(), 
     let detail = format!(
         "{name} cannot change, because this campaign was created by an earlier release. Create a new one"
     );
-    Err(Invalid { obstacle: Some(ChangeObstacle::OlderRules), ..Invalid::new(name, detail) })
+    Err(Invalid { obstacle: Some(Obstacle::OlderRules), ..Invalid::new(name, detail) })
 }
 
 /// Returns the changed spec, if it is valid and the rules of the campaign know its settings.

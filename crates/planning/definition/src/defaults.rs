@@ -1,6 +1,6 @@
 //! The value of each setting that nobody has written.
 
-use dibs_api::rounds::RoundsSetting;
+use dibs_calendar::RoundsSetting;
 use dibs_model::{
     Allotment, CampaignSpec, RULES, Setting, Timestamp, Zone,
     allotment::{Limit, Rounds},

@@ -1,6 +1,6 @@
 //! Rounds as people write them. The log has a list of instants.
 
-use dibs_api::{daily::DailySchedule, rounds::RoundsSetting};
+use dibs_calendar::{DailySchedule, RoundsSetting};
 use dibs_model::{CampaignSpec, Setting, campaign::Value};
 use serde_json::{Value as Json, json};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dibs_api::Time;
+use dibs_calendar::Time;
 use dibs_model::{CampaignSpec, Timestamp, allotment::Times};
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -1,9 +1,9 @@
 //! One campaign in a log of its own, which takes definitions as the routes do.
 
-use dibs_api::{Time, journal::Difference};
+use dibs_calendar::Time;
 use dibs_decide::{Campaign, Record, State};
 use dibs_definition::{
-    Context, Definition, Edit, Invalid, PreviousFile, Stored, checks, compile, compile_creation,
+    Context, Definition, Difference, Edit, Invalid, PreviousFile, Stored, checks, compile, compile_creation,
     definition_of, merge_file, zone_of_rounds,
 };
 use dibs_model::{CampaignSpec, Command, SpecChange, Timestamp, Verdict};
@@ -73,7 +73,7 @@ impl Event {
     }
 
     pub(crate) fn definition(&self) -> Value {
-        json!(definition_of(&self.stored()).into_settings())
+        definition_of(&self.stored()).into_settings().map(|(setting, json)| (setting.name(), json)).collect()
     }
 
     /// The change that an edit gives, and the spec after it.

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use dibs_api::{journal::Difference, settings::json_of};
 use dibs_model::{CampaignSpec, Offset, Rule, Setting, SpecChange};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
 use crate::{
-    Context, Definition, Invalid, Stored, compile,
+    Context, Definition, Difference, Invalid, Stored, compile,
     compile::reword,
     definition_of,
     differences::{differences, single_values},
+    json_of,
     merge::{kind_of_rounds, merge},
     older::{Digests, digest_of},
 };

@@ -1,13 +1,13 @@
 //! Time zones as the log has them: with their offsets, because `decide` has no database of zones.
 
-use dibs_api::rounds::daily_schedule;
+use dibs_calendar::daily_schedule;
 use dibs_model::{CampaignSpec, Timestamp, Zone};
 
 /// A zone as the log has it, with its offsets from 2020 to 2070. The last one holds for ever.
 pub fn zone_for_log(name: &str) -> Result<String, String> {
     const YEARS: [jiff::Timestamp; 2] =
         [jiff::Timestamp::constant(1_577_836_800, 0), jiff::Timestamp::constant(3_155_760_000, 0)];
-    let zone = dibs_api::zone(name)?;
+    let zone = dibs_calendar::zone(name)?;
     let changes = zone.following(YEARS[0]).take_while(|change| change.timestamp() < YEARS[1]);
     let changes =
         changes.map(|change| (Timestamp(change.timestamp().as_millisecond()), change.offset().seconds()));

@@ -1,6 +1,5 @@
 //! Why a definition is rejected.
 
-use dibs_api::campaigns::ChangeObstacle;
 use dibs_model::{Setting, SpecError};
 
 /// A definition that its author must correct.
@@ -12,11 +11,24 @@ pub struct Invalid {
     /// What is wrong, and what to do.
     pub detail: String,
     /// What stands in the way of a change that is valid in itself.
-    pub obstacle: Option<ChangeObstacle>,
+    pub obstacle: Option<Obstacle>,
     /// The setting that keeps a change from having its effect.
     pub blocked_by: Option<Setting>,
     /// Whether the definition is valid, but only for a campaign with another id.
     pub is_conflict: bool,
+}
+
+/// What stands in the way of a valid change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// The rules of an earlier release have fixed the setting.
+    OlderRules,
+    /// Customers would notice nothing.
+    NoEffect,
+    /// Coupons expire before the new end.
+    ExpiresFirst,
+    /// A new holiday has a round that takes claims.
+    OpenRound,
 }
 
 impl Invalid {

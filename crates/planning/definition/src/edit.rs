@@ -1,6 +1,5 @@
 //! The request of `change`, which replaces each setting that it names.
 
-use dibs_api::settings::UNSET;
 use dibs_model::Setting;
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
@@ -14,6 +13,9 @@ use crate::{
     values::{AT_ONCE, as_written},
 };
 
+/// The field of a change that takes settings out of the definition.
+pub const UNSET: &str = "unset";
+
 /// New values for some settings of a definition.
 #[derive(Debug, Default)]
 pub struct Edit {
@@ -22,7 +24,7 @@ pub struct Edit {
 }
 
 impl Edit {
-    /// Reads a [`ChangeCampaign`](dibs_api::settings::ChangeCampaign).
+    /// Reads the request.
     pub fn read(mut fields: Map<String, Json>) -> Result<Edit, Invalid> {
         let names = Option::<Vec<String>>::deserialize(fields.remove(UNSET).unwrap_or_default())
             .map_err(|_| Invalid::new(UNSET, "unset must be a list of the names of settings"))?;

@@ -1,6 +1,7 @@
 //! Campaigns and files that 0.8.0 has stored. The records are in its format, with its defaults.
 
-use dibs_api::{rounds::RoundsSetting, settings::json_of};
+use dibs_calendar::RoundsSetting;
+use dibs_definition::json_of;
 use dibs_model::{CampaignSpec, Timestamp};
 use ring::digest::{SHA256, digest};
 use serde_json::{Map, Value, json};

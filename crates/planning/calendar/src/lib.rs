@@ -1,0 +1,14 @@
+//! Times, zones and daily schedules, as people write them. The log has only instants and round numbers.
+//!
+//! Start at [`DailySchedule`], which gives the instants of its days. [`RoundsSetting`] is the whole setting
+//! `rounds`. The API shows [`Time`] and [`DailySchedule`], so their comments speak to its users.
+
+mod daily;
+mod rounds;
+mod time;
+
+pub use self::{
+    daily::{DailySchedule, DailyTimes},
+    rounds::{RoundsSetting, daily_schedule},
+    time::{Time, zone},
+};
