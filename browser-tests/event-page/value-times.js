@@ -101,4 +101,20 @@ await test('a store that staff have ended is not called sold out, also on the ne
   await page.finish();
 });
 
+await test('a store that has sold out shows its own next opening', async () => {
+  const rounds = { daily: ['10:00'], zone: 'Asia/Seoul', from: `${YEAR}-05-27`, days: 4 };
+  const limits = [{ per: ['day', 'store'], max: { 연남점: { [`${YEAR}-05-28`]: 0, '*': 1 }, '*': 5 } }];
+  await create(server, { id: 'day-off', rounds, choices: { store: ['성수점', '연남점'] }, limits });
+  await moveTo(may(27));
+  const page = await visit('day-off');
+  await radio(page, '연남점').check();
+  await see(page, '다음 오픈: 내일 오전 10시');
+
+  await server.api('campaigns/day-off/claims', { user: 'lee', choice: { store: '연남점' } });
+  await moveTo(may(27), 60_000);
+  await look(page);
+  await page.getByText(/^다음 오픈: 5월 29일/).waitFor();
+  await page.finish();
+});
+
 await server.stop();

@@ -28,7 +28,7 @@ def derive_facts(definition: Json) -> Json:
             case {"min": value} | {"max": value} | [value, *_] | value:
                 facts[name] = value
     periods = definition.get("rounds", {}).get("periods", {})
-    other_keys = {"user", "round", *periods, *definition.get("choices", {})}
+    other_keys = {"user", "round", "day", "week", "month", *periods, *definition.get("choices", {})}
     for limit in definition.get("limits", []):
         maximum = limit["max"]
         for key in limit["per"]:

@@ -209,7 +209,7 @@ impl ApiResponse {
         let Ok(problem) = Problem::deserialize(&self.body) else {
             return anyhow!("the server responded with status {}: {}", self.status, self.body);
         };
-        let limit = problem.limit.map(|FullLimit { per, max, remaining }| {
+        let limit = problem.limit.map(|FullLimit { per, max, remaining, .. }| {
             let name = if per.is_empty() {
                 "stock".into()
             } else {

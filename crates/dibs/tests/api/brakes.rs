@@ -202,7 +202,7 @@ fn create_daily(api: &Api<'_>, id: &str, limits: &Value) {
 }
 
 fn daily(times: &[&str], days: u32) -> Value {
-    json!({"daily": times, "zone": "UTC", "from": DAY_AFTER_TOMORROW.as_str(), "days": days, "open_seconds": 3_600, "periods": {"week": 7}})
+    json!({"daily": times, "zone": "UTC", "from": DAY_AFTER_TOMORROW.as_str(), "days": days, "open_seconds": 3_600})
 }
 
 /// Moves the clock into the first round.
@@ -359,21 +359,18 @@ fn new_times_keep_the_rounds_and_periods_that_something_refers_to() {
             .expect_status(201);
     }
     let change = |id: &str, times, days| {
-        api.post(
-            &format!("/v1/campaigns/{id}/change"),
-            &json!({"rounds": daily(times, days), "accept": ["periods_shifted"]}),
-        )
+        api.post(&format!("/v1/campaigns/{id}/change"), &json!({"rounds": daily(times, days)}))
     };
     for (id, (route, body)) in ["c0", "c1", "c2"].into_iter().zip(marks) {
         api.post(&format!("/v1/campaigns/{id}/{route}"), &body).expect_status(200);
         // An own quantity belongs to its date, so only the closed round must keep its number.
         change(id, &["10:00"], 2).expect_status(if id == "c0" { 409 } else { 200 });
     }
-    for id in ["c0", "weekly"] {
-        change(id, &["10:00", "15:00"], 10).expect_problem(409, "too_late");
-        change(id, &["11:00"], 12).expect_status(200);
+    change("c0", &["10:00", "15:00"], 10).expect_problem(409, "too_late");
+    change("c0", &["11:00"], 12).expect_status(200);
+    for id in ["free", "weekly"] {
+        change(id, &["10:00", "15:00"], 10).expect_status(200);
     }
-    change("free", &["10:00", "15:00"], 10).expect_status(200);
     api.post("/v1/campaigns/c0/restock", &json!({"units": 1, "per": {"round": 3}}))
         .expect_problem(409, "no_effect");
 }

@@ -8,6 +8,7 @@ use crate::support::{
     commands::expect_exit,
     contract::Api,
     server::{Server, run_dibs},
+    staff::grant,
 };
 
 const LUNCH: &str = r#"
@@ -227,4 +228,48 @@ fn the_plan_promises_the_times_that_the_next_winner_gets() {
             "{id}"
         );
     }
+}
+
+#[test]
+fn a_grant_on_a_holiday_leaves_it_a_holiday() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    apply_toml(&api, LUNCH.replace("max = 100", r#"max = { 2060-05-02 = 0, "*" = 100 }"#).as_bytes());
+    advance(&api, "05-02T12:00");
+    let status = || {
+        let status = api.get("/v1/campaigns/lunch/status").expect_status(200);
+        json!([status["state"], status["opens_at"]])
+    };
+    assert_eq!(status(), json!(["scheduled", "2060-05-03T01:00:00.000Z"]));
+
+    grant(&api, "lunch", "kim", &json!({"add_unit": true})).expect_status(200);
+    assert_eq!(status(), json!(["scheduled", "2060-05-03T01:00:00.000Z"]));
+}
+
+#[test]
+fn no_day_is_announced_after_the_coupons_have_expired() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    apply_toml(&api, LUNCH.replace("valid_days = 3", "valid_until = 2060-05-03T00:00:00+09:00").as_bytes());
+    let next_opening =
+        || api.get("/v1/campaigns/lunch/status").expect_status(200)["round"]["next_opens_at"].take();
+
+    advance(&api, "05-01T12:00");
+    assert_eq!(next_opening(), "2060-05-02T01:00:00.000Z");
+    advance(&api, "05-02T12:00");
+    assert_eq!(next_opening(), Value::Null);
+}
+
+#[test]
+fn a_day_with_several_rounds_sells_out_as_a_whole() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    let file = LUNCH.replace(r#"["10:00"]"#, r#"["10:00", "14:00"]"#);
+    apply_toml(&api, file.replace(r#"["round"], max = 100"#, r#"["day"], max = 1"#).as_bytes());
+    advance(&api, "05-04T12:00");
+    api.claim("lunch", "kim").expect_status(201);
+
+    let refusal = api.claim("lunch", "lee").expect_problem(409, "sold_out");
+    assert_eq!(refusal["limit"], json!({"per": ["day"], "max": 1, "remaining": 0, "period": "day"}));
+    assert_eq!(refusal["opens_at"], "2060-05-06T01:00:00.000Z");
 }

@@ -40,7 +40,9 @@ fn shrink(mut event: Value) -> Value {
     ]);
     fields.insert("opens_at".into(), opening.to_string().into());
     if let Some(rounds) = fields.get_mut("rounds").and_then(Value::as_object_mut) {
-        rounds.retain(|name, _| ["open_seconds", "periods"].contains(&name.as_str()));
+        rounds.retain(|name, _| name == "open_seconds");
+        // Only daily rounds have the weeks of the calendar.
+        rounds.insert("periods".into(), json!({"week": 7}));
         rounds.insert("at".into(), json!([opening.to_string(), "2099-01-01T00:00:00Z"]));
     }
     for limit in fields.get_mut("limits").and_then(Value::as_array_mut).into_iter().flatten() {

@@ -10,7 +10,8 @@ use serde_with::skip_serializing_none;
 
 /// Longest `days` (10 years).
 const DAYS: usize = 3_660;
-const WEEKDAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
+/// The names of the days, from Monday.
+pub const WEEKDAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 
 /// The same local times on each day.
 #[skip_serializing_none]
@@ -100,8 +101,7 @@ impl DailySchedule {
         }
         let holidays = self.holidays()?;
         let is_listed = |date: &Date| {
-            let name = WEEKDAYS[date.weekday().to_monday_zero_offset() as usize];
-            self.weekdays.as_ref().is_none_or(|days| days.iter().any(|day| day == name))
+            self.weekdays.as_ref().is_none_or(|days| days.iter().any(|day| day == weekday_of(*date)))
         };
         let mut dates =
             Vec::from_iter(from.series(jiff::Span::new().days(1)).take(self.days).filter(is_listed));
@@ -126,12 +126,23 @@ impl DailySchedule {
         texts.iter().map(parse).collect()
     }
 
+    /// Whether a weekday, or a holiday among its days, has no rounds.
+    pub fn has_days_off(&self) -> bool {
+        let lacks_weekday =
+            |days: &Vec<String>| WEEKDAYS.iter().any(|name| days.iter().all(|day| day != name));
+        self.weekdays.as_ref().is_some_and(lacks_weekday) || !self.split_holidays().0.is_empty()
+    }
+
     /// The dates of `except` that are among its days, and the others.
     pub fn split_holidays(&self) -> (Vec<Date>, Vec<Date>) {
         let Ok(from) = self.from.parse::<Date>() else { return (Vec::new(), Vec::new()) };
         let days = from..from.saturating_add(jiff::Span::new().days(self.days.min(DAYS) as i64));
         self.holidays().unwrap_or_default().into_iter().partition(|date| days.contains(date))
     }
+}
+
+pub(crate) fn weekday_of(date: Date) -> &'static str {
+    WEEKDAYS[date.weekday().to_monday_zero_offset() as usize]
 }
 
 /// Reads a time such as 10:00. People also write 9:00.

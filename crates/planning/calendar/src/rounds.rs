@@ -25,8 +25,9 @@ pub struct RoundsSetting {
     pub is_moved: bool,
     /// No round stays open beyond midnight in this zone. The log has its offsets behind its name.
     pub midnight_zone: Option<String>,
-    /// `every_seconds`, `count`, `open_seconds` and `periods`. The model checks them, and rejects any other
-    /// field.
+    /// The groups of rounds. The model checks them.
+    pub periods: Option<Value>,
+    /// `every_seconds`, `count` and `open_seconds`. The model checks them, and rejects any other field.
     model_fields: Map<String, Value>,
 }
 
@@ -47,7 +48,8 @@ impl RoundsSetting {
         }
 
         let midnight_zone = take_midnight_zone(&mut fields);
-        Ok(RoundsSetting { starts, daily, is_moved: false, midnight_zone, model_fields: fields })
+        let periods = fields.remove("periods");
+        Ok(RoundsSetting { starts, daily, is_moved: false, midnight_zone, periods, model_fields: fields })
     }
 
     /// Reads the text that the log has. `None` for a campaign without rounds.
@@ -63,7 +65,8 @@ impl RoundsSetting {
         };
 
         let midnight_zone = take_midnight_zone(&mut fields);
-        Some(RoundsSetting { starts, daily, is_moved, midnight_zone, model_fields: fields })
+        let periods = fields.remove("periods");
+        Some(RoundsSetting { starts, daily, is_moved, midnight_zone, periods, model_fields: fields })
     }
 
     /// The rounds among the values of a definition or a change.
@@ -110,6 +113,7 @@ impl RoundsSetting {
 
     fn common_fields(&self) -> Value {
         let mut fields = self.model_fields.clone();
+        fields.extend(self.periods.clone().map(|periods| ("periods".into(), periods)));
         if !self.is_moved
             && let Value::Object(schedule) = json!(self.daily)
         {
@@ -146,11 +150,13 @@ impl RoundsSetting {
         self.model_fields.contains_key("open_seconds")
     }
 
-    /// Whether both have the same starts or the same schedule, and agree in everything else.
+    /// Whether both have the same starts or the same schedule, and agree in everything else. The periods of
+    /// daily rounds follow from their final starts, so they do not count.
     pub fn is_equivalent(&self, other: &RoundsSetting) -> bool {
         let has_same_schedule = self.daily.is_some() && self.daily == other.daily;
         (self.starts == other.starts || has_same_schedule)
             && self.midnight_zone == other.midnight_zone
+            && (self.daily.is_some() || self.periods == other.periods)
             && self.model_fields == other.model_fields
     }
 

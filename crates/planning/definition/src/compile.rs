@@ -6,7 +6,7 @@ use dibs_model::{
 };
 
 use crate::{
-    Context, Definition, Invalid, Stored, calendar, checks,
+    Context, Definition, Invalid, Stored, calendar, checks, dates,
     defaults::{first_listed_round, new_spec, remind_days},
     definition_of, past,
     values::AT_ONCE,
@@ -22,7 +22,7 @@ pub fn compile(
 ) -> Result<CampaignSpec, Invalid> {
     let mut spec = match stored {
         Some(stored) => revise(definition, stored, context)?,
-        None => new_spec(definition, calendar::for_log(definition, None)?, context)?,
+        None => new_spec(definition, calendar::for_log(definition, None)?, None, context)?,
     };
 
     if !definition.has(Setting::OpensAt) && spec.opens_at == AT_ONCE {
@@ -32,6 +32,8 @@ pub fn compile(
 
     if let Some(stored) = stored {
         past::check_new_holidays(&spec, stored, context)?;
+        dates::check_numbers(definition, &spec, Some(stored))?;
+        dates::check_own_quantities(definition, &spec, stored)?;
     }
     Ok(spec)
 }
@@ -48,6 +50,9 @@ pub fn compile_creation(
         None => compile(definition, None, context)?,
     };
     checks::check_creation(&spec, existing.map(|stored| &stored.spec), context.now)?;
+    if existing.is_none() {
+        dates::check_numbers(definition, &spec, None)?;
+    }
     Ok(spec)
 }
 
@@ -117,10 +122,11 @@ fn revise(definition: &Definition, stored: &Stored, context: Context<'_>) -> Res
         past::keep_rounds(calendar::for_log(definition, Some(&stored.spec))?, stored, context.now)
     };
 
-    let new_campaign = new_spec(definition, rounds, context)?;
+    let new_campaign = new_spec(definition, rounds, Some(&stored.spec), context)?;
     let new = new_campaign.values();
     // Another producer may have written a zone that Dibs does not know.
-    let old = new_spec(&before, stored_rounds, context).map_or_else(|_| values.clone(), |spec| spec.values());
+    let old = new_spec(&before, stored_rounds, Some(&stored.spec), context)
+        .map_or_else(|_| values.clone(), |spec| spec.values());
     let gets_payments = new_campaign.hold_seconds > 0 && stored.spec.hold_seconds == 0;
 
     for &setting in Setting::ALL {
@@ -128,7 +134,7 @@ fn revise(definition: &Definition, stored: &Stored, context: Context<'_>) -> Res
             // Earlier releases left them off in a campaign without payments.
             Setting::ServiceConfirms | Setting::ServiceCancels if gets_payments => true,
             // An added store has its limit at once, also in the running round.
-            Setting::Limits => is_edited(Setting::Choices),
+            Setting::Limits if is_edited(Setting::Choices) => true,
             _ => new.get(&setting) != old.get(&setting),
         };
         if is_edited(setting) || has_new_cause && can_follow_cause(setting, &new, stored) {
@@ -147,8 +153,24 @@ fn revise(definition: &Definition, stored: &Stored, context: Context<'_>) -> Res
 
     past::keep_zone(&mut values, stored);
     past::keep_limits(&mut values, stored);
-    let spec = CampaignSpec::from_values(stored.spec.rules, values)?;
+    let mut spec = CampaignSpec::from_values(stored.spec.rules, values.clone())?;
+
+    // Dates that give each round its present maximum change only the words.
+    let is_dated =
+        || dates::has_dated_maximums(definition, &spec) || dates::has_dated_maximums(&before, &stored.spec);
+    if is_edited(Setting::Limits) && has_same_maximums(&spec, &stored.spec) && is_dated() {
+        values.extend(stored.spec.values().remove_entry(&Setting::Limits));
+        spec = CampaignSpec::from_values(stored.spec.rules, values)?;
+    }
     Ok(CampaignSpec { salt: stored.spec.salt, ..spec })
+}
+
+fn has_same_maximums(spec: &CampaignSpec, before: &CampaignSpec) -> bool {
+    let [new, old] = [&spec.allotment, &before.allotment];
+    let rounds = 1..=spec.round_count();
+    spec.round_count() == before.round_count()
+        && new.has_limits_in(old, &rounds)
+        && old.has_limits_in(new, &rounds)
 }
 
 /// Whether a derived value can take its `new` default. Otherwise the log would reject the change for a

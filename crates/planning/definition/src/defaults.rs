@@ -8,7 +8,7 @@ use dibs_model::{
 };
 
 use crate::{
-    Definition, Invalid,
+    Definition, Invalid, dates,
     values::{self, AT_ONCE},
     zones::zone_for_log,
 };
@@ -28,10 +28,11 @@ pub struct Context<'a> {
 }
 
 /// The spec of a new campaign with this definition. `rounds` are those of the log. It is not checked, and
-/// does not depend on the time.
+/// does not depend on the time. `stored` is the campaign, if it exists.
 pub(crate) fn new_spec(
     definition: &Definition,
     rounds: Value,
+    stored: Option<&CampaignSpec>,
     context: Context<'_>,
 ) -> Result<CampaignSpec, Invalid> {
     let mut given =
@@ -39,6 +40,8 @@ pub(crate) fn new_spec(
     for (&setting, json) in definition.0.iter().filter(|(setting, _)| **setting != Setting::Rounds) {
         given.insert(setting, values::for_log(setting, json)?);
     }
+    dates::to_numbers(&mut given, definition, stored)?;
+
     let daily_end = RoundsSetting::find(&given).and_then(|rounds| rounds.default_closing());
     let mut spec = CampaignSpec::from_values(RULES, given)?;
     let is_unwritten = |setting| !definition.has(setting);

@@ -12,6 +12,7 @@ mod calendar;
 pub mod checks;
 mod choice_times;
 mod compile;
+mod dates;
 mod defaults;
 mod definition;
 mod differences;
@@ -29,6 +30,7 @@ mod zones;
 
 pub use self::{
     compile::{compile, compile_creation},
+    dates::{in_dates, lengthens_last_period, unused_dates},
     defaults::Context,
     definition::Definition,
     differences::Difference,

@@ -24,6 +24,8 @@ pub struct Stored {
     pub(crate) committed_rounds: Option<u32>,
     /// The round that takes claims now.
     pub(crate) open_round: Option<u32>,
+    /// The periods in which a row has its own quantity, each with the index of its limit.
+    pub(crate) own_periods: BTreeSet<(u8, u32)>,
     /// The settings that cannot change in its present state.
     fixed_now: BTreeSet<Setting>,
     /// Those that its rules have fixed at the creation.
@@ -33,12 +35,17 @@ pub struct Stored {
 impl Stored {
     /// Copies it.
     pub fn new(campaign: &Campaign, now: Timestamp) -> Stored {
+        let quantities = campaign.quantities();
+        let counters = quantities.differences().map(|(counter, _)| counter);
+        let own = counters.filter(|counter @ (_, period, _)| *period > 0 && quantities.has_own(*counter));
+
         let mut stored = Stored {
             spec: campaign.spec().clone(),
             first: campaign.first_spec().clone(),
             total: campaign.stock(),
             committed_rounds: campaign.is_committed(now).then(|| campaign.committed_rounds(now)),
             open_round: open_round(campaign, now),
+            own_periods: own.map(|(limit, period, _)| (limit, period)).collect(),
             fixed_now: BTreeSet::new(),
             fixed_for_ever: BTreeSet::new(),
         };
@@ -54,7 +61,13 @@ impl Stored {
 
     /// The campaign as it was created.
     pub(crate) fn at_creation(&self) -> Stored {
-        Stored { spec: self.first.clone(), committed_rounds: None, open_round: None, ..self.clone() }
+        Stored {
+            spec: self.first.clone(),
+            committed_rounds: None,
+            open_round: None,
+            own_periods: BTreeSet::new(),
+            ..self.clone()
+        }
     }
 
     pub(crate) fn is_fixed(&self, setting: Setting) -> bool {

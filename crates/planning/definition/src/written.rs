@@ -19,7 +19,7 @@ pub fn definition_of(stored: &Stored) -> Definition {
 }
 
 /// `None` if the log does not say what was written.
-fn read(spec: &CampaignSpec) -> Option<Definition> {
+pub(crate) fn read(spec: &CampaignSpec) -> Option<Definition> {
     let names: Map<String, Json> = serde_json::from_str(&spec.written).ok()?;
     let values = spec.values();
 

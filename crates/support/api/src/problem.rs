@@ -365,4 +365,7 @@ pub struct FullLimit {
     pub max: u64,
     /// What it has left.
     pub remaining: u64,
+    /// The one of its keys that is a period, such as `day` or `week`. Absent for `round`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub period: Option<String>,
 }

@@ -43,7 +43,8 @@ pub struct StatementValue {
     /// `end_passed`: the setting with the end. `not_enforced`: the setting that a checkout in the shop's
     /// table ignores. `differs_from_file`: the setting that differs.
     pub field: Option<String>,
-    /// `rounds`: the dates of `except` among its days. `except_outside`: the others.
+    /// `rounds`: the dates of `except` among its days. `except_outside`: the others. `date_without_round`:
+    /// those dates and times.
     pub dates: Option<Vec<String>>,
     /// `audience`: the facts in `require`.
     pub facts: Option<Vec<String>>,

@@ -29,7 +29,7 @@ const isPending = (press) => press?.key && Date.now() - press.at < PRESS_VALID;
 const isWaiting = (answer) => answer?.waitlist_position || answer?.verdict === 'waitlisted';
 // Whether another choice, quantity or user may still win.
 const isPartlySoldOut = ({ verdict, limit }) =>
-  verdict === 'sold_out' && (limit?.remaining > 0 || limit?.per.some((key) => key !== 'round'));
+  verdict === 'sold_out' && (limit?.remaining > 0 || limit?.per.some((key) => key !== (limit.period ?? 'round')));
 
 // Returns a digest of what stays the same when a token is renewed, and the times of a JWT. No token is the user ''.
 export function readToken(token) {

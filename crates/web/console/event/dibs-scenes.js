@@ -108,7 +108,7 @@ export const inOrder = (names, choices) =>
 function limitWords(view, isPersonal) {
   const { t, offer, pick } = view,
     persons = ['user', 'device', 'card', 'address', 'household'];
-  const isPeriod = (key) => ['round', 'day', 'week'].includes(key);
+  const isPeriod = (key) => ['round', 'day', 'week', 'month'].includes(key);
   const isShared = (key) => isPeriod(key) || pick.options?.order.includes(key);
   const isWanted = ({ per }) => (isPersonal ? per.some((key) => persons.includes(key)) : per.every(isShared));
   const limits = [

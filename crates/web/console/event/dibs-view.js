@@ -134,6 +134,14 @@ export const openingOfChoice = (options, choice = {}) =>
     .flatMap(([name, value]) => openingOf(options, name, value) ?? [])
     .sort((one, other) => Date.parse(other) - Date.parse(one))[0];
 
+/** A value that has sold out opens when it has units again. @param {Event} event @param {Person} person @param {string} [ofAll] */
+function reopeningOfChoice({ options }, { wish }, ofAll) {
+  const gone = Object.entries(wish.choice).filter(([name, value]) => options?.sold_out[name]?.includes(value));
+  const waiting = gone.filter(([name, value]) => !options?.paused?.[name]?.includes(value));
+  const times = [ofAll, ...waiting.map(([name, value]) => options?.opens_at?.[name]?.[value])];
+  return times.every(Boolean) ? times.sort().at(-1) : undefined;
+}
+
 /** Whether the next opening leads the scene. @param {Event} event @param {Person} person @param {Next} next @param {number} now */
 function isOpening(event, person, next, now) {
   const { state, answeredAt = -Infinity } = person;
@@ -272,7 +280,7 @@ export function viewOf(event, person, now) {
       hasWaitlist:
         !(isLaterRound || next.phase === 'scheduled') && Boolean(campaign?.waitlist) && campaign?.draw !== 'open',
     },
-    nextRoundAt: campaign?.round && next.opensAt,
+    nextRoundAt: campaign?.round && reopeningOfChoice(event, person, next.opensAt),
     used: usedBeside(has, scene.answer),
     others: has.usable.filter(({ rank }) => !showsWin || rank !== scene.answer?.rank),
     pick: { ...person.wish, options: optionsIn(event.options, round) },

@@ -52,6 +52,7 @@ export const ADVICE = {
   coupons_end_early: ['Let them last longer.', 'editor'],
   rounds_after_end: ['To open them, remove the closing time or set a later one.', 'editor'],
   except_outside: ['Check its year and month.', 'editor'],
+  date_without_round: ['Check its year, month and hour.', 'editor'],
   open_on_days_off: ['Let each round end at midnight.', 'editor'],
   stock_unreachable: ['Lower the total, or raise the limits.', 'editor'],
   stock_below_limits: ['To give each its share, raise the total to that sum.'],

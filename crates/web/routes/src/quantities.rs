@@ -4,7 +4,6 @@
 //! and after a command, and `sheet` writes them for Excel.
 
 mod adjusted;
-pub(crate) mod dates;
 pub(crate) mod preview;
 pub(crate) mod row;
 pub(crate) mod sheet;

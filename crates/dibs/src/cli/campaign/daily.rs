@@ -58,7 +58,10 @@ impl DailyRounds {
         }
 
         let mut rounds = match written.as_object() {
-            Some(fields) if !fields.is_empty() => self.check_daily(written)?.clone(),
+            Some(fields) if fields.contains_key("daily") => written.clone(),
+            Some(fields) if !fields.is_empty() => {
+                bail!("the campaign's rounds are a list or an interval. {USE_ROUNDS}")
+            }
             _ => self.new_rounds(new_zone.or(definition.get(Setting::Zone).as_str()))?,
         };
         if replaces_zone && let Some(fields) = rounds.as_object_mut() {
@@ -77,19 +80,6 @@ impl DailyRounds {
         ensure!(self.days.is_some() && !self.daily.is_empty(), "new daily rounds need --daily and --days");
         let zone = zone.context("daily times need a time zone. Add --zone, such as --zone Asia/Seoul")?;
         Ok(json!({ "from": self.next_whole_day(zone)? }))
-    }
-
-    /// Fails unless the options can edit these rounds.
-    fn check_daily<'r>(&self, rounds: &'r Value) -> anyhow::Result<&'r Value> {
-        let Some(times) = rounds["daily"].as_array() else {
-            bail!("the campaign's rounds are a list or an interval. {USE_ROUNDS}");
-        };
-        ensure!(
-            rounds["periods"].is_null() || self.daily.is_empty() || self.daily.len() == times.len(),
-            "periods count rounds, so another number of daily times needs new periods, \
-             as a list of their first rounds. {USE_ROUNDS}"
-        );
-        Ok(rounds)
     }
 
     fn replace_fields(&self, rounds: &mut Value) {

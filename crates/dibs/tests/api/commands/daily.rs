@@ -134,7 +134,7 @@ fn moved_rounds_keep_their_weekdays_and_periods() {
         shop.run("change c --days 15")["rounds"],
         json!({"at": starts, "periods": {"day": 1}, "midnight_zone": "Asia/Seoul"})
     );
-    shop.expect_rejection("change c --daily 11:00,18:00", "needs new periods");
+    shop.expect_rejection("change c --daily 11:00,18:00", "per day of the calendar");
 }
 
 #[test]

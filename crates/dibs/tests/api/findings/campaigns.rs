@@ -119,6 +119,11 @@ fn a_draft_has_the_findings_that_its_publication_would_settle() {
             json!({"zone": "UTC", "rounds": days("2198-01-02")}),
             json!({"rounds": days("2199-01-02")}),
         ),
+        (
+            Kind::DateWithoutRound,
+            json!({"zone": "UTC", "rounds": days("2199-01-02"), "limits": [{"per": ["day"], "max": {"2198-01-01": 2, "*": 1}}]}),
+            json!({"limits": [{"per": ["day"], "max": {"2199-01-01": 2, "*": 1}}]}),
+        ),
     ];
     for (kind, mut settings, repair) in cases {
         let id = format!("c{}", kind as usize);
@@ -200,16 +205,15 @@ fn a_write_has_the_findings_of_its_own_change() {
         &json!({"id": "c", "stock": 6}),
     ));
 
-    let daily = |times: &[&str]| json!({"daily": times, "zone": "UTC", "from": "2099-01-01", "days": 6, "periods": {"day": 2}});
+    let daily = |days: u32| json!({"daily": ["10:00"], "zone": "UTC", "from": "2099-01-01", "days": days, "periods": {"pair": [1, 3]}});
     schedule(
         &server,
         "d",
-        &json!({"stock": 6, "opens_at": null, "rounds": daily(&["10:00", "14:00"]), "limits": [{"per": ["day"], "max": 1}]}),
+        &json!({"stock": 6, "opens_at": null, "rounds": daily(3), "limits": [{"per": ["pair"], "max": 3}]}),
     );
     let change =
-        |times| Api::new(&server.address).post("/v1/campaigns/d/change", &json!({"rounds": daily(times)}));
-    see_in(change(&["10:00", "14:00", "18:00"]).text(), Kind::PeriodsShifted)
-        .ends_in(change(&["11:00", "15:00"]).text());
+        |days| Api::new(&server.address).post("/v1/campaigns/d/change", &json!({"rounds": daily(days)}));
+    see_in(change(6).text(), Kind::PeriodsShifted).ends_in(change(4).text());
 }
 
 #[test]

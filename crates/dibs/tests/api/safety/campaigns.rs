@@ -194,35 +194,18 @@ fn each_command_that_writes_a_definition_takes_accept() {
 }
 
 #[test]
-fn a_change_that_shifts_periods_is_rejected_until_it_is_accepted() {
+fn added_days_that_all_join_the_last_listed_period_are_rejected_until_that_is_accepted() {
     let (server, _folder) = start_shop(&[]);
     let api = Api::new(&server.address);
-    let rounds = |times: usize, days: u32, period: Value| {
-        json!({"daily": (["11:00", "15:00", "18:00"][..times]), "zone": "Asia/Seoul", "from": "2098-01-01",
-            "days": days, "periods": {"period": period}})
-    };
-    let cases = [
-        (rounds(2, 4, json!(2)), rounds(3, 4, json!(2)), true),
-        (rounds(2, 4, json!(2)), rounds(1, 4, json!(2)), true),
-        (rounds(1, 12, json!(6)), rounds(2, 12, json!(6)), true),
-        (rounds(2, 2, json!([1, 3])), rounds(2, 4, json!([1, 3])), true),
-        (rounds(2, 2, json!([1, 3])), rounds(2, 4, json!([1, 3, 5, 7])), false),
-        (rounds(2, 4, json!(2)), rounds(3, 4, json!(3)), false),
-        (rounds(1, 5, json!(7)), rounds(1, 20, json!(7)), false),
-        (rounds(1, 20, json!(7)), rounds(1, 5, json!(7)), false),
-    ];
-    for (policy, (before, after, is_shifted)) in (10..).zip(cases) {
-        let id = format!("c{policy}");
-        let rules = json!({"rounds": before, "limits": [{"per": ["period"], "max": 5}]});
-        api.post("/v1/campaigns", &merged(safe_campaign(&id, policy), &rules)).expect_status(201);
+    let rounds = |days: u32| json!({"daily": ["11:00"], "zone": "Asia/Seoul", "from": "2098-01-01", "days": days, "periods": {"pair": [1, 3]}});
+    let rules = json!({"rounds": rounds(3), "limits": [{"per": ["pair"], "max": 5}]});
+    api.post("/v1/campaigns", &merged(safe_campaign("c", 10), &rules)).expect_status(201);
+    api.post("/v1/campaigns/c/change", &json!({"rounds": rounds(4)})).expect_status(200);
 
-        let (path, mut change) = (format!("/v1/campaigns/{id}/change"), json!({"rounds": after}));
-        if is_shifted {
-            change["accept"] = rejected(&api, &path, &change);
-            assert_eq!(change["accept"], json!(["periods_shifted"]), "{before} to {after}");
-        }
-        api.post(&path, &change).expect_status(200);
-    }
+    let mut change = json!({"rounds": rounds(6)});
+    change["accept"] = rejected(&api, "/v1/campaigns/c/change", &change);
+    assert_eq!(change["accept"], json!(["periods_shifted"]));
+    api.post("/v1/campaigns/c/change", &change).expect_status(200);
 }
 
 #[test]

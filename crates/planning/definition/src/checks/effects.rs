@@ -7,6 +7,7 @@ use dibs_model::{
     CampaignSpec, Rule, Setting, Timestamp,
     allotment::Rounds,
     campaign::{Changes, Commitment},
+    limits::ROUNDS,
 };
 
 use crate::{Invalid, Obstacle};
@@ -28,7 +29,29 @@ pub fn check_effect(spec: &CampaignSpec, before: &CampaignSpec, now: Timestamp) 
             return Err(change.rejection(setting, &idle));
         }
     }
-    Ok(())
+    check_expiry(spec, before)
+}
+
+/// Rejects a change that adds rounds after the expiry of the coupons. Pages would announce them, and they
+/// would never open.
+fn check_expiry(spec: &CampaignSpec, before: &CampaignSpec) -> Result<(), Invalid> {
+    let until = spec.validity.until;
+    let last_round = |spec: &CampaignSpec| spec.round_at(Timestamp::NEVER);
+    let last_start = spec.round_start(last_round(spec));
+    // Rounds without a count or a closing time end with the coupons.
+    let has_end = (1..ROUNDS).contains(&last_round(spec));
+    if spec.draft || !has_end || last_start < until || last_start <= before.round_start(last_round(before)) {
+        return Ok(());
+    }
+
+    let detail = format!(
+        "the coupons expire at {}, so the round at {} would never open. Change valid_until too",
+        Time(until),
+        Time(spec.round_start(spec.round_at(Timestamp(until.0 - 1)) + 1)),
+    );
+    let setting = if spec.allotment == before.allotment { Setting::ClosesAt } else { Setting::Rounds };
+    let invalid = Invalid::within(setting, detail);
+    Err(Invalid { obstacle: Some(Obstacle::ExpiresFirst), blocked_by: Some(Setting::ValidUntil), ..invalid })
 }
 
 /// A definition after and before a change.
@@ -100,10 +123,12 @@ impl Changed<'_> {
 
         match setting {
             Setting::Rounds if self.has_idle_rounds() => Some(match self.early_end() {
-                Some(end) => Idle::blocked_by(
-                    end,
-                    format!("the new or moved rounds come after {}. Change that too", end.name()),
-                ),
+                Some(end) => {
+                    let time = Time(self.end_of_wins(self.spec));
+                    let why =
+                        format!("the new or moved rounds come after {}, {time}. Change that too", end.name());
+                    Idle::blocked_by(end, why)
+                }
                 None => Idle::because("the rounds that are to come have these times already"),
             }),
             Setting::Choices => self.why_value_is_idle(),

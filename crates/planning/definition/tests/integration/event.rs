@@ -6,7 +6,7 @@ use dibs_definition::{
     Context, Definition, Difference, Edit, Invalid, PreviousFile, Stored, checks, compile, compile_creation,
     definition_of, merge_file, zone_of_rounds,
 };
-use dibs_model::{CampaignSpec, Command, SpecChange, Timestamp, Verdict};
+use dibs_model::{CampaignSpec, Command, Setting, SpecChange, Timestamp, Verdict, campaign};
 use serde_json::{Value, json};
 
 pub(crate) struct Event {
@@ -45,6 +45,18 @@ impl Event {
         Event::of_record(&Command::Create(spec.clone().into()).to_json())
     }
 
+    /// A campaign with these limits in its record, which has met no check of a new definition.
+    pub(crate) fn of_earlier_release(definition: &Value, limits: &Value) -> Event {
+        let spec =
+            created(with(definition, &json!({"limits": [{"per": ["round"], "max": 1}]})), None).unwrap();
+        let mut values = spec.values();
+        values.insert(Setting::Limits, campaign::Value::json(limits));
+        Event::of_spec(&CampaignSpec {
+            written: spec.written,
+            ..CampaignSpec::from_values(spec.rules, values).unwrap()
+        })
+    }
+
     pub(crate) fn of_record(create: &[u8]) -> Event {
         let mut event = Event {
             state: State::new(1),
@@ -68,7 +80,7 @@ impl Event {
         self.campaign().spec()
     }
 
-    fn stored(&self) -> Stored {
+    pub(crate) fn stored(&self) -> Stored {
         Stored::new(self.campaign(), self.now)
     }
 
@@ -96,6 +108,21 @@ impl Event {
     fn send(&mut self, change: SpecChange) {
         let change = change.upgrading(zone_of_rounds(self.spec()));
         assert_eq!(self.append(&Command::Change { change, key: "".into() }.to_json()), Verdict::Done);
+    }
+
+    /// Like [`Event::apply`], with the checks of the route. Returns whether they and the log accept the file.
+    pub(crate) fn try_apply(&mut self, file: &Value) -> bool {
+        let previous = serde_json::from_value(self.previous.clone()).unwrap();
+        let merged = merge_file(&read(file.clone()).unwrap(), previous, &self.stored(), context(self.now));
+        let is_valid = |change: SpecChange| {
+            let after = checks::check_change(&change, self.spec(), self.now);
+            after.and_then(|after| checks::check_effect(&after, self.spec(), self.now)).is_ok()
+                && self
+                    .campaign()
+                    .check_change(&change.upgrading(zone_of_rounds(self.spec())), self.now)
+                    .is_ok()
+        };
+        merged.is_ok_and(|merged| merged.change.is_none_or(is_valid)) && self.apply(file).is_ok()
     }
 
     /// Returns the names of the settings that change, and of those that stay different from the file.

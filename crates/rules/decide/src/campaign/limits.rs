@@ -194,9 +194,21 @@ impl Campaign {
         })
     }
 
-    /// Whether a limit gives a whole round no units. Nobody waits for it, or in it.
+    /// Like [`Campaign::has_zero_limit`], as shown to customers. The unit of a grant does not open a holiday.
+    pub(super) fn offers_nothing(&self, round: u32, combination: u32, fixed: u32) -> bool {
+        let has_only_grants = |counter| (1..=self.quantities.on_top(counter)).contains(&self.max_of(counter));
+        self.has_zero_limit(round, combination, fixed)
+            || self.fixed_counters(round, combination, fixed).any(|(_, counter)| has_only_grants(counter))
+    }
+
+    /// Whether a limit gives a whole round no units, apart from those that grants have taken. Nobody waits
+    /// for it, or in it.
     pub fn is_round_empty(&self, round: u32) -> bool {
-        self.shuts_empty_rows() && self.shared_limits().any(|limit| self.capacity_of(limit, round) == 0)
+        let is_empty = |shared @ (index, limit): (u8, &Limit)| {
+            self.capacity_of(shared, round) <= self.quantities.on_top_in(index, limit.period(round))
+                && self.left_of(shared, round) == 0
+        };
+        self.shuts_empty_rows() && self.shared_limits().any(is_empty)
     }
 
     /// The maximums of all counters of a limit in a round.

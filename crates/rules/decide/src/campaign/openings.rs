@@ -50,10 +50,11 @@ impl Campaign {
         self.shuts_empty_rows() && self.has_zero_limit(round, combination, ALL_AXES)
     }
 
-    /// The start of the first round after this one that is not [empty](Campaign::is_round_empty).
+    /// The start of the first round after this one that is not [empty](Campaign::is_round_empty). `None` if
+    /// the coupons expire before it.
     pub fn opening_after_round(&self, round: u32) -> Option<Timestamp> {
         let next = (round + 1..).take(ROUNDS).find(|next| !self.is_round_empty(*next))?;
-        Some(self.spec().round_start(next))
+        Some(self.spec().round_start(next)).filter(|start| *start < self.spec().validity.until)
     }
 
     /// Whether a combination with these values is not open yet, and will have units.
@@ -67,7 +68,7 @@ impl Campaign {
         let round = spec.round_at(now);
         let is_early = |combination, fixed| {
             now < spec.allotment.times_with(combination, fixed).opens_at
-                || self.has_zero_limit(round, combination, fixed)
+                || self.offers_nothing(round, combination, fixed)
         };
         let find = || self.search(from, combination, fixed, &is_early).is_some();
         if fixed == 0 { cached(&self.outlook.opens_later, from, find) } else { find() }

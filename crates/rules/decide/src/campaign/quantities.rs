@@ -171,6 +171,11 @@ impl Quantities {
         self.on_top.get(&counter).copied().unwrap_or(0)
     }
 
+    /// The same for all counters of a limit in a period.
+    pub(super) fn on_top_in(&self, limit: u8, period: u32) -> u64 {
+        self.on_top.range((limit, period, 0)..=(limit, period, u32::MAX)).map(|(_, units)| units).sum()
+    }
+
     /// The quantity that a counter has when it follows its limit.
     pub fn without_own_of(&self, spec: &CampaignSpec, counter: CounterId) -> u64 {
         limit_of(spec, counter) + self.on_top(counter)

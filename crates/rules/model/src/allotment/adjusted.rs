@@ -66,9 +66,13 @@ impl Allotment {
     }
 
     /// The key of a limit that names its period, such as `round` or `week`.
-    pub(super) fn period_key<'a>(&self, limit: &'a Limit) -> Option<&'a str> {
+    pub fn period_key<'a>(&self, limit: &'a Limit) -> Option<&'a str> {
         let rounds = self.rounds.as_ref()?;
-        limit.per().iter().map(|key| &**key).find(|key| rounds.period(key).is_some())
+        limit
+            .per()
+            .iter()
+            .map(|key| &**key)
+            .find(|key| *key == "round" || rounds.period_names().any(|name| name == *key))
     }
 }
 

@@ -365,7 +365,7 @@ impl KeySet<'_> {
 
         if matches!(key, "day" | "week" | "month") {
             return Err(format!(
-                "there is no period {key:?}. Use round, or add periods to rounds, such as {{\"week\":7}}"
+                "a limit per {key} needs daily rounds. With other rounds, add periods to them, such as {{\"week\":7}}"
             ));
         }
         Ok(())

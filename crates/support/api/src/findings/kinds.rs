@@ -315,8 +315,8 @@ kinds! {
             "The first round can give away the stock of all rounds."
             "Set a quantity per round or period, such as `\"limits\": [{\"per\": [\"round\"], \"max\": NUMBER}]`."
         PeriodsShifted("periods_shifted", Critical, Acceptable)
-            "Periods count rounds, so with the new schedule a limit per day or week resets at other times, or not at all."
-            "List the first round of each period, such as `\"periods\": {\"day\": [1, 3, 6]}`. To see the new rounds, accept this in a dry run."
+            "The added days all belong to the last listed period, so its limit does not reset in them."
+            "Count per `day`, `week` or `month` of the calendar, or list the first day of each period."
         NeverErased("never_erased", Critical, Acceptable)
             "The campaign has no end, so erase_after_days never erases its user ids."
             "Set a closing time, such as `\"closes_at\": \"TIME\"` (--closes-at)."
@@ -344,6 +344,9 @@ kinds! {
         ExceptOutside("except_outside", Info)
             "A date in except is none of the campaign's days, so it closes nothing."
             "Check its year and month."
+        DateWithoutRound("date_without_round", Info)
+            "A date or time in max or periods selects no round, so it has no effect."
+            "Check its year, month and hour."
         OpenOnDaysOff("open_on_days_off", Info)
             "A round stays open until the next one begins, so Friday's lasts all weekend."
             "Let rounds end at midnight, such as with `\"midnight_zone\": \"Asia/Seoul\"` in rounds."

@@ -298,7 +298,7 @@ fn page_state(status: StatusCode, answer: &Value) -> &str {
 /// Whether another choice or a smaller quantity could still win.
 fn is_partly_sold_out(limit: &Value) -> bool {
     limit["remaining"].as_u64() > Some(0)
-        || limit["per"].as_array().into_iter().flatten().any(|key| key != "round")
+        || limit["per"].as_array().into_iter().flatten().any(|key| key != "round" && *key != limit["period"])
 }
 
 /// Calls `show` with what the page of a campaign shows, or answers that there is none.
@@ -339,12 +339,22 @@ fn rules(campaign: &Campaign) -> Value {
         let max = limit.common_max().filter(|_| !has_other_max_ahead(campaign, index))?;
         // A win of two units adds 1 to a limit that counts wins, and 2 to one that counts units.
         let counts_wins = limit.amount(2) == 1;
-        Some(json!({ "per": limit.per(), "max": max, "counts_wins": counts_wins }))
+        // The page can count a person's wins in a round, whatever a period of one round is called.
+        let period = spec.allotment.period_key(limit).filter(|_| limit.is_per_round());
+        let per = limit.per().iter().map(|key| if period == Some(key) { "round" } else { key });
+        Some(json!({ "per": Vec::from_iter(per), "max": max, "counts_wins": counts_wins }))
     });
 
     let span = spec.allotment.span();
     let ends_at = spec.ends_at().min(span.claims_end());
+    // Nobody can win a coupon that has expired.
     let last_round = spec.round_at(ends_at);
+    let last_to_open = *spec.open_rounds().end();
+    let (last_round, ends_at) = if last_to_open < last_round && last_round < ROUNDS {
+        (last_to_open, spec.round_end(last_to_open).min(spec.validity.until))
+    } else {
+        (last_round, ends_at)
+    };
     // Rounds without a count go on for centuries, so their end is not shown.
     let closes_at = if last_round < ROUNDS { time(ends_at) } else { None };
 

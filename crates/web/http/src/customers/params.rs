@@ -109,6 +109,7 @@ pub(super) fn shortage_body(campaign: &Campaign, verdict: Verdict, shortage: Sho
     }
 
     // The keys by which the exhausted limit counts. The stock has none.
+    let mut period = None;
     match shortage.counter {
         Counter::Stock => {}
         Counter::PerUser => out.extend_from_slice(br#""user""#),
@@ -119,11 +120,16 @@ pub(super) fn shortage_body(campaign: &Campaign, verdict: Verdict, shortage: Sho
         Counter::Limit(index) => {
             let limit = &campaign.spec().allotment.limits()[usize::from(index)];
             write_names(limit.per().iter().map(String::as_str), &mut out);
+            period = campaign.spec().allotment.period_key(limit);
         }
     }
 
     write_json_number(r#"],"max":"#, shortage.max, &mut out);
     write_json_number(r#","remaining":"#, shortage.left, &mut out);
+    if let Some(period) = period.filter(|key| *key != "round") {
+        out.extend_from_slice(br#","period":"#);
+        write_json_string(period, &mut out);
+    }
     out.push(b'}');
 
     if shortage.next_round > 0 {

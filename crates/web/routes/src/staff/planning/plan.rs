@@ -6,7 +6,6 @@ mod codes;
 mod hazards;
 mod mistakes;
 mod next_win;
-mod periods;
 mod rejection;
 mod table;
 #[cfg(test)]

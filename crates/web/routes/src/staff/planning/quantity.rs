@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use dibs_api::quantities::NewQuantity;
+use dibs_calendar::Moment;
 use dibs_decide::{Campaign, Futility};
 use dibs_flow::{Work, now};
 use dibs_model::{Brake, Command, Keys, Timestamp, Verdict, When, Zone, allotment::Part, limits::STOCK};
 
 use crate::{
-    quantities::{dates, row},
+    quantities::row,
     staff::running::{
         brakes,
         campaigns::{check_codes_for, keys_of, no_effect, subject, wrong_keys},
@@ -81,7 +82,7 @@ impl Row {
                         "only daily rounds have a zone and dates. Name the round's number in per",
                     ));
                 }
-                (None, Some(date)) => Some(dates::parse(date).ok_or_else(|| {
+                (None, Some(date)) => Some(Moment::parse(date).map(Moment::when).ok_or_else(|| {
                     invalid_date("expected 2027-05-05, or 2027-05-05T14:00 without an offset")
                 })?),
             };

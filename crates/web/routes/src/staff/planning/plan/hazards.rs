@@ -6,9 +6,10 @@ use dibs_api::{
     plan::StatementValue as Value,
 };
 use dibs_calendar::RoundsSetting;
+use dibs_definition::lengthens_last_period;
 use dibs_model::{CampaignSpec, CodeSource, Timestamp};
 
-use super::{has_endless_rounds, periods};
+use super::has_endless_rounds;
 use crate::{RouteState, shop::stores::store_choices};
 
 /// The longest day, at the end of daylight saving time.
@@ -77,7 +78,7 @@ fn find_unpaid_paths(app: &RouteState, spec: &CampaignSpec) -> Vec<Finding> {
 
 /// The hazard that only a comparison with the earlier definition shows.
 pub(super) fn find_in_change(before: &CampaignSpec, after: &CampaignSpec) -> Option<Finding> {
-    periods::are_shifted(before, after).then(|| Kind::PeriodsShifted.found())
+    lengthens_last_period(before, after).then(|| Kind::PeriodsShifted.found())
 }
 
 fn lacks_share_per_round(spec: &CampaignSpec) -> bool {

@@ -6,6 +6,7 @@ use dibs_api::{
     plan::StatementValue as Value,
 };
 use dibs_calendar::daily_schedule;
+use dibs_definition::unused_dates;
 use dibs_model::{CampaignSpec, CodeSource, Timestamp, UnusedCoupons, allotment::Limit};
 
 use super::{
@@ -33,7 +34,7 @@ pub(super) fn in_times(spec: &CampaignSpec, before: Option<&CampaignSpec>, now: 
     found
 }
 
-/// Reports listed rounds that the closing time cuts off, and holidays that close nothing.
+/// Reports listed rounds that the closing time cuts off, and dates that select nothing.
 pub(super) fn in_calendar(spec: &CampaignSpec) -> Vec<Finding> {
     let mut found = Vec::new();
     let is_listed = spec.allotment.rounds().is_some_and(|rounds| rounds.first_listed().is_some());
@@ -46,13 +47,11 @@ pub(super) fn in_calendar(spec: &CampaignSpec) -> Vec<Finding> {
     }
 
     let outside = daily_schedule(spec).map(|schedule| schedule.split_holidays().1).unwrap_or_default();
-    if !outside.is_empty() {
-        let dates = Vec::from_iter(outside.iter().map(ToString::to_string));
-        found.push(
-            Kind::ExceptOutside
-                .with(dates.join(", "))
-                .valued(Value { dates: Some(dates), ..Value::default() }),
-        );
+    let outside = Vec::from_iter(outside.iter().map(ToString::to_string));
+    for (kind, dates) in [(Kind::ExceptOutside, outside), (Kind::DateWithoutRound, unused_dates(spec))] {
+        if !dates.is_empty() {
+            found.push(kind.with(dates.join(", ")).valued(Value { dates: Some(dates), ..Value::default() }));
+        }
     }
     found
 }
