@@ -46,6 +46,9 @@ use crate::{
 /// Maximum number of entries of the journal in which a retry looks for its interrupted try.
 const SEARCHED_ENTRIES: usize = 1_000;
 
+/// Maximum number of times that a write is planned again. Each time, another write has succeeded.
+const REPLANS: usize = 16;
+
 /// A handler of a write.
 pub(crate) type Handler =
     Box<dyn FnOnce(Arc<Write>) -> BoxFuture<'static, Result<PreparedWrite, Problem>> + Send>;
@@ -171,6 +174,11 @@ impl Write {
             _ if tags.iter().any(|tag| tag.parse() == Ok(current)) => Ok(Some(current)),
             _ => Err(Problem::changed_meanwhile()),
         }
+    }
+
+    /// Whether `If-Match` names a revision, so that the caller has read what this write replaces.
+    pub(crate) fn names_revision(&self) -> bool {
+        self.if_match.as_deref().is_some_and(|tags| original_tag(tags) != "*")
     }
 
     /// The entry of an earlier try that has begun, and may have taken effect.
@@ -375,7 +383,7 @@ async fn respond(mut write: Write, handler: Handler, log: &WriteLog) -> Result<R
 }
 
 /// Runs the effect of a write between two records of the journal: its beginning and its outcome.
-async fn carry_out(write: &Write, prepared: PreparedWrite, mut entry: Journaled) -> Result<Done, Problem> {
+async fn carry_out(write: &Arc<Write>, prepared: PreparedWrite, mut entry: Journaled) -> Result<Done, Problem> {
     let stores_response = write.key.is_some() && prepared.keeps_answer;
     // A write that changes nothing needs the journal only to store its response, or a new acceptance.
     let accepted =
@@ -393,7 +401,7 @@ async fn carry_out(write: &Write, prepared: PreparedWrite, mut entry: Journaled)
     // Look the idempotency key up again. It fails if another node has used the key for another request
     // meanwhile.
     let result = match write.first_try().await {
-        Ok(_) => prepared.effect.await,
+        Ok(_) => run_effect(write, prepared, &mut entry).await,
         Err(problem) => Err(problem),
     };
 
@@ -417,6 +425,31 @@ async fn carry_out(write: &Write, prepared: PreparedWrite, mut entry: Journaled)
         tracing::warn!(request_id = entry.request_id, ?problem, "the journal lacks the outcome of a write");
     }
     result
+}
+
+/// Runs the effect of a write. If a write of another node has come between its plan and its command, plans it
+/// again. `entry` gets the work of the last plan.
+async fn run_effect(
+    write: &Arc<Write>,
+    mut prepared: PreparedWrite,
+    entry: &mut Journaled,
+) -> Result<Done, Problem> {
+    for _ in 0..REPLANS {
+        // A caller who names a revision wants the write only at that revision.
+        let Some(handler) = prepared.replan.take() else { break };
+        if write.names_revision() {
+            break;
+        }
+
+        match prepared.effect.await {
+            Err(problem) if problem.is(ProblemType::ChangedMeanwhile) => {}
+            result => return result,
+        }
+        tracing::debug!(campaign = write.variable, "another write came first, so this one is planned again");
+        prepared = write.prepare(handler).await?;
+        entry.work = prepared::shortened(prepared.work.clone());
+    }
+    prepared.effect.await
 }
 
 /// A request whose key is known is not carried out again, and has no response to repeat.

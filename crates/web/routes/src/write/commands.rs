@@ -171,7 +171,11 @@ impl Write {
         revision: Option<u64>,
     ) -> Result<Verdict, Problem> {
         let (verdict, offset) = self.app.send(id, command, &self.caller.key, revision).await?;
-        self.offsets.lock().expect("no panic while locked").extend(offset);
+        // The journal keeps the range from the first offset to the last. With a stale command, that range
+        // would include the write that has come first.
+        if verdict != Verdict::Stale {
+            self.offsets.lock().expect("no panic while locked").extend(offset);
+        }
         Ok(verdict)
     }
 

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::OwnedSemaphorePermit;
 
+use super::Handler;
 use crate::wire::{
     problem::Problem,
     response::{add_member, json_response, to_json},
@@ -77,6 +78,7 @@ pub(crate) struct PreparedWrite {
     pub(super) is_idle: bool,
     pub(super) repeat: Repeat,
     pub(super) keeps_answer: bool,
+    pub(super) replan: Option<Handler>,
 }
 
 impl PreparedWrite {
@@ -95,6 +97,7 @@ impl PreparedWrite {
             is_idle: false,
             repeat: Repeat::UnlessOvertaken,
             keeps_answer: true,
+            replan: None,
         }
     }
 
@@ -162,6 +165,12 @@ impl PreparedWrite {
     /// came after it.
     pub(crate) fn safe_to_repeat(self) -> PreparedWrite {
         PreparedWrite { repeat: Repeat::Always, ..self }
+    }
+
+    /// For an effect that is right only at the revision of its plan. If it fails with `changed_meanwhile`,
+    /// `handler` plans it again.
+    pub(crate) fn replanned_by(self, handler: Handler) -> PreparedWrite {
+        PreparedWrite { replan: Some(handler), ..self }
     }
 
     /// For an effect that goes on from where things are, so that a second try would do more than was asked.

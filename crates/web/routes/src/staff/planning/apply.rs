@@ -22,7 +22,7 @@ use super::{
 use crate::{
     staff::running::codes::{self, balance::is_over},
     wire::problem::Problem,
-    write::{Done, Outline, PreparedWrite, Write, work},
+    write::{Done, Handler, Outline, PreparedWrite, Write, work},
 };
 
 /// Most characters of a value that a finding quotes.
@@ -100,7 +100,7 @@ async fn apply_to_existing(
     let edited = change.values().clone();
     // What staff have set, such as an earlier end, can leave an edit without effect. That must not fail a
     // deployment, so the plan reports it.
-    let change = CheckedChange::new(&write, change, stored, |after, before| {
+    let change = CheckedChange::new(&write, change, stored, revision, |after, before| {
         if kept.is_empty() { check_effect(after, before, now()) } else { Ok(()) }
     })?;
 
@@ -114,13 +114,17 @@ async fn apply_to_existing(
 
     let prepared = change.into_write(&write, answer.clone().revision(revision), |change, write| async move {
         extension.record(&write).await?;
-        change.send_at(&write, revision).await?;
+        change.send(&write).await?;
         // Record this `apply` only after the change. In the other order, a retry after a crash between both
         // steps would think that the file is applied already.
         previous_apply::remember(&write, &id, &file).await?;
         Ok(answer.revision(write.revision(id.as_str())))
     });
-    Ok(prepared.with_outline(outline))
+    Ok(prepared.replanned_by(apply_again()).with_outline(outline))
+}
+
+fn apply_again() -> Handler {
+    Box::new(|write| Box::pin(apply(write)))
 }
 
 fn for_api(dibs_definition::Difference { field, from, to }: dibs_definition::Difference) -> Difference {

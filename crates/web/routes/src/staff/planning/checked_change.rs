@@ -26,7 +26,7 @@ use crate::{
         codes::{self, balance::is_over},
         take_over::wins_may_be_missing,
     },
-    wire::problem::{Problem, ProblemType},
+    wire::problem::Problem,
     write::{Done, Outline, PreparedWrite, Write, difference, work},
 };
 
@@ -43,6 +43,9 @@ pub(super) struct CheckedChange {
     id: CampaignId,
     change: SpecChange,
     command: Command<'static>,
+    /// The revision from which it was computed. The command has the whole written definition, so it would
+    /// undo any later change.
+    revision: u64,
     pub(super) before: CampaignSpec,
     pub(super) after: CampaignSpec,
     /// The values before, with restocks in the stock.
@@ -50,12 +53,13 @@ pub(super) struct CheckedChange {
 }
 
 impl CheckedChange {
-    /// Checks a change of the `stored` campaign in the path, and prepares its command. `check_effect` gets
-    /// the spec after and before it.
+    /// Checks a change of the campaign in the path, and prepares its command. `stored` is the campaign at
+    /// `revision`. `check_effect` gets the spec after and before it.
     pub(super) fn new(
         write: &Write,
         change: SpecChange,
         stored: Stored,
+        revision: u64,
         check_effect: impl FnOnce(&CampaignSpec, &CampaignSpec) -> Result<(), Invalid>,
     ) -> Result<CheckedChange, Problem> {
         let id = write.campaign(&write.variable, |campaign| campaign.id().clone())?;
@@ -102,7 +106,7 @@ impl CheckedChange {
         let is_published = before.draft && !after.draft;
         let change = if is_published { complete_publication(change, &after, now())? } else { change };
         let command = write.keyed(id.as_str(), |key| Command::Change { change: change.clone(), key });
-        Ok(CheckedChange { id, change, command, before, after, current })
+        Ok(CheckedChange { id, change, command, revision, before, after, current })
     }
 
     /// Each of these settings whose value changes, with that before and after.
@@ -130,38 +134,22 @@ impl CheckedChange {
         Work { changes, people, ..work("change", Some(self.id.as_str())) }
     }
 
+    /// Fails with `changed_meanwhile` if another node has changed the campaign since the check.
     pub(super) async fn send(&self, write: &Write) -> Result<(), Problem> {
-        let refusal = write.send(self.id.as_str(), &self.command).await?;
-        self.conclude(write, refusal).await
-    }
-
-    /// Like [`CheckedChange::send`], for a change that is right only at this revision.
-    pub(super) async fn send_at(&self, write: &Write, revision: u64) -> Result<(), Problem> {
         let id = self.id.as_str();
-        if write.has_sent(id, &self.command) {
-            return self.conclude(write, None).await;
-        }
-        write.expect_revision(revision)?;
-
-        match write.append_at(id, &self.command, Some(revision)).await {
-            Ok(verdict) => self.conclude(write, (!verdict.is_accepted()).then_some(verdict)).await,
-            // Several replicas of a shop apply the same file at once, perhaps through different nodes.
-            Err(problem) if problem.is(ProblemType::ChangedMeanwhile) => {
-                let is_applied = write.campaign(id, |campaign| *campaign.spec() == self.after)?;
-                if is_applied { Ok(()) } else { Err(problem) }
+        if !write.has_sent(id, &self.command) {
+            write.expect_revision(self.revision)?;
+            let verdict = write.append_at(id, &self.command, Some(self.revision)).await?;
+            if !verdict.is_accepted() {
+                let is_outdated = write.revision(id) != self.revision;
+                return Err(if is_outdated { Problem::changed_meanwhile() } else { self.explain(write, verdict)? });
             }
-            Err(problem) => Err(problem),
         }
-    }
 
-    async fn conclude(&self, write: &Write, refusal: Option<Verdict>) -> Result<(), Problem> {
-        match refusal {
-            Some(refusal) => Err(self.explain(write, refusal)?),
-            None if self.change.has(Setting::ImportedCodes) => {
-                Ok(write.app.flow.announce_codes(&self.id, &write.caller.key).await?)
-            }
-            None => Ok(()),
+        if self.change.has(Setting::ImportedCodes) {
+            write.app.flow.announce_codes(&self.id, &write.caller.key).await?;
         }
+        Ok(())
     }
 
     fn predict(&self, write: &Write) -> Result<(), Problem> {

@@ -23,8 +23,8 @@ use crate::{
     RouteState,
     staff::running::{campaigns::no_effect, codes},
     view,
-    wire::problem::{Problem, ProblemType},
-    write::{Done, PreparedWrite, Write, difference, work},
+    wire::problem::Problem,
+    write::{Done, Handler, PreparedWrite, Write, difference, work},
 };
 
 /// Gives a function of `dibs-definition` what it must know of this server.
@@ -150,17 +150,21 @@ pub(crate) async fn change(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
             change.send(&write).await?;
             write.show_campaign(&write.variable)
         });
-    Ok(prepared.safe_to_repeat().with_outline(outline))
+    Ok(prepared.safe_to_repeat().replanned_by(change_again()).with_outline(outline))
+}
+
+fn change_again() -> Handler {
+    Box::new(|write| Box::pin(change(write)))
 }
 
 /// Compiles an edit of the campaign in the path.
 fn check_edit(write: &Write, edit: &Edit) -> Result<CheckedChange, Problem> {
     let id = &write.variable;
-    let stored = write.campaign(id, |campaign| Stored::new(campaign, now()))?;
+    let (stored, revision) = write.campaign(id, |campaign| (Stored::new(campaign, now()), campaign.revision()))?;
     let spec =
         in_context(&write.app, id, |context| compile(&edit.apply_to(&stored), Some(&stored), context))?;
     let change = stored.change_to(&spec, &edit.named())?;
-    CheckedChange::new(write, change, stored, |after, before| check_effect(after, before, now()))
+    CheckedChange::new(write, change, stored, revision, |after, before| check_effect(after, before, now()))
 }
 
 /// `POST /v1/campaigns/{id}/publish`: shows a draft to customers. Changes nothing if it is published already.
@@ -179,17 +183,14 @@ pub(crate) async fn publish(write: Arc<Write>) -> Result<PreparedWrite, Problem>
 
     let prepared =
         change.into_write(&write, write.show_campaign(&write.variable)?, |change, write| async move {
-            let sent = change.send(&write).await;
-            // A colleague may have published the campaign meanwhile. So an error counts only if it is still a
-            // draft, or if the caller's `If-Match` has failed.
-            if write.app.is_draft(&write.variable)
-                || sent.as_ref().is_err_and(|problem| problem.is(ProblemType::ChangedMeanwhile))
-            {
-                sent?;
-            }
+            change.send(&write).await?;
             write.show_campaign(&write.variable)
         });
-    Ok(prepared.with_outline(outline))
+    Ok(prepared.replanned_by(publish_again()).with_outline(outline))
+}
+
+fn publish_again() -> Handler {
+    Box::new(|write| Box::pin(publish(write)))
 }
 
 /// `DELETE /v1/campaigns/{id}`. Also removes the draft's codes, links and page, so that a new campaign with

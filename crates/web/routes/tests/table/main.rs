@@ -1,8 +1,10 @@
 //! Tests of the whole table of routes. As unit tests, they would compile all handlers a second time.
 
+mod two_nodes;
+
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
-use axum::{body::Body, extract::Request};
+use axum::{Router, body::Body, extract::Request};
 use dibs_api::live::RehearsalResult;
 use dibs_audit::{Audit, AuditError};
 use dibs_client::ClientConfig;
@@ -36,7 +38,7 @@ fn the_openapi_file_is_current() {
     assert!(document == OPENAPI, "run `UPDATE=1 cargo test --workspace --test table`");
 }
 
-/// Stands for the parts of a server that no request reaches during the replay.
+/// Stands for the parts of a server that no request of these tests reaches.
 struct Unused;
 
 impl LedgerProbe for Unused {
@@ -159,11 +161,12 @@ fn unused_host() -> Host {
     }
 }
 
-/// The deciders do not run, so the replay never ends.
-#[tokio::test(start_paused = true)]
-async fn routes_answer_503_while_the_log_is_replayed() {
-    let store = Store::open(Arc::new(MemoryStorage::new(1)), StoreConfig::default()).unwrap();
-    let flow = Flow::open(Arc::new(store), &Secret::new([1; 32]), &FlowConfig::default()).unwrap();
+fn new_store() -> Arc<Store> {
+    Arc::new(Store::open(Arc::new(MemoryStorage::new(1)), StoreConfig::default()).unwrap())
+}
+
+/// The routes of a node without keys.
+fn router_of(flow: Arc<Flow>, stopped: watch::Receiver<bool>) -> Router {
     let config = ApiConfig {
         users: UserSource::Body,
         trusted_proxies: Vec::new(),
@@ -173,12 +176,19 @@ async fn routes_answer_503_while_the_log_is_replayed() {
         allowed_origins: Vec::new(),
         cancellation_obstacle: None,
     };
-    let (_stop, stopped) = watch::channel(false);
     let kafka = ClientConfig::in_process(|| unreachable!());
-    let app = Arc::new(App::new(Arc::new(flow), Secret::new([1; 32]), config, stopped));
+    let app = Arc::new(App::new(flow, Secret::new([1; 32]), config, stopped));
     let topics = Arc::new(dibs_flow::LocalTopics::open(app.flow.store()));
     let app = Arc::new(RouteState::new(app, unused_host(), kafka, topics, Metrics::default()));
-    let router = router(&app, Port::Main);
+    router(&app, Port::Main)
+}
+
+/// The deciders do not run, so the replay never ends.
+#[tokio::test(start_paused = true)]
+async fn routes_answer_503_while_the_log_is_replayed() {
+    let flow = Flow::open(new_store(), &Secret::new([1; 32]), &FlowConfig::default()).unwrap();
+    let (_stop, stopped) = watch::channel(false);
+    let router = router_of(Arc::new(flow), stopped);
     for (method, path, _) in route_table().into_iter().filter(|(_, path, _)| !WITHOUT_LOG.contains(path)) {
         let request = Request::builder().method(&method).uri(path.replace(['{', '}'], ""));
         let answer = router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
