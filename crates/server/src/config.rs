@@ -408,6 +408,7 @@ fn flow_config(
         in_flight,
         gate_wait: milliseconds(settings.hold_ms),
         has_test_clock: settings.test_clock,
+        test_clock_start: settings.test_clock_start.as_deref().map(test_clock::parse_start).transpose()?,
         stores_events: !settings.discard_events,
         ..FlowConfig::default()
     })

@@ -12,7 +12,7 @@ use anyhow::{Context, anyhow, bail};
 use dibs_backup::View;
 use dibs_broker::OwnedTopic;
 use dibs_erasure::Eraser;
-use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, Clock, SETTINGS_TOPIC, read_test_clock};
+use dibs_flow::{CLAIMS_TOPIC, CODES_TOPIC, Clock, SETTINGS_TOPIC, read_test_clock, read_test_clock_start};
 use dibs_keys::Secret;
 use dibs_log::{
     Damage, DiskStorage, OpenError, STORE_FILES, Store, StoreConfig,
@@ -300,6 +300,21 @@ fn follow_test_clock(store: &Store) {
     if let Ok(Some(ahead_ms)) = read_test_clock(store) {
         dibs_clock::set_ahead_ms(ahead_ms);
     }
+}
+
+/// Sets the test clock of a new log to `start`. An existing log keeps its time, which never goes back.
+pub(crate) fn start_test_clock(store: &Store, folder: &Path, start: Timestamp) -> anyhow::Result<()> {
+    if read_test_clock(store)?.is_none() {
+        dibs_clock::set_ahead_ms(start.0 - dibs_clock::real_ms());
+    } else if read_test_clock_start(store)? != Some(start) {
+        let why = anyhow!(
+            "the test clock of {} has started at another time. Give --data a new folder, or replace \
+             --test-clock-start by --test-clock to continue at its time",
+            folder.display()
+        );
+        return Err(why.context(InvalidConfig));
+    }
+    Ok(())
 }
 
 /// Rejects a real log with a test clock, and a log for tests without one. A new folder can become either.

@@ -293,6 +293,9 @@ async fn open_folder(config: &mut ServerConfig) -> anyhow::Result<(Arc<Store>, O
         None => data::open(folder, config.kafka.topic_defaults())?,
     };
     data::check_kind(&store, folder, wants_test_clock)?;
+    if let Some(start) = config.flow.test_clock_start {
+        data::start_test_clock(&store, folder, start)?;
+    }
     // A copy of a node's directory can lack its end, so it proves nothing about the log.
     if stamp::is_copied(folder) {
         store.remove(WITNESS_FILE)?;

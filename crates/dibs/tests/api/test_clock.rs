@@ -13,6 +13,7 @@ use crate::support::{
 
 const HOUR: i64 = 3_600;
 const DAY: i64 = 24 * HOUR;
+const IN_THE_PAST: &str = "--test-clock-start=2024-05-01T09:00:00+09:00";
 
 /// Reads the ledger at once, because these tests check that the clock has waited for it.
 fn select(server: &Server, sql: &str) -> Vec<String> {
@@ -151,7 +152,8 @@ fn a_saga_times_out_and_its_coupon_goes_to_the_next_user() {
         failed = { coupon = "cancel" }
     "#;
     fs::write(&file, definition).unwrap();
-    let server = Server::start(&["--test-clock", "--sagas", file.to_str().unwrap()]);
+    for clock in ["--test-clock", IN_THE_PAST] {
+    let server = Server::start(&[clock, "--sagas", file.to_str().unwrap()]);
     let api = Api::new(&server.address);
     api.post("/v1/campaigns", &json!({"id": "c", "stock": 1, "waitlist": 9})).expect_status(201);
     for user in ["a", "b", "c", "d"] {
@@ -162,6 +164,7 @@ fn a_saga_times_out_and_its_coupon_goes_to_the_next_user() {
     let coupons = select(&server, "SELECT user_id || ' ' || status FROM coupons ORDER BY 1");
     assert_eq!(coupons, ["a cancelled", "b cancelled", "c issued"]);
     assert_eq!(api.get("/v1/sagas?state=running").expect_status(200)["matching"], 1);
+    }
 }
 
 #[test]
@@ -242,6 +245,54 @@ fn the_clock_survives_a_crash_an_erasure_and_a_restore() {
     server.wait_until_ready();
     assert!(api.now() >= reached);
     assert!(start(&copy).1.now() >= reached);
+}
+
+#[test]
+fn an_event_of_the_past_runs_with_tokens_of_the_present() {
+    let secret = fixture("hs256.txt");
+    let login = ["--jwt-user-claim=sub", "--jwt-hmac-secret-file", &secret];
+    let server = Server::start(&[&[IN_THE_PAST, "--admin-key", ADMIN_KEY], &login[..]].concat());
+    let (url, api) = (server.url(), Api::new(&server.address));
+
+    // The command takes the first day from the server's clock.
+    let create = "campaign create c --json --daily 18:00 --days 2 --zone Asia/Seoul --customers-claim";
+    let rest = ["--limits", r#"[{"per":["round"],"max":1}]"#, "--url", &url, "--admin-key", ADMIN_KEY];
+    let created = run_json(&Vec::from_iter(create.split(' ').chain(rest)));
+    assert_eq!(created["opens_at"], "2024-05-01T09:00:00.000Z");
+
+    let kim = token("HS256", &valid_claims("kim"), &hs256());
+    claim(&api, &kim).expect_status(425);
+    api.advance(10 * HOUR);
+    claim(&api, &kim).expect_status(201);
+    api.advance(0);
+    assert_eq!(select(&server, "SELECT user_id FROM coupons"), ["kim"]);
+}
+
+#[test]
+fn a_restart_continues_a_clock_that_has_started_in_the_past() {
+    let folder = tempfile::tempdir().unwrap();
+    let today = |server: &Server| Api::new(&server.address).time_in(0)[..10].to_owned();
+    let start = |flag| Server::start_in(folder.path(), &[flag]);
+
+    drop(start(IN_THE_PAST));
+    let server = start("--test-clock");
+    assert_eq!(today(&server), "2024-05-01");
+    Api::new(&server.address).advance(3 * DAY);
+    drop(server);
+    assert_eq!(today(&start(IN_THE_PAST)), "2024-05-04");
+
+    let rejection = refused_start(folder.path(), &["--test-clock-start=2023-05-01T00:00:00Z"]);
+    assert!(rejection.contains("has started at another time"), "{rejection}");
+}
+
+#[test]
+fn a_start_needs_a_time_with_its_offset_and_a_folder_for_tests() {
+    let folder = tempfile::tempdir().unwrap();
+    for wrong in ["2024-05-01", "2019-12-31T00:00:00Z", "3000-01-01T00:00:00Z"] {
+        assert!(refused_start(folder.path(), &["--test-clock-start", wrong]).contains("--test-clock-start"));
+    }
+    drop(Server::start_in(folder.path(), &[]));
+    assert!(refused_start(folder.path(), &[IN_THE_PAST]).contains("belongs to a real server"));
 }
 
 #[test]

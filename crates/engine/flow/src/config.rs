@@ -30,6 +30,8 @@ pub struct FlowConfig {
     pub clock: Clock,
     /// Whether a new log is marked as one for tests, whose clock can be moved.
     pub has_test_clock: bool,
+    /// The time to which the caller has set the test clock for a new log.
+    pub test_clock_start: Option<Timestamp>,
     /// Whether the shop can use coupons in its own table. `None` leaves what the log says.
     pub is_checkout_in_shop: Option<bool>,
     /// Whether an earlier start has filled a coupon table of the shop from this log.
@@ -52,6 +54,7 @@ impl Default for FlowConfig {
             issue_grace: Duration::from_secs(3),
             clock: Clock::default(),
             has_test_clock: false,
+            test_clock_start: None,
             is_checkout_in_shop: None,
             has_filled_table: false,
             last_seen: None,

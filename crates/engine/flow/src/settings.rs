@@ -69,16 +69,27 @@ struct Installation {
     /// See [`Settings::webhook_salt`].
     #[serde(default)]
     webhook_salt: u32,
+    /// It is in the first record, so that no crash leaves a log without its time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    test_clock_start: Option<TestClockStart>,
+}
+
+/// Where a test clock has started, if not at the real time.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct TestClockStart {
+    at_ms: i64,
+    ahead_ms: i64,
 }
 
 impl Installation {
-    fn new(secret: &Secret, has_test_clock: bool) -> Installation {
-        let prefix = if has_test_clock { TEST_CLOCK_PREFIX } else { "" };
+    fn new(secret: &Secret, config: &FlowConfig) -> Installation {
+        let prefix = if config.has_test_clock { TEST_CLOCK_PREFIX } else { "" };
         Installation {
             fingerprint: format!("{prefix}{}", secret.fingerprint()),
             generation: SEPARATE_JWT_USERS,
             // The highest bit keeps it apart from every partition number.
             webhook_salt: getrandom::u32().expect("the operating system has random bytes") | 1 << 31,
+            test_clock_start: config.test_clock_start.map(|at| TestClockStart { at_ms: at.0, ahead_ms: dibs_clock::ahead_ms() }),
         }
     }
 
@@ -137,7 +148,8 @@ struct Current {
     next: Offset,
     installation: Option<Installation>,
     partitions: Option<usize>,
-    test_clock_ahead_ms: i64,
+    /// `None` until the test clock has moved.
+    test_clock_ahead_ms: Option<i64>,
     commits_lost_at: Option<Timestamp>,
     keys: KeyRing,
     /// By the name of the API key.
@@ -166,7 +178,7 @@ impl Settings {
         settings.catch_up()?;
 
         if settings.current().installation.is_none() {
-            let installation = Installation::new(secret, config.has_test_clock);
+            let installation = Installation::new(secret, config);
             settings.write(SECRET, Some(&installation))?;
         }
 
@@ -371,7 +383,7 @@ impl Current {
         } else if key == LOST_COMMITS {
             self.commits_lost_at = decode_value(record).map(Timestamp);
         } else if key == TEST_CLOCK {
-            self.test_clock_ahead_ms = decode_value(record).unwrap_or(self.test_clock_ahead_ms);
+            self.test_clock_ahead_ms = decode_value(record).or(self.test_clock_ahead_ms);
         } else if let Some(Ok(name)) = key.strip_prefix(API_KEY).map(KeyName::new) {
             self.replace_key(&name, decode_value(record));
         } else if let Some(name) = key.strip_prefix(CONSOLE_USE) {
@@ -454,11 +466,21 @@ pub fn has_made_links(store: &Store) -> Result<bool, RecordError> {
 
 /// By how many ms the test clock of a log is ahead. `None` if the log has no test clock.
 pub fn read_test_clock(store: &Store) -> Result<Option<i64>, RecordError> {
-    let Some(log) = store.partition(SETTINGS_TOPIC, 0) else { return Ok(None) };
     // The first record tells, so a real log is not read to its end.
-    let first = read_record(&log, 0, |record| serde_json::from_slice::<Installation>(record.value?).ok())?;
-    if !first.flatten().is_some_and(|installation| installation.has_test_clock()) {
+    let Some(installation) = read_installation(store)?.filter(Installation::has_test_clock) else {
         return Ok(None);
-    }
-    Ok(Some(Current::read(store)?.test_clock_ahead_ms))
+    };
+    let at_start = installation.test_clock_start.map_or(0, |start| start.ahead_ms);
+    Ok(Some(Current::read(store)?.test_clock_ahead_ms.unwrap_or(at_start)))
+}
+
+/// The [start](FlowConfig::test_clock_start) with which a log was created.
+pub fn read_test_clock_start(store: &Store) -> Result<Option<Timestamp>, RecordError> {
+    let start = read_installation(store)?.and_then(|installation| installation.test_clock_start);
+    Ok(start.map(|start| Timestamp(start.at_ms)))
+}
+
+fn read_installation(store: &Store) -> Result<Option<Installation>, RecordError> {
+    let Some(log) = store.partition(SETTINGS_TOPIC, 0) else { return Ok(None) };
+    Ok(read_record(&log, 0, |record| serde_json::from_slice(record.value?).ok())?.flatten())
 }

@@ -14,8 +14,8 @@ thread_local! {
     pub(crate) static SET: std::cell::Cell<Option<i64>> = const { std::cell::Cell::new(None) };
 }
 
-/// Milliseconds since the Unix epoch. Retention, groups and transactions ignore a test clock, because Kafka
-/// clients do not know it.
+/// Milliseconds since the Unix epoch. Groups and transactions ignore a test clock, because Kafka clients do
+/// not know it.
 pub(crate) fn wall_ms() -> i64 {
     #[cfg(test)]
     if let Some(set) = SET.get() {
@@ -27,6 +27,16 @@ pub(crate) fn wall_ms() -> i64 {
 /// The time that an appended record gets, in ms since the Unix epoch. It follows a test clock.
 pub(crate) fn append_ms() -> i64 {
     wall_ms() + dibs_clock::ahead_ms()
+}
+
+/// The time by which records are too old to keep. A test clock in the past must not make its new records old.
+pub(crate) fn retention_ms() -> i64 {
+    wall_ms() + dibs_clock::ahead_ms().min(0)
+}
+
+/// The time by which a producer's timestamps are in the future. It may use the real time or a test clock.
+pub(crate) fn validation_ms() -> i64 {
+    wall_ms() + dibs_clock::ahead_ms().max(0)
 }
 
 /// Milliseconds of the monotonic clock.

@@ -214,14 +214,14 @@ impl Topics {
 
     /// Deletes old segments, and forgets producers that were idle for `producer_idle_ms`.
     pub(crate) fn delete_old(&self, producer_idle_ms: i64) {
-        if let Err(e) = self.store.delete_old(clock::wall_ms(), producer_idle_ms) {
+        if let Err(e) = self.store.delete_old(clock::retention_ms(), producer_idle_ms) {
             tracing::error!("cannot delete old segments: {e}");
         }
     }
 
     /// Compacts the topics that need it. This reads and writes whole segments.
     pub(crate) fn compact(&self) {
-        if let Err(e) = self.store.compact(clock::wall_ms()) {
+        if let Err(e) = self.store.compact(clock::retention_ms()) {
             tracing::error!("cannot compact a topic: {e}");
         }
     }
@@ -299,13 +299,13 @@ impl fmt::Debug for Topic {
 impl Partition {
     /// Appends a client's batch. A committer thread makes it durable soon after.
     pub(crate) fn append(&self, batch: &[u8]) -> Result<Appended, AppendError> {
-        self.0.produce(batch, Some(clock::append_ms()), Origin::Client)
+        self.0.produce(batch, Some(clock::validation_ms()), Origin::Client)
     }
 
     /// Appends a client's batch that may begin a transaction here, because the transaction coordinator knows
     /// about this partition.
     pub(crate) fn append_verified(&self, batch: &[u8]) -> Result<Appended, AppendError> {
-        self.0.produce(batch, Some(clock::append_ms()), Origin::Verified)
+        self.0.produce(batch, Some(clock::validation_ms()), Origin::Verified)
     }
 
     /// Appends a batch of the group coordinator or the transaction coordinator.

@@ -239,6 +239,12 @@ pub struct ServerSettings {
     #[serde(default)]
     pub test_clock: bool,
 
+    /// Like --test-clock, but a new data directory starts at this time, such as 2026-05-01T09:00:00+09:00. It
+    /// can be in the past
+    #[arg(long, env = "DIBS_TEST_CLOCK_START", value_name = "TIME", help_heading = "Data")]
+    #[serde(default, deserialize_with = "unquoted_text")]
+    pub test_clock_start: Option<String>,
+
     /// Exists only for the error that names its replacement
     #[arg(long, env = "DIBS_BACKEND_ONLY", hide = true)]
     #[serde(default, skip_serializing)]
@@ -485,6 +491,7 @@ impl ServerSettings {
             demo_users: self.demo_users || fallback.demo_users,
             links_only: self.links_only || fallback.links_only,
             test_clock: self.test_clock || fallback.test_clock,
+            test_clock_start: self.test_clock_start.or(fallback.test_clock_start),
             backend_only: self.backend_only || fallback.backend_only,
             jwt_key: self.jwt_key.or(fallback.jwt_key),
             jwt_hmac_secret_file: self.jwt_hmac_secret_file.or(fallback.jwt_hmac_secret_file),
@@ -531,6 +538,7 @@ impl ServerSettings {
         let folder = self.log.as_ref().and_then(LogSetting::folder);
         let data = self.data.get_or_insert_with(|| folder.unwrap_or("dibs-data").into()).clone();
         self.listen.get_or_insert_with(|| "127.0.0.1:8080".into());
+        self.test_clock |= self.test_clock_start.is_some();
 
         // If the log is in a database, the ledger defaults to the same database. Without brokers, events
         // default to off, because a database has no topic for them.

@@ -2,16 +2,32 @@
 
 use std::net::SocketAddr;
 
-use anyhow::{bail, ensure};
+use anyhow::{anyhow, bail, ensure};
+use dibs_api::Time;
 use dibs_broker::BrokerConfig;
 use dibs_http::Port;
+use dibs_model::Timestamp;
 use dibs_outbound::is_on_this_machine;
+use dibs_routes::TestClock;
 
 use super::{ServerSettings, events::Destination};
 
 /// The first Kafka setting of a server with a test clock. Producers do not know that clock, so the records of
 /// an intake topic would seem older than their campaign.
 pub(super) const APPEND_TIME: (&str, &str) = ("log.message.timestamp.type", "LogAppendTime");
+
+/// 2020-01-01T00:00:00Z. The log has the offsets of a time zone only from then on.
+const EARLIEST_START: Timestamp = Timestamp(1_577_836_800_000);
+
+/// Reads `--test-clock-start`.
+pub(super) fn parse_start(text: &str) -> anyhow::Result<Timestamp> {
+    let start = Time::parse(text).map_err(|why| anyhow!("--test-clock-start: {why}"))?;
+    ensure!(
+        (EARLIEST_START..=TestClock::latest_time()).contains(&start),
+        "--test-clock-start must be in 2020 or later, and at most 100 years ahead"
+    );
+    Ok(start)
+}
 
 /// Rejects settings that expose a test clock to other machines, or that depend on real time.
 pub(super) fn check(

@@ -14,7 +14,7 @@ pub struct Clock {
     pub now: Time,
     /// Whether the server runs with `--test-clock`.
     pub test_clock: bool,
-    /// How far `now` is ahead of the real time.
+    /// How far `now` is ahead of the real time. Negative if it is in the past.
     pub ahead_ms: i64,
 }
 

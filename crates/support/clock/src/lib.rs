@@ -4,7 +4,7 @@
 //! [`now_us`] continues at the pace of the monotonic clock until the system's clock is plausible again
 //! (docs/decisions/0030).
 //!
-//! A test clock runs ahead of that time by what [`set_ahead_ms`] says (docs/decisions/0036). Whatever another
+//! A test clock differs from that time by what [`set_ahead_ms`] says (docs/decisions/0036). Whatever another
 //! program compares with its own clock uses [`real_ms`].
 
 use std::{
@@ -27,7 +27,9 @@ const MONOTONIC: ClockId = ClockId::Monotonic;
 
 static GUARD: Guard = Guard::new();
 /// How far the test clock is ahead, in ms.
-static AHEAD_MS: AtomicI64 = AtomicI64::new(0);
+static AHEAD_MS: AtomicI64 = AtomicI64::new(NO_TEST_CLOCK);
+/// Below every real value, so that a test clock can start in the past.
+const NO_TEST_CLOCK: i64 = i64::MIN;
 
 /// The current time, in µs since the Unix epoch.
 pub fn now_us() -> i64 {
@@ -44,12 +46,15 @@ pub fn real_ms() -> i64 {
     real_us() / 1_000
 }
 
-/// How far the test clock is ahead of [`real_ms`], in ms. 0 without a test clock.
+/// How far the test clock is ahead of [`real_ms`], in ms. Negative in the past, and 0 without a test clock.
 pub fn ahead_ms() -> i64 {
-    AHEAD_MS.load(Relaxed)
+    match AHEAD_MS.load(Relaxed) {
+        NO_TEST_CLOCK => 0,
+        ahead => ahead,
+    }
 }
 
-/// Sets the test clock of the whole process. It never goes back.
+/// Sets the test clock of the whole process. After the first call, it never goes back.
 pub fn set_ahead_ms(ahead: i64) {
     AHEAD_MS.fetch_max(ahead, Relaxed);
 }

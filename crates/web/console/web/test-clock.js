@@ -6,7 +6,7 @@ import { timeWords } from './dates.js';
 import { Follower } from './follow.js';
 
 const POLL_MS = 2000;
-// How far the test clock is ahead, in ms. `undefined` if the time is real.
+// How far the test clock is ahead, in ms. Negative in the past, and `undefined` if the time is real.
 let ahead;
 
 export function showTestClock() {

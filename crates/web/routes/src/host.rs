@@ -227,6 +227,11 @@ impl TestClock {
     pub fn new(work: impl TimedWork + 'static) -> TestClock {
         TestClock { work: Box::new(work), moving: Mutex::default() }
     }
+
+    /// Furthest that a test clock goes: 100 years beyond the real time.
+    pub fn latest_time() -> Timestamp {
+        dibs_flow::real_now().plus_days(36_525)
+    }
 }
 
 /// The opening that a rehearsal simulates.

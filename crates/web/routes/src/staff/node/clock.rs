@@ -7,7 +7,7 @@ use dibs_api::{
     Time,
     operations::{AdvanceClock, Clock, MovedClock},
 };
-use dibs_flow::{Work, now, real_now};
+use dibs_flow::{Work, now};
 use dibs_model::Timestamp;
 
 use crate::{
@@ -17,8 +17,6 @@ use crate::{
     write::{Done, PreparedWrite, Write, difference, work},
 };
 
-/// Furthest that a test clock goes beyond the real time: 100 years.
-const MAX_AHEAD_DAYS: u32 = 36_525;
 /// A `to` that has passed at most so long ago counts as now, in ms. The clock keeps running, and a retry
 /// names the same time.
 const PASSED_MS: i64 = 60_000;
@@ -36,10 +34,11 @@ fn target(request: &AdvanceClock, now: Timestamp) -> Result<Timestamp, Problem> 
     if target.0 < now.0 - PASSED_MS {
         let now = Time(now);
         return Err(Problem::invalid(format!(
-            "the clock is at {now}, and never goes back. To finish what is due, send {{\"seconds\":0}}"
+            "the clock is at {now}, and never goes back. To finish what is due, send {{\"seconds\":0}}. \
+             For an earlier time, start a new server with --test-clock-start"
         )));
     }
-    if target > real_now().plus_days(MAX_AHEAD_DAYS) {
+    if target > TestClock::latest_time() {
         return Err(Problem::invalid("the clock can be at most 100 years ahead"));
     }
     Ok(target)

@@ -16,7 +16,7 @@ import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.test.context.SpringBootTest;
 
 @SpringBootTest
-@AutoConfigureDibs(couponTable = "file:table.toml")
+@AutoConfigureDibs(couponTable = "file:table.toml", clockStart = "2030-05-01T09:00:00+09:00")
 class LunchTest {
     @Autowired Dibs dibs;
     @Autowired DibsTestServer server;

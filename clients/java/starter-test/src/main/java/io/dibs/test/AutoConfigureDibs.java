@@ -22,6 +22,9 @@ public @interface AutoConfigureDibs {
     /** The name of the {@code DataSource} bean. Defaults to the first one that is initialised. */
     String dataSource() default "";
 
+    /** The time at which the server's clock starts, such as {@code 2026-05-01T09:00:00+09:00}. Defaults to the real time. */
+    String clockStart() default "";
+
     /** Further flags of {@code dibs serve}. */
     String[] flags() default {};
 }

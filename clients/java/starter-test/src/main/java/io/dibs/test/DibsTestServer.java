@@ -55,7 +55,10 @@ public final class DibsTestServer {
         return Instant.parse(JsonParserFactory.getJsonParser().parseMap(send(request("clock"))).get("now").toString());
     }
 
-    /** Forgets all campaigns, and returns to the real time. Delete the rows of your own tables afterwards. */
+    /**
+     * Forgets all campaigns, and returns to {@link AutoConfigureDibs#clockStart}, or else to the real time.
+     * Delete the rows of your own tables afterwards.
+     */
     public void reset() {
         synchronized (LOCK) {
             stop();

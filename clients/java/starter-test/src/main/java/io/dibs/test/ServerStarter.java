@@ -118,6 +118,9 @@ final class ServerStarter implements DestructionAwareBeanPostProcessor, Applicat
             environment.put("COUPON_TABLE", read(settings.couponTable()));
             arguments.addAll(List.of("--coupon-table", "env:COUPON_TABLE"));
         }
+        if (!settings.clockStart().isEmpty()) {
+            arguments.addAll(List.of("--test-clock-start", settings.clockStart()));
+        }
         arguments.addAll(List.of(settings.flags()));
         return new ServerSettings(arguments, environment, database);
     }
