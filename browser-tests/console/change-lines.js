@@ -49,7 +49,7 @@ await test('every setting and every field of the page has a name and its values,
   const byType = { integer: 7, boolean: true, array: ['a'], object: { a: 'b' } };
   const changesOf = ({ properties }) =>
     Object.entries(properties)
-      .filter(([field]) => !['trial', 'accept', 'unset'].includes(field))
+      .filter(([field]) => !/^(trial|accept|unset|(set|add|remove)_\w+)$/.test(field))
       .map(([field, { type }]) => ({ field, from: null, to: samples[field] ?? byType[[type].flat()[0]] ?? day(10) }));
   const described = await page.evaluate(
     async ([settings, texts]) => {

@@ -17,6 +17,7 @@ mod pauses;
 mod quantity;
 mod settings;
 mod show;
+mod single_edits;
 mod winners;
 
 use std::path::PathBuf;

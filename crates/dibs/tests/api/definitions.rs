@@ -1,6 +1,7 @@
 //! A campaign keeps the words in which it was planned.
 
 mod histories;
+mod single_edits;
 
 use serde_json::{Value, json};
 
@@ -134,7 +135,7 @@ fn the_command_line_takes_no_zone_from_its_machine() {
     expect_exit(&dibs("change c --days 4 --zone UTC"), 0);
     let starts = || Api::new(&server.address).get("/v1/campaigns/c").json()["rounds"]["at"].take();
     assert_eq!(starts(), json!([1, 3, 4].map(|day| format!("2060-05-0{day}T10:00:00.000Z"))));
-    expect_exit(&dibs("change c --except="), 0);
+    expect_exit(&dibs("change c --remove-holiday 2060-05-02"), 0);
     assert_eq!(starts().as_array().unwrap().len(), 4);
 }
 

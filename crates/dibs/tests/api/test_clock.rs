@@ -153,17 +153,17 @@ fn a_saga_times_out_and_its_coupon_goes_to_the_next_user() {
     "#;
     fs::write(&file, definition).unwrap();
     for clock in ["--test-clock", IN_THE_PAST] {
-    let server = Server::start(&[clock, "--sagas", file.to_str().unwrap()]);
-    let api = Api::new(&server.address);
-    api.post("/v1/campaigns", &json!({"id": "c", "stock": 1, "waitlist": 9})).expect_status(201);
-    for user in ["a", "b", "c", "d"] {
-        assert!(api.claim("c", user).status < 300);
-    }
-    // Each saga waits for two attempts.
-    api.advance(5 * HOUR);
-    let coupons = select(&server, "SELECT user_id || ' ' || status FROM coupons ORDER BY 1");
-    assert_eq!(coupons, ["a cancelled", "b cancelled", "c issued"]);
-    assert_eq!(api.get("/v1/sagas?state=running").expect_status(200)["matching"], 1);
+        let server = Server::start(&[clock, "--sagas", file.to_str().unwrap()]);
+        let api = Api::new(&server.address);
+        api.post("/v1/campaigns", &json!({"id": "c", "stock": 1, "waitlist": 9})).expect_status(201);
+        for user in ["a", "b", "c", "d"] {
+            assert!(api.claim("c", user).status < 300);
+        }
+        // Each saga waits for two attempts.
+        api.advance(5 * HOUR);
+        let coupons = select(&server, "SELECT user_id || ' ' || status FROM coupons ORDER BY 1");
+        assert_eq!(coupons, ["a cancelled", "b cancelled", "c issued"]);
+        assert_eq!(api.get("/v1/sagas?state=running").expect_status(200)["matching"], 1);
     }
 }
 

@@ -597,7 +597,7 @@ fn a_trial_counts_a_receipt_once_and_null_never_selects_all_letters() {
 
 /// Leaves the journal as a crash before each outcome would: the latest record of each keyed write is its
 /// first one.
-fn forget_outcomes(folder: &Path) {
+pub(crate) fn forget_outcomes(folder: &Path) {
     let store = Store::open(Arc::new(DiskStorage::new(folder).unwrap()), StoreConfig::default()).unwrap();
     let (log, mut begun) = (store.partition(SETTINGS_TOPIC, 0).unwrap(), BatchBuilder::new());
     let mut latest = 0;

@@ -55,8 +55,8 @@ pub use partition::{
 };
 pub use settings::{
     Cancellation, Difference, Journaled, KeyError, LinkHolder, Outcome, RequestKey, Settings, SettingsError,
-    Work, has_made_links, lost_commits_batch, read_fingerprint, read_shared_value, read_test_clock, read_test_clock_start,
-    write_shared_value,
+    Work, has_made_links, lost_commits_batch, read_fingerprint, read_shared_value, read_test_clock,
+    read_test_clock_start, write_shared_value,
 };
 pub use storage::{
     batch_writer::WriteError,

@@ -89,7 +89,9 @@ impl Installation {
             generation: SEPARATE_JWT_USERS,
             // The highest bit keeps it apart from every partition number.
             webhook_salt: getrandom::u32().expect("the operating system has random bytes") | 1 << 31,
-            test_clock_start: config.test_clock_start.map(|at| TestClockStart { at_ms: at.0, ahead_ms: dibs_clock::ahead_ms() }),
+            test_clock_start: config
+                .test_clock_start
+                .map(|at| TestClockStart { at_ms: at.0, ahead_ms: dibs_clock::ahead_ms() }),
         }
     }
 

@@ -1,9 +1,13 @@
-//! The request of `change`, which replaces each setting that it names.
+//! The request of `change`, which replaces each setting, limit or holiday that it names.
 
-use dibs_model::Setting;
+mod holidays;
+mod limits;
+
+use dibs_model::{Setting, Timestamp};
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
 
+use self::{holidays::HolidayEdits, limits::LimitEdits};
 use crate::{
     Definition, Invalid, Stored,
     defaults::first_listed_round,
@@ -21,6 +25,8 @@ pub const UNSET: &str = "unset";
 pub struct Edit {
     set: Definition,
     unset: Vec<Setting>,
+    limits: LimitEdits,
+    holidays: HolidayEdits,
 }
 
 impl Edit {
@@ -28,6 +34,8 @@ impl Edit {
     pub fn read(mut fields: Map<String, Json>) -> Result<Edit, Invalid> {
         let names = Option::<Vec<String>>::deserialize(fields.remove(UNSET).unwrap_or_default())
             .map_err(|_| Invalid::new(UNSET, "unset must be a list of the names of settings"))?;
+        let limits = LimitEdits::take_from(&mut fields)?;
+        let holidays = HolidayEdits::take_from(&mut fields)?;
         let set = Definition::of_fields(fields)?;
 
         let mut unset = Vec::new();
@@ -41,12 +49,37 @@ impl Edit {
             }
             unset.push(setting);
         }
-        Ok(Edit { set, unset })
+
+        let edit = Edit { set, unset, limits, holidays };
+        edit.check_unmixed()?;
+        Ok(edit)
+    }
+
+    /// Rejects a whole list beside edits of its items.
+    fn check_unmixed(&self) -> Result<(), Invalid> {
+        let mixed = |field, list| {
+            Invalid::new(
+                field,
+                format!("{list} is the whole list, and {field} edits a part of it. Send one of them"),
+            )
+        };
+
+        if let Some(field) = self.limits.first_field()
+            && (self.set.has(Setting::Limits) || self.unset.contains(&Setting::Limits))
+        {
+            return Err(mixed(field, "limits"));
+        }
+        if let Some(field) = self.holidays.first_field()
+            && self.set.get(Setting::Rounds).is_some_and(|rounds| !rounds["except"].is_null())
+        {
+            return Err(mixed(field, "rounds.except"));
+        }
+        Ok(())
     }
 
     /// The edit that publishes a draft.
     pub fn publication() -> Edit {
-        Edit { set: Definition([(Setting::Draft, false.into())].into()), unset: Vec::new() }
+        Edit { set: Definition([(Setting::Draft, false.into())].into()), ..Edit::default() }
     }
 
     /// The settings to which it gives a value.
@@ -54,9 +87,32 @@ impl Edit {
         self.set.0.keys().copied().collect()
     }
 
+    /// Rejects edits of single limits or holidays that do not fit the campaign.
+    pub fn check_single_edits(&self, stored: &Stored) -> Result<(), Invalid> {
+        let before = definition_of(stored);
+        self.limits.check(&before)?;
+        self.holidays.check(&before, &self.apply_to(stored))
+    }
+
+    /// Rejects a whole list that leaves out a limit or a future holiday. Call it unless the sender has read
+    /// the campaign, because it may not know what it drops.
+    pub fn check_whole_lists(&self, stored: &Stored, now: Timestamp) -> Result<(), Invalid> {
+        let before = definition_of(stored);
+        let after = self.apply_to(stored);
+
+        if self.set.has(Setting::Limits) {
+            limits::check_none_is_lost(&before, &after)?;
+        }
+        if self.holidays.first_field().is_none() {
+            holidays::check_none_is_lost(&before, &after, now)?;
+        }
+        Ok(())
+    }
+
     /// The definition of a campaign after this edit.
     pub fn apply_to(&self, stored: &Stored) -> Definition {
-        let mut definition = definition_of(stored);
+        let before = definition_of(stored);
+        let mut definition = before.clone();
         for setting in &self.unset {
             definition.set(*setting, None);
         }
@@ -77,6 +133,9 @@ impl Edit {
                 definition.set(setting, Some(json.clone()));
             }
         }
+
+        self.limits.apply_to(&mut definition);
+        self.holidays.apply_to(&before, &mut definition);
 
         if self.drops_opening(stored, &definition) {
             definition.set(Setting::OpensAt, Some(as_written(Setting::OpensAt, &current[&Setting::OpensAt])));

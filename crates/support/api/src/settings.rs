@@ -118,6 +118,7 @@ impl<const PLACE: u8> JsonSchema for Settings<PLACE> {
             let names = json!({ "type": "string", "enum": Vec::from_iter(WrittenSettings::all().map(Setting::name)) });
             let description = "Settings to take out of the definition, so that they get their defaults.";
             members.insert("unset", json!({ "type": "array", "items": names, "description": description }));
+            members.extend(single_edits(generator));
         }
         if matches!(PLACE, IN_CREATION | IN_CHANGE) {
             members.insert(
@@ -143,6 +144,39 @@ impl<const PLACE: u8> JsonSchema for Settings<PLACE> {
         }
         schema
     }
+}
+
+/// The fields of a change that edit one limit or one holiday, and keep the others.
+fn single_edits(generator: &mut SchemaGenerator) -> [(&'static str, Value); 4] {
+    let list = |items: Value, description: &str| json!({ "type": "array", "items": items, "description": description });
+    let date = json!({ "type": "string" });
+    [
+        (
+            "set_limits",
+            list(
+                generator.subschema_for::<Limit>().into(),
+                "Each replaces the limit with the same `per` and `counts`, or is added. The other limits stay.",
+            ),
+        ),
+        ("remove_limits", list(generator.subschema_for::<LimitName>().into(), "Limits to remove.")),
+        (
+            "add_holidays",
+            list(date.clone(), "Dates without daily rounds, such as `2027-05-05`. The other holidays stay."),
+        ),
+        ("remove_holidays", list(date, "Holidays that get their daily rounds again.")),
+    ]
+}
+
+/// Identifies one limit of a campaign.
+#[derive(JsonSchema)]
+#[schemars(deny_unknown_fields)]
+#[expect(dead_code, reason = "only its schema is used")]
+struct LimitName {
+    /// Its keys, in any order.
+    per: Vec<String>,
+    /// What it counts. The default is `units`.
+    #[schemars(extend("enum" = ["units", "wins"]), skip_serializing_if = "Option::is_none")]
+    counts: Option<String>,
 }
 
 /// The times of one value. They narrow those of the campaign.

@@ -72,7 +72,7 @@ export class LivePlan {
 
       // The title keeps a change from being empty.
       const response = campaign
-        ? dryRun(/** @type {const} */ (`${campaignPath(campaign.id)}/change`), { title: campaign.title, ...changes })
+        ? dryRun(/** @type {const} */ (`${campaignPath(campaign.id)}/change`), { title: campaign.title, ...changes }, campaign)
         : planDraft(settings);
       this.#plan = await response.then(({ plan }) => plan, ignoreRejection);
     }

@@ -224,7 +224,7 @@ export class Work {
     const [path, body] = this.campaign
       ? [`${this.#path}/change`, this.changes]
       : ['campaigns', { ...stated(definitionOf(this.answers)), draft: true }];
-    const answer = await dryRun(path, body).catch((problem) => {
+    const answer = await dryRun(path, body, this.campaign).catch((problem) => {
       if (this.isPublished && Object.keys(body).length) throw problem;
     });
     await this.refreshPlan();
@@ -250,7 +250,7 @@ export class Work {
   #dryRunPublication(path, body) {
     // The server would miss the codes of a file that is not imported yet.
     const codes = this.newFile && { imported_codes: false };
-    return dryRun(path, { ...body, ...codes, draft: false }).catch((problem) => {
+    return dryRun(path, { ...body, ...codes, draft: false }, this.campaign).catch((problem) => {
       if (problem.name === 'invalid_request' && problem.more.findings) throw problem;
     });
   }

@@ -383,7 +383,11 @@ async fn respond(mut write: Write, handler: Handler, log: &WriteLog) -> Result<R
 }
 
 /// Runs the effect of a write between two records of the journal: its beginning and its outcome.
-async fn carry_out(write: &Arc<Write>, prepared: PreparedWrite, mut entry: Journaled) -> Result<Done, Problem> {
+async fn carry_out(
+    write: &Arc<Write>,
+    prepared: PreparedWrite,
+    mut entry: Journaled,
+) -> Result<Done, Problem> {
     let stores_response = write.key.is_some() && prepared.keeps_answer;
     // A write that changes nothing needs the journal only to store its response, or a new acceptance.
     let accepted =

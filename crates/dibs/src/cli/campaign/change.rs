@@ -10,7 +10,10 @@ use dibs_model::Setting;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{accept::Accept, emergency::DryRunResponse, fetch, send_settings, settings::ChangedSettings};
+use super::{
+    accept::Accept, emergency::DryRunResponse, fetch, send_settings, settings::ChangedSettings,
+    single_edits::SingleEdits,
+};
 use crate::cli::{
     api_client::{ApiClient, encode_segment, now},
     confirm::Confirm,
@@ -43,25 +46,35 @@ struct Request<'a> {
     settings: Settings<IN_CHANGE>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     unset: &'a [String],
+    #[serde(flatten)]
+    single_edits: &'a SingleEdits,
 }
 
 pub(super) fn run(command: &ChangeCampaign, api: &ApiClient) -> anyhow::Result<()> {
     let ChangeCampaign { id, settings, accept, dry_run, confirm } = command;
     api.follow_test_clock();
-    let ChangedSettings { values, daily, unset } = settings;
+    let ChangedSettings { values, daily, unset, single_edits } = settings;
     let mut settings = values.clone();
     if daily.is_given() || settings.contains(Setting::Zone) {
         let definition = fetch(api, id)?.typed.definition;
-        let definition =
+        let mut definition =
             definition.context("the server shows a definition only to staff. Check the API key")?;
+        // The server keeps the other holidays, and rejects their list beside an edit of one.
+        if single_edits.has_holidays()
+            && let Some(mut rounds) = definition.get(Setting::Rounds).as_object().cloned()
+        {
+            rounds.remove("except");
+            definition.set(Setting::Rounds, rounds.into());
+        }
         daily.add_to(&mut settings, &definition).context(InvalidConfig)?;
     }
     if settings.get(Setting::OpensAt) == "now" {
         settings.set(Setting::OpensAt, now().to_string().into());
     }
 
+    // It sends no revision, because the author of --limits or --except has not seen the definition.
     let path = format!("/v1/campaigns/{}/change", encode_segment(id));
-    let body = accept.beside(Request { settings, unset });
+    let body = accept.beside(Request { settings, unset, single_edits });
     if *dry_run { print_dry_run(api, &path, &body) } else { send(api, &path, &body, *confirm) }
 }
 

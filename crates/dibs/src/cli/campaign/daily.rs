@@ -25,7 +25,7 @@ pub(super) struct DailyRounds {
     /// First of these days, such as 2027-05-01 [default: today, or tomorrow if one of the times has passed]
     #[arg(long, value_name = "DATE")]
     from: Option<String>,
-    /// All days without rounds, such as 2027-05-05,2027-05-08, or "" for none
+    /// All days without rounds, such as 2027-05-05,2027-05-08
     #[arg(long, value_name = "DATES", value_delimiter = ',')]
     except: Option<Vec<String>>,
     /// How long each of these rounds is open, such as 2h [default: until the next one, or midnight]

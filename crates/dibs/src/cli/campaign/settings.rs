@@ -12,7 +12,10 @@ use dibs_model::{
 };
 use serde_json::{Value as Json, json};
 
-use super::daily::DailyRounds;
+use super::{
+    daily::DailyRounds,
+    single_edits::{SingleEdits, parse_json},
+};
 use crate::cli::api_client::now;
 
 pub(super) type NewSettings = SettingArgs<IN_CREATION>;
@@ -24,15 +27,17 @@ pub(super) struct SettingArgs<const PLACE: u8> {
     pub(super) daily: DailyRounds,
     /// The names of the settings that return to their defaults.
     pub(super) unset: Vec<String>,
+    pub(super) single_edits: SingleEdits,
 }
 
 impl<const PLACE: u8> Args for SettingArgs<PLACE> {
     fn augment_args(command: Command) -> Command {
         if PLACE == IN_CHANGE {
             let command = command.args(Settings::<PLACE>::all().map(change_option)).arg(unset_option());
+            let command = SingleEdits::augment_args(DailyRounds::augment_args(command));
             DailyRounds::IDS
                 .into_iter()
-                .fold(DailyRounds::augment_args(command), |command, id| command.mut_arg(id, hide_default))
+                .fold(command, |command, id| command.mut_arg(id, hide_default))
                 .override_usage("dibs campaign change <ID> <OPTIONS>")
         } else {
             DailyRounds::augment_args(command.args(Settings::<PLACE>::all().map(create_option)))
@@ -52,13 +57,15 @@ impl<const PLACE: u8> FromArgMatches for SettingArgs<PLACE> {
         let daily = DailyRounds::from_arg_matches(matches)?;
         let names = matches.try_get_many::<String>(UNSET).ok().flatten().into_iter().flatten();
         let unset = Vec::from_iter(names.map(|name| name.replace('-', "_")));
+        let single_edits =
+            if PLACE == IN_CHANGE { SingleEdits::from_arg_matches(matches)? } else { SingleEdits::default() };
 
         // With a required group, clap would list all options in one line.
-        if fields.peek().is_none() && !daily.is_given() && unset.is_empty() {
+        if fields.peek().is_none() && !daily.is_given() && unset.is_empty() && !single_edits.is_given() {
             let message = "give at least one setting, such as --stock 200. --help lists them\n";
             return Err(clap::Error::raw(ErrorKind::MissingRequiredArgument, message));
         }
-        Ok(SettingArgs { values: fields.collect(), daily, unset })
+        Ok(SettingArgs { values: fields.collect(), daily, unset, single_edits })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -94,13 +101,6 @@ fn option(setting: Setting) -> Arg {
     }
 }
 
-fn parse_json(text: &str) -> Result<Json, String> {
-    if let Some(place) = dibs_api::find_repeated_name(text.as_bytes()) {
-        return Err(format!("it has {place} twice"));
-    }
-    serde_json::from_str(text).map_err(|error| error.to_string())
-}
-
 /// Reads a number, or the word that stands for `null`.
 fn number_or(word: &'static str) -> impl Fn(&str) -> Result<Json, String> + Clone {
     move |text| match text.parse::<u64>() {
@@ -115,6 +115,7 @@ fn change_option(setting: Setting) -> Arg {
     let effect = match (setting, info.kind) {
         (Setting::Stock, _) => ". Replaces earlier restocks, and none removes it",
         (Setting::Note | Setting::IntakeFilter, _) => ". \"\" removes it",
+        (Setting::Limits, _) => ". Must list all limits. To change one, use --set-limit",
         (_, Kind::Labels) => ". Replaces all labels, and \"\" removes them",
         _ => "",
     };

@@ -84,7 +84,8 @@ fn definitions() -> Vec<Route> {
             .up_to(DEFINITION_BYTES)
             .named("campaigns", "changeCampaign", "Change the definition of a campaign")
             .note("Only the given fields change. Until the first win, draw entry or waitlist place, all of them can. \
-                 Afterwards, existing wins keep their terms.")
+                 Afterwards, existing wins keep their terms. Without `If-Match`, `limits` and daily `rounds` cannot leave out a limit or a \
+                 future holiday.")
             .body::<ChangeCampaign>()
             .answers::<Campaign>()
             .with_revision()

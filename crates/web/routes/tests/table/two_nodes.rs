@@ -127,3 +127,21 @@ async fn a_change_with_a_revision_is_not_planned_again() {
     });
     assert_eq!(nodes.race(first, second).await, [200, 412]);
 }
+
+#[tokio::test]
+async fn two_edits_of_single_limits_both_take_effect() {
+    let nodes = Nodes::with_campaign(lunch()).await;
+    let limits = [json!({"per": ["round"], "max": 60}), json!({"per": ["user", "round"], "max": 1})];
+    let [first, second] = limits.each_ref().map(|limit| change(json!({"set_limits": [limit]})));
+    assert_eq!(nodes.race(first, second).await, [200, 200]);
+    assert_eq!(nodes.definition().await["limits"], json!(limits));
+}
+
+#[tokio::test]
+async fn two_added_holidays_both_take_effect() {
+    let nodes = Nodes::with_campaign(lunch()).await;
+    let dates = ["2060-05-03", "2060-05-05"];
+    let [first, second] = dates.map(|date| change(json!({"add_holidays": [date]})));
+    assert_eq!(nodes.race(first, second).await, [200, 200]);
+    assert_eq!(nodes.definition().await["rounds"]["except"], json!(dates));
+}

@@ -142,7 +142,11 @@ impl CheckedChange {
             let verdict = write.append_at(id, &self.command, Some(self.revision)).await?;
             if !verdict.is_accepted() {
                 let is_outdated = write.revision(id) != self.revision;
-                return Err(if is_outdated { Problem::changed_meanwhile() } else { self.explain(write, verdict)? });
+                return Err(if is_outdated {
+                    Problem::changed_meanwhile()
+                } else {
+                    self.explain(write, verdict)?
+                });
             }
         }
 

@@ -7,7 +7,7 @@ use dibs_definition::{
 };
 use dibs_flow::{Work, now};
 use dibs_http::App;
-use dibs_model::{CampaignId, CampaignSpec, CodeSource, Command, Setting, Verdict};
+use dibs_model::{CampaignId, CampaignSpec, CodeSource, Command, Setting, SpecChange, Verdict};
 use dibs_takeover::{codes_of_lost_campaign, ranks_of_lost_campaign};
 use hyper::StatusCode;
 use serde_json::Value;
@@ -160,7 +160,18 @@ fn change_again() -> Handler {
 /// Compiles an edit of the campaign in the path.
 fn check_edit(write: &Write, edit: &Edit) -> Result<CheckedChange, Problem> {
     let id = &write.variable;
-    let (stored, revision) = write.campaign(id, |campaign| (Stored::new(campaign, now()), campaign.revision()))?;
+    let (stored, revision) =
+        write.campaign(id, |campaign| (Stored::new(campaign, now()), campaign.revision()))?;
+
+    // The first try of a retry may have removed what the edit names.
+    let any_change = write.keyed(id, |key| Command::Change { change: SpecChange::default(), key });
+    if !write.has_sent(id, &any_change) {
+        edit.check_single_edits(&stored)?;
+        if !write.names_revision() {
+            edit.check_whole_lists(&stored, now())?;
+        }
+    }
+
     let spec =
         in_context(&write.app, id, |context| compile(&edit.apply_to(&stored), Some(&stored), context))?;
     let change = stored.change_to(&spec, &edit.named())?;

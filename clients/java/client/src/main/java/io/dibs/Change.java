@@ -2,6 +2,7 @@ package io.dibs;
 
 import com.google.gson.JsonNull;
 import java.time.Instant;
+import java.time.LocalDate;
 import java.time.ZoneId;
 import java.util.List;
 import java.util.Map;
@@ -45,11 +46,37 @@ public final class Change {
         return set("zone", zone);
     }
 
+    /** Replaces the schedule. Dibs rejects one that leaves out a future holiday. */
     public Change rounds(Rounds rounds) {
         return set("rounds", rounds.fields());
     }
 
-    /** Sets all limits. A claim wins only if each of them has room. */
+    /** Adds dates without rounds, and keeps the other holidays. */
+    public Change addHolidays(LocalDate... dates) {
+        return append("add_holidays", List.of(dates));
+    }
+
+    /** Gives these holidays their rounds again. Dibs rejects a date that is no holiday. */
+    public Change removeHolidays(LocalDate... dates) {
+        return append("remove_holidays", List.of(dates));
+    }
+
+    /** Replaces the limit that has the same keys and counts the same, or adds this one. The other limits stay. */
+    public Change setLimit(Limit limit) {
+        return append("set_limits", List.of(limit.fields()));
+    }
+
+    /** Removes the limit of units that has these keys. Dibs rejects the change if there is none. */
+    public Change removeLimit(String... keys) {
+        return append("remove_limits", List.of(Map.of("per", List.of(keys))));
+    }
+
+    /** Like {@link #removeLimit}, for a limit that {@linkplain Limit#countingWins counts wins}. */
+    public Change removeLimitOfWins(String... keys) {
+        return append("remove_limits", List.of(Map.of("per", List.of(keys), "counts", "wins")));
+    }
+
+    /** Sets all limits. Dibs rejects a list that leaves out one of the campaign's limits. */
     public Change limits(Limit... limits) {
         return set("limits", Stream.of(limits).map(Limit::fields).toList());
     }
@@ -102,12 +129,16 @@ public final class Change {
 
     /** Takes settings out of the definition, so that they follow their defaults again. */
     public Change unset(String... fields) {
-        return new Change(campaign, Maps.withAppended(settings, "unset", List.of(fields)));
+        return append("unset", List.of(fields));
     }
 
     /** Allows hazards that you intend, such as {@code stock_in_first_round}. */
     public Change accept(String... hazards) {
-        return new Change(campaign, Maps.withAppended(settings, "accept", List.of(hazards)));
+        return append("accept", List.of(hazards));
+    }
+
+    private Change append(String field, List<?> values) {
+        return new Change(campaign, Maps.withAppended(settings, field, values));
     }
 
     public String campaign() {

@@ -255,7 +255,8 @@ public class Dibs implements AutoCloseable {
      */
     public CampaignSummary change(Change change) {
         Request request = post(change.settings(), "campaigns", change.campaign(), "change").asOperator();
-        Plan.of(call("checkCampaign", request.asDryRun())).logWarnings(change.campaign());
+        // Without the key, the dry run of a repeated removal would find nothing to remove.
+        Plan.of(call("checkCampaign", null, request.withQuery(Map.of("dry_run", "true")))).logWarnings(change.campaign());
         return call("changeCampaign", request).read(CampaignSummary.class);
     }
 

@@ -11,8 +11,9 @@ record Plan(List<Finding> mistakes) {
 
     record Finding(String kind, String message, String fix) {}
 
+    /** The dry run of a write that is done already has no plan. */
     static Plan of(Response dryRun) {
-        return Json.read(dryRun.read(JsonObject.class).get("plan"), Plan.class);
+        return dryRun.read(JsonObject.class).get("plan") instanceof JsonObject plan ? Json.read(plan, Plan.class) : new Plan(List.of());
     }
 
     Plan only(String kind) {

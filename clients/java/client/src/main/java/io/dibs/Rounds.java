@@ -29,13 +29,16 @@ public final class Rounds {
 
     /** Opens only on these days of the week. The others still count as days. */
     public Rounds weekdays(DayOfWeek... days) {
-        List<String> names = Stream.of(days).map(day -> day.name().substring(0, 3).toLowerCase(Locale.ROOT)).toList();
-        return new Rounds(Maps.with(fields, "weekdays", names));
+        return new Rounds(Maps.with(fields, "weekdays", Stream.of(days).map(Rounds::nameOf).toList()));
     }
 
     /** Keeps each round open for this time, even past midnight. */
     public Rounds openFor(Duration time) {
         return new Rounds(Maps.with(fields, "open_seconds", time.toSeconds()));
+    }
+
+    static String nameOf(DayOfWeek day) {
+        return day.name().substring(0, 3).toLowerCase(Locale.ROOT);
     }
 
     Map<String, Object> fields() {

@@ -133,6 +133,36 @@ class DefinitionTest {
     }
 
     @Test
+    void a_change_of_one_limit_or_holiday_keeps_the_others() {
+        Rounds week = Rounds.daily(FIRST_DAY, 7, LocalTime.of(10, 0)).except(FIRST_DAY.plusDays(1), FIRST_DAY.plusDays(2));
+        dibs.apply(Campaign.of("edited").zone(SEOUL).rounds(week).limits(Limit.of(40).per("round"),
+                Limit.of(1).per("user", "round"), Limit.of(3).per("user"), Limit.of(2).per("user").countingWins()));
+        assertThatThrownBy(() -> dibs.change(Change.of("edited").limits(Limit.of(60).per("round")))).hasMessageContaining("would lose");
+
+        Change change = Change.of("edited").setLimit(Limit.of(60).per("round")).removeLimit("user").removeLimitOfWins("user")
+                .addHolidays(FIRST_DAY.plusDays(3)).removeHolidays(FIRST_DAY.plusDays(1));
+        Dibs withKey = dibs.withIdempotencyKey("edit-1");
+        withKey.change(change);
+        assertThat(withKey.detailed(client -> client.change(change)).fields())
+                .extracting("definition.rounds.except", "definition.limits")
+                .containsExactly(List.of("2060-05-03", "2060-05-04"),
+                        List.of(Map.of("per", List.of("round"), "max", 60L), Map.of("per", List.of("user", "round"), "max", 1L)));
+    }
+
+    @Test
+    void a_limit_has_other_maximums_on_weekdays_and_dates() {
+        // The first day is a Saturday, and each day has two rounds.
+        Limit perRound = Limit.of(1).per("round").on(DayOfWeek.SUNDAY, 10).on(FIRST_DAY.plusDays(2), 100)
+                .on(FIRST_DAY.atTime(14, 0), 1000);
+        assertThat(perRound.fields().get("max"))
+                .isEqualTo(Map.of("by", "round", "sun", 10L, "2060-05-03", 100L, "2060-05-01T14:00", 1000L, "*", 1L));
+
+        dibs.apply(Campaign.of("dates").zone(SEOUL).rounds(Rounds.daily(FIRST_DAY, 3, LocalTime.of(10, 0), LocalTime.of(14, 0)))
+                .limits(perRound, Limit.of(1).per("user", "week")));
+        assertThat(dibs.change(Change.of("dates").title("Dates")).stock()).isEqualTo(1 + 1000 + 2 * 10 + 2 * 100);
+    }
+
+    @Test
     void a_campaign_says_who_claims_and_which_choice_is_its_store() {
         dibs.apply(Campaign.of("pickup", 5).set("choices", Map.of("pickup", List.of("gangnam", "mapo")))
                 .storeChoice("pickup").customersClaim(true));

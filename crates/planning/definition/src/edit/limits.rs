@@ -1,0 +1,123 @@
+//! Edits of single limits. Its keys and what it counts identify a limit.
+
+use dibs_model::Setting;
+use serde::Deserialize;
+use serde_json::{Map, Value as Json, json};
+
+use crate::{Definition, Invalid, merge::key_of_limit};
+
+const SET: &str = "set_limits";
+const REMOVE: &str = "remove_limits";
+
+/// The limits that a request sets or removes.
+#[derive(Debug, Default)]
+pub(super) struct LimitEdits {
+    set: Vec<Json>,
+    remove: Vec<Json>,
+}
+
+impl LimitEdits {
+    /// Takes its fields out of a request.
+    pub(super) fn take_from(fields: &mut Map<String, Json>) -> Result<LimitEdits, Invalid> {
+        let edits = LimitEdits { set: take_limits(fields, SET)?, remove: take_limits(fields, REMOVE)? };
+
+        let all = [&edits.set[..], &edits.remove].concat();
+        if let Some((field, limit)) = edits.by_field().find(|(_, limit)| count_like(limit, &all) > 1) {
+            return Err(Invalid::new(field, format!("the request names the limit {} twice", name_of(limit))));
+        }
+        Ok(edits)
+    }
+
+    /// The first of its fields that has a limit.
+    pub(super) fn first_field(&self) -> Option<&'static str> {
+        self.by_field().next().map(|(field, _)| field)
+    }
+
+    fn by_field(&self) -> impl Iterator<Item = (&'static str, &Json)> {
+        let set = self.set.iter().map(|limit| (SET, limit));
+        set.chain(self.remove.iter().map(|limit| (REMOVE, limit)))
+    }
+
+    /// Rejects an edit that fits several of the written limits, and a removal that fits none.
+    pub(super) fn check(&self, before: &Definition) -> Result<(), Invalid> {
+        let written = limits_of(before);
+        for (field, limit) in self.by_field() {
+            let name = name_of(limit);
+            let detail = match count_like(limit, written) {
+                0 if field == REMOVE => {
+                    format!("the campaign has no limit {name}. Its limits are {}", json!(written))
+                }
+                0 | 1 => continue,
+                _ => format!("the campaign has several limits {name}. Send all limits, or apply a file"),
+            };
+            return Err(Invalid::new(field, detail));
+        }
+        Ok(())
+    }
+
+    pub(super) fn apply_to(&self, definition: &mut Definition) {
+        if self.first_field().is_none() {
+            return;
+        }
+
+        let mut limits = limits_of(definition).to_vec();
+        limits.retain(|limit| count_like(limit, &self.remove) == 0);
+        for new in &self.set {
+            match limits.iter_mut().find(|old| key_of_limit(old) == key_of_limit(new)) {
+                Some(old) => *old = new.clone(),
+                None => limits.push(new.clone()),
+            }
+        }
+        definition.set(Setting::Limits, if limits.is_empty() { None } else { Some(limits.into()) });
+    }
+}
+
+/// Rejects a whole list that leaves out one of the written limits.
+pub(super) fn check_none_is_lost(before: &Definition, after: &Definition) -> Result<(), Invalid> {
+    let (old, new) = (limits_of(before), limits_of(after));
+    let lost = Vec::from_iter(old.iter().filter(|limit| count_like(limit, new) < count_like(limit, old)));
+    let Some(first) = lost.first() else { return Ok(()) };
+
+    let detail = format!(
+        "limits replaces all limits, so the campaign would lose {}. To change or add one limit, use {SET} \
+         (--set-limit). To remove one, use {REMOVE} (--remove-limit '{}')",
+        Vec::from_iter(lost.iter().map(ToString::to_string)).join(" and "),
+        name_of(first),
+    );
+    Err(Invalid::new(Setting::Limits.name(), detail))
+}
+
+/// Checks only what identifies each limit. The model checks the rest.
+fn take_limits(fields: &mut Map<String, Json>, field: &str) -> Result<Vec<Json>, Invalid> {
+    let is_identified = |limit: &Json| {
+        let has_keys = limit["per"].as_array().is_some_and(|keys| keys.iter().all(Json::is_string));
+        has_keys && (limit["counts"].is_null() || limit["counts"] == "units" || limit["counts"] == "wins")
+    };
+
+    match Option::<Vec<Json>>::deserialize(fields.remove(field).unwrap_or_default()) {
+        Ok(limits) if limits.iter().flatten().all(is_identified) => Ok(limits.unwrap_or_default()),
+        _ => Err(Invalid::new(
+            field,
+            format!(
+                r#"{field} must be a list of limits. Each needs per, such as {{"per":["user","round"]}}, and its counts can be units or wins"#
+            ),
+        )),
+    }
+}
+
+fn limits_of(definition: &Definition) -> &[Json] {
+    definition.get(Setting::Limits).and_then(Json::as_array).map_or(&[], Vec::as_slice)
+}
+
+fn count_like(limit: &Json, list: &[Json]) -> usize {
+    list.iter().filter(|other| key_of_limit(other) == key_of_limit(limit)).count()
+}
+
+/// A limit as `remove_limits` names it.
+fn name_of(limit: &Json) -> Json {
+    let mut name = json!({ "per": limit["per"] });
+    if limit["counts"] == "wins" {
+        name["counts"] = "wins".into();
+    }
+    name
+}
