@@ -19,7 +19,7 @@ use crate::{
 
 const MAGIC: &[u8; 8] = b"DIBSSNAP";
 /// Must increase whenever the layout or the rules change.
-const VERSION: u32 = 35;
+const VERSION: u32 = 36;
 
 /// Why a snapshot cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -92,6 +92,9 @@ pub enum Rule {
     /// `valid_days` counts from the admission of a queued win. An older campaign gets this with a
     /// [`dequeue`](crate::Command::Dequeue).
     ValidFromAdmission,
+    /// A change that only writes a setting's present value gives a new revision too. So a change that was
+    /// planned before it cannot drop that setting from the definition.
+    RewordingIsRevision,
 }
 
 impl Rule {
@@ -126,6 +129,7 @@ impl Rule {
             | Rule::ReopeningIsRecorded => 10,
             Rule::BeginsUpgraded | Rule::LateMidnight => 12,
             Rule::ValidFromAdmission => 13,
+            Rule::RewordingIsRevision => 14,
         }
     }
 }

@@ -30,12 +30,14 @@ impl Definition {
         Definition { id, max_rank: max_rank(&spec), spec, first_spec: None, created }
     }
 
-    /// Records that people have written the same settings in another way.
-    fn reword(&mut self, written: Box<str>) {
-        if !written.is_empty() && written != self.spec.written {
+    /// Records that people have written the same settings in another way. Returns whether they have.
+    fn reword(&mut self, written: Box<str>) -> bool {
+        let is_new = !written.is_empty() && written != self.spec.written;
+        if is_new {
             self.first_spec.get_or_insert_with(|| self.spec.clone());
             self.spec.written = written;
         }
+        is_new
     }
 }
 
@@ -126,7 +128,10 @@ impl Campaign {
         let is_unchanged = spec.is_same_campaign(self.spec()) && stock == self.stock;
         self.adopt_quantities(moved);
         if is_unchanged {
-            self.definition.reword(spec.written);
+            let is_reworded = self.definition.reword(spec.written);
+            if is_reworded && self.spec().has(Rule::RewordingIsRevision) {
+                self.raise_revision(context.now);
+            }
         } else {
             self.replace_definition(context, spec, stock, change.has(Setting::Stock), emit);
         }

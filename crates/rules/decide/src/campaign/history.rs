@@ -221,6 +221,10 @@ impl Campaign {
         self.history.actors.get(&rank).map(|actor| &**actor)
     }
 
+    pub(super) fn raise_revision(&mut self, now: Timestamp) {
+        self.history.revision = now.next_revision(self.history.revision);
+    }
+
     /// Adds a change to the history.
     pub(super) fn record_change(&mut self, context: Context<'_>, kind: ChangeKind) {
         self.record_change_per(context, kind, Keys::new());
@@ -232,7 +236,7 @@ impl Campaign {
             kind,
             Create | Change | Restock { .. } | Reduce { .. } | Codes { .. } | RemoveCodes { .. }
         ) {
-            self.history.revision = context.now.next_revision(self.history.revision);
+            self.raise_revision(context.now);
         }
 
         if self.history.changes.len() == CHANGES {

@@ -145,3 +145,11 @@ async fn two_added_holidays_both_take_effect() {
     assert_eq!(nodes.race(first, second).await, [200, 200]);
     assert_eq!(nodes.definition().await["rounds"]["except"], json!(dates));
 }
+
+#[tokio::test]
+async fn a_setting_that_is_written_with_its_default_value_stays_written() {
+    let nodes = Nodes::with_campaign(json!({"id": "c", "stock": 5})).await;
+    let statuses = nodes.race(change(json!({"per_user_limit": 1})), change(json!({"waitlist": 0}))).await;
+    assert_eq!(statuses, [200, 200]);
+    assert_eq!(nodes.definition().await, json!({"stock": 5, "per_user_limit": 1, "waitlist": 0}));
+}
