@@ -135,7 +135,7 @@ fn can_change_foretells_each_change_in_each_state() {
                 if kind == "ended" && setting != Setting::ClosesAt {
                     change["closes_at"] = api.time_in(5 * DAY).into();
                 }
-                api.post(&format!("{}/change?dry_run=true", path(setting)), &change).status
+                api.post_with_revision(&format!("{}/change?dry_run=true", path(setting)), &change).status
             });
             let found = match statuses {
                 [200, 200] => "freely",

@@ -369,7 +369,9 @@ fn daily_rounds_keep_their_local_time_when_the_clocks_change() {
         (&changed["opens_at"], &changed["per_user_limit"]),
         (&json!("2032-01-01T00:00:00.000Z"), &json!(0))
     );
-    let plain = api.post("/v1/campaigns/c/change", &json!({"rounds": {}, "limits": []})).expect_status(200);
+    let plain = api
+        .post_with_revision("/v1/campaigns/c/change", &json!({"rounds": {}, "limits": []}))
+        .expect_status(200);
     assert_eq!((&plain["round"], &plain["per_user_limit"]), (&Value::Null, &json!(1)));
 }
 
@@ -421,7 +423,7 @@ fn a_file_never_gives_other_rules_than_it_would_give_a_new_campaign() {
         json!({"user": "kim", "choice": {"store": "gangnam"}, "facts": {"grade": "gold", "device": "d"}});
     claim(&api, "open", &first).expect_status(201);
     assert_eq!(
-        api.post("/v1/campaigns/open/change", &json!({"limits": []})).expect_status(409)["field"],
+        api.post_with_revision("/v1/campaigns/open/change", &json!({"limits": []})).expect_status(409)["field"],
         "limits"
     );
 }

@@ -74,6 +74,15 @@ impl<'a> Api<'a> {
         self.call("POST", path, &[("authorization", &format!("Bearer {ADMIN_KEY}"))], body.as_bytes())
     }
 
+    /// Sends a change with the campaign's revision, as the editor does. Its lists can leave items out.
+    #[track_caller]
+    pub(crate) fn post_with_revision(&self, path: &str, body: &Value) -> Response {
+        let campaign = self.get_as_admin(path.rsplit_once('/').unwrap().0);
+        let login = format!("Bearer {ADMIN_KEY}");
+        let headers = [("authorization", &*login), ("if-match", campaign.header("etag").unwrap())];
+        self.call("POST", path, &headers, body.to_string().as_bytes())
+    }
+
     /// Sends a POST request with the admin key and an `Idempotency-Key`.
     #[track_caller]
     pub(crate) fn post_with_key(&self, path: &str, key: &str, body: &Value) -> Response {

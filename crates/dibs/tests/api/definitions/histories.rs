@@ -163,10 +163,12 @@ impl History {
 
     /// Returns whether the write was accepted.
     fn post(&self, path: &str, mut body: Value) -> bool {
-        if path == "/v1/apply" {
+        let response = if path == "/v1/apply" {
             body["id"] = "e".into();
-        }
-        let response = self.api().post(path, &body);
+            self.api().post(path, &body)
+        } else {
+            self.api().post_with_revision(path, &body)
+        };
         println!("moment {}: {path} {body}: {} {}", self.moment, response.status, response.json()["detail"]);
         response.status == 200
     }

@@ -52,12 +52,12 @@ fn its_keys_and_what_it_counts_identify_a_limit() {
     let api = create(&server);
 
     let two_a_day = json!({"per": ["round", "user"], "max": 2, "counts": "units"});
-    let of_wins = json!({"per": ["round"], "max": 30, "counts": "wins"});
+    let of_wins = json!({"per": ["user", "round"], "max": 1, "counts": "wins"});
     let limits = change(&api, &json!({"set_limits": [of_wins, two_a_day]}))["limits"].take();
     assert_eq!(limits, json!([daily(40), two_a_day, of_wins]));
 
     let removal =
-        json!({"remove_limits": [{"per": ["round"], "counts": "wins"}, {"per": ["user", "round"]}]});
+        json!({"remove_limits": [{"per": ["round", "user"], "counts": "wins"}, {"per": ["user", "round"]}]});
     assert_eq!(change(&api, &removal)["limits"], json!([daily(40)]));
 }
 

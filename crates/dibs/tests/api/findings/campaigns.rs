@@ -117,7 +117,7 @@ fn a_draft_has_the_findings_that_its_publication_would_settle() {
         (
             Kind::ExceptOutside,
             json!({"zone": "UTC", "rounds": days("2198-01-02")}),
-            json!({"rounds": days("2199-01-02")}),
+            json!({"remove_holidays": ["2198-01-02"], "add_holidays": ["2199-01-02"]}),
         ),
         (
             Kind::DateWithoutRound,

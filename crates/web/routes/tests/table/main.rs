@@ -38,7 +38,7 @@ fn the_openapi_file_is_current() {
     assert!(document == OPENAPI, "run `UPDATE=1 cargo test --workspace --test table`");
 }
 
-/// Stands for the parts of a server that no request of these tests reaches.
+/// Stands for the parts of a server that these tests do not need.
 struct Unused;
 
 impl LedgerProbe for Unused {
@@ -55,7 +55,7 @@ impl LedgerProbe for Unused {
 
 impl ShopTable for Unused {
     fn data_misfit(&self, _: &str) -> Option<String> {
-        unreachable!()
+        None
     }
     fn inspect(&self, _: Coupon) -> BoxFuture<'_, Result<(), RowError>> {
         unreachable!()
