@@ -273,4 +273,7 @@ fn a_day_with_several_rounds_sells_out_as_a_whole() {
     let refusal = api.claim("lunch", "lee").expect_problem(409, "sold_out");
     assert_eq!(refusal["limit"], json!({"per": ["day"], "max": 1, "remaining": 0, "period": "day"}));
     assert_eq!(refusal["opens_at"], "2060-05-06T01:00:00.000Z");
+
+    let own = api.post("/v1/campaigns/lunch/quantity", &json!({"quantity": 5, "date": "2060-05-06"})).json();
+    assert!(own["detail"].as_str().unwrap().contains("Write the date into the max"), "{own}");
 }

@@ -2,6 +2,7 @@
 
 mod holidays;
 mod limits;
+mod sent_back;
 
 use dibs_model::{Setting, Timestamp};
 use serde::Deserialize;
@@ -123,22 +124,16 @@ impl Edit {
             definition.set(Setting::ImportedCodes, None);
         }
 
-        let current = stored.spec.values();
         for (&setting, json) in &self.set.0 {
-            // A program may send back the rounds or limits of a response, which have the past in them.
-            let is_sent_back = matches!(setting, Setting::Rounds | Setting::Limits)
-                && definition.has(setting)
-                && *json == as_written(setting, &current[&setting]);
-            if !is_sent_back {
-                definition.set(setting, Some(json.clone()));
-            }
+            definition.set(setting, Some(sent_back::in_written_form(setting, json, &before, &stored.spec)));
         }
 
         self.limits.apply_to(&mut definition);
         self.holidays.apply_to(&before, &mut definition);
 
         if self.drops_opening(stored, &definition) {
-            definition.set(Setting::OpensAt, Some(as_written(Setting::OpensAt, &current[&Setting::OpensAt])));
+            let opening = &stored.spec.values()[&Setting::OpensAt];
+            definition.set(Setting::OpensAt, Some(as_written(Setting::OpensAt, opening)));
         }
         definition
     }

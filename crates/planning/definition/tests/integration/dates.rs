@@ -262,3 +262,19 @@ fn added_days_cannot_begin_after_the_coupons_have_expired() {
         event.check(with(&longer, &json!({"valid_until": "2030-06-01T00:00:00Z"}))).unwrap();
     }
 }
+
+#[test]
+fn numbers_that_a_program_sends_back_stay_dates() {
+    let limits = json!([{"per": ["day"], "max": {"sat": 9, "*": 1}}, {"per": ["user", "week"], "max": 1}]);
+    let phases = json!({"periods": {"phase": ["2030-05-01", "2030-05-11"]}});
+    let mut event = Event::new(definition(&phases, &limits));
+
+    let longer = with(&in_log(&event, Setting::Rounds), &json!({"days": 31, "at": null}));
+    let mut raised = in_log(&event, Setting::Limits);
+    raised[1]["max"] = 2.into();
+    event.change(json!({"rounds": longer, "limits": raised}));
+
+    assert_eq!(event.definition()["rounds"]["periods"], phases["periods"]);
+    assert_eq!(event.definition()["limits"][0], limits[0]);
+    assert_eq!(in_log(&event, Setting::Rounds)["periods"]["week"], json!([1, 6, 13, 20, 27]));
+}

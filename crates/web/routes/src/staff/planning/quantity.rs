@@ -103,7 +103,15 @@ impl Row {
     fn check(&self, campaign: &Campaign, quantity: u64) -> Result<Effect, Problem> {
         let now = now();
         let rounds = campaign.rounds_to_set(self.when, self.zone.as_ref(), now).map_err(brakes::explain)?;
-        let effect = campaign.check_quantity(quantity, &self.values, &rounds).map_err(brakes::explain)?;
+        let effect = campaign.check_quantity(quantity, &self.values, &rounds).map_err(|futility| {
+            match (futility, self.longer_period(campaign)) {
+                (Futility::Keys(_), Some(key)) => wrong_keys(format!(
+                    "the limit counts per {key}, so a round has no quantity of its own. Write the date into the \
+                     max of that limit, with set_limits (--set-limit)"
+                )),
+                (other, _) => brakes::explain(other),
+            }
+        })?;
 
         let forecast = campaign.forecast(now);
         let mut before = quantity;
@@ -119,6 +127,16 @@ impl Row {
             }
         }
         Ok(Effect { before, after: quantity, added_units: effect.stock.saturating_sub(campaign.stock()) })
+    }
+
+    /// The period of a limit that has this row's keys, if the row has a date and that period several rounds.
+    fn longer_period<'c>(&self, campaign: &'c Campaign) -> Option<&'c str> {
+        self.when.and_then(When::local_times)?;
+        let allotment = &campaign.spec().allotment;
+        let mut limits =
+            allotment.limits().iter().filter(|limit| !limit.is_personal() && !limit.is_per_round());
+        let limit = limits.find(|limit| limit.period(1) > 0 && limit.axes().count() == self.values.len())?;
+        allotment.period_key(limit)
     }
 
     /// Rejects a return to the limit that the log would. The effect adds up the rows that change.
