@@ -67,6 +67,9 @@ export class Work {
   followsLanguage = false;
   /** The validity of a new event, until somebody chooses one. @type {string | undefined} */
   defaultValidity;
+  /** The days before the first one was edited. A date field reports each digit, such as the years 2, 20 and 202.
+   * @type {{ start: string, end: string } | undefined} */
+  daysBeforeTyping;
   isBusy = false;
   isJustSaved = false;
   openSections = new Set();

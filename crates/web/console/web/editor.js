@@ -26,6 +26,7 @@ import { Editor, hasRules, jump, reflect } from './editor-view.js';
 import { words } from './editor-words.js';
 import { html } from './html.js';
 import { addDays, daysBetween } from './rules-rounds.js';
+import { hasLongYear } from './times.js';
 import { canOperate, mount } from './ui.js';
 
 const NEW_ROWS = {
@@ -126,11 +127,19 @@ async function showPlan(work) {
   if (work === current) reflect(words[document.documentElement.lang], work);
 }
 
+// A first day beyond the last one moves the whole event. `before` has both days.
+function lastDayAfter(start, before) {
+  const isBeyond = daysBetween(start, before.end) < 0 && !hasLongYear(start);
+  if (!isBeyond) return before.end;
+
+  const span = daysBetween(before.start, before.end);
+  return addDays(start, span >= 0 ? span : 6);
+}
+
 // Applies a change of the answers, and keeps the others in step with it.
 function change(t, work, apply) {
   const { answers } = work;
-  const span = daysBetween(answers.start, answers.end);
-  const before = { start: answers.start, span, isDivided: isDivided(answers), total: work.plan.total };
+  const before = { start: answers.start, end: answers.end, isDivided: isDivided(answers), total: work.plan.total };
   const neededPayment = needsPayment(answers);
   apply(answers);
   answers.factTimes = factTimesOf(answers);
@@ -145,9 +154,8 @@ function change(t, work, apply) {
   const hasOwnExpiry = hasDatedSlots(answers) || answers.codes === 'file';
   if (work.defaultValidity) answers.validity = hasOwnExpiry ? 'none' : work.defaultValidity;
   if (!hasRounds(answers) && answers.validity === 'round') answers.validity = '7';
-  if (answers.start !== before.start && daysBetween(answers.start, answers.end) < 0 && answers.start.length === 10) {
-    answers.end = addDays(answers.start, before.span >= 0 ? before.span : 6);
-  }
+  if (answers.start === before.start) work.daysBeforeTyping = undefined;
+  else answers.end = lastDayAfter(answers.start, (work.daysBeforeTyping ??= before));
   Object.assign(work, { problem: undefined, isJustSaved: false });
   if (hasRules(answers)) void showPlan(work);
   reflect(t, work);
