@@ -45,3 +45,26 @@ await test('each column sorts the list, including the events beyond its first pa
   await page.finish();
   await server.stop();
 });
+
+await test('a daily event is listed as running between its rounds, and can be paused', async () => {
+  const server = await serve(['--test-clock']);
+  const rounds = { daily: ['10:00'], zone: 'Asia/Seoul', from: '2099-08-03', days: 3 };
+  await create(server, { id: 'begun', title: '둘째 날', stock: 9, rounds });
+  await create(server, { id: 'ahead', title: '첫날', stock: 9, rounds: { ...rounds, from: '2099-08-04' } });
+  await server.api('clock/advance', { to: '2099-08-04T09:00:00+09:00' });
+
+  const page = await open(`${server.url}/console/campaigns`);
+  const row = (name) => page.getByRole('row', { name });
+  await row('첫날').getByRole('link', { name: /^내용 수정/ }).waitFor();
+  equal(await row('첫날').locator('.state').innerText(), '예정');
+  await press(page, '진행 중 1');
+  await row('첫날').waitFor({ state: 'detached' });
+  equal(await row('둘째 날').locator('.state').innerText(), '진행 중');
+
+  await row('둘째 날').getByRole('button', { name: '일시정지' }).click();
+  await page.getByRole('dialog').locator('#yes').click();
+  await page.getByRole('dialog').waitFor({ state: 'detached' });
+  equal((await server.api('campaigns/begun')).state, 'paused');
+  await page.finish();
+  await server.stop();
+});

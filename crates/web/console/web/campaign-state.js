@@ -10,6 +10,7 @@ import { quantityWords } from './quantities-words.js';
 /** Why nobody can win now in an event that goes on. @param {Words} t @param {Campaign} campaign */
 function interruption(t, campaign) {
   if (campaign.only_parts_paused) return t.restIsPaused;
+  if (campaign.state === 'scheduled') return t.betweenRounds;
   if (!campaign.round) return stateWords('sold_out');
   return quantityWords().soldOutOn(openingNames(campaign).short(campaign.round));
 }

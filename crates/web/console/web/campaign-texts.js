@@ -16,11 +16,13 @@ const states = {
 };
 export const stateWords = (state) => states[document.documentElement.lang][state];
 
-// The API says `scheduled` during a timed pause, `sold_out` also if only the current round is, and `paused` if only the rest is.
+// The API says whether a claim can win now. Staff want to know whether the event goes on.
+// So `scheduled` can be a timed pause or the time between rounds, `sold_out` one round, and `paused` only the rest.
 /** @param {import('./api-types.js').Campaign} campaign */
 export function stateOf({ state, next_opening: next, only_parts_paused: goesOn, reopens_at: reopening }) {
   if (reopening && state === 'scheduled') return 'paused';
-  return (state === 'sold_out' && next) || goesOn ? 'open' : state;
+  const isBetweenRounds = state === 'scheduled' && Number(next?.round) > 1;
+  return isBetweenRounds || (state === 'sold_out' && next) || goesOn ? 'open' : state;
 }
 
 // Winners must pay, but the customer's page has no link for it.

@@ -21,6 +21,7 @@ const ko = {
   older: (n) => `끝난 지 30일이 지난 이벤트 ${n}개는 이름으로 찾을 수 있습니다.`,
   reopens: (time) => `${time} 재오픈`,
   whenPublished: '게시하면 즉시 오픈',
+  betweenRounds: '진행 중',
   restIsPaused: '남은 수량만 일시정지',
   drawnTooLate: '쿠폰이나 결제 기한이 끝난 뒤에 추첨해서 당첨자가 없습니다.',
 
@@ -177,6 +178,7 @@ const en = {
   older: (n) => `Events that ended 30 days ago or earlier: ${n}. Find them by name.`,
   reopens: (time) => `Reopens ${time}`,
   whenPublished: 'When published',
+  betweenRounds: 'Running',
   restIsPaused: 'Remaining options paused',
   drawnTooLate: 'There are no winners because the coupons expired or the payment deadline passed before the draw.',
 

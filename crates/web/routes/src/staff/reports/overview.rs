@@ -113,8 +113,14 @@ fn find_matches(app: &RouteState, search: &CampaignSearch) -> Matches {
 fn shown_state(campaign: &Listing, now: Timestamp) -> CampaignState {
     match campaign_state(campaign.display_phase_at(now)) {
         CampaignState::Scheduled if campaign.awaits_reopening(now) => CampaignState::Paused,
+        CampaignState::Scheduled if is_between_rounds(campaign, now) => CampaignState::Open,
         state => state,
     }
+}
+
+/// Staff take such a campaign for a running one, although no claim can win now.
+fn is_between_rounds(campaign: &Listing, now: Timestamp) -> bool {
+    campaign.load().awaited_opening(now).is_some_and(|opening| opening.round > 1)
 }
 
 /// `GET /v1/overview`: a page of the campaigns that match, and the number of them in each state.
