@@ -15,6 +15,7 @@ use crate::{
     findings::Hazard,
     intake::IntakeStatus,
     journal::Difference,
+    plan::CampaignCalendar,
     quantities::{AdjustedLimits, Counts},
     schema::identifier,
     settings::{NewSettings, ShownSettings, WrittenSettings},
@@ -80,6 +81,8 @@ pub struct Campaign {
     /// The schedule of the coming rounds, after a change has turned daily `rounds` into a list. Only staff
     /// see it.
     pub daily_schedule: Option<DailySchedule>,
+    /// Only for staff: its days.
+    pub calendar: Option<CampaignCalendar>,
     /// Time from which no claim can win: `closes_at`, or the end of the last round if that is earlier. Absent
     /// if there is neither.
     pub ends_at: Option<Time>,
@@ -224,7 +227,7 @@ pub struct LaterRound {
 #[derive(Deserialize, JsonSchema)]
 pub struct Lean {
     /// Leaves out what grows with the definition: `choices`, `limits`, `rounds`, `require`, `stopped_parts`,
-    /// `adjusted`, `can_change` and `definition`.
+    /// `adjusted`, `calendar`, `can_change` and `definition`.
     #[serde(default)]
     pub lean: bool,
 }
@@ -255,7 +258,8 @@ pub struct CampaignSearch {
     /// Text in the id, the title, the labels or the note.
     #[serde(default)]
     pub find: String,
-    /// Only campaigns in this state. Here and in `states`, a campaign with `reopens_at` is `paused`.
+    /// Only campaigns in this state. Here and in `states`, a campaign with `reopens_at` is `paused`, and one
+    /// that waits between two rounds is `open`.
     pub state: Option<CampaignState>,
     /// Only campaigns with this label.
     pub label: Option<String>,

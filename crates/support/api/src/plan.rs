@@ -20,6 +20,34 @@ pub struct CampaignPlan {
     pub mistakes: Vec<Finding>,
     /// What the next winner would get. Absent if nobody can win any more.
     pub next_win: Option<PlannedWin>,
+    /// Its days.
+    pub calendar: Option<CampaignCalendar>,
+}
+
+/// When a campaign opens and ends, and on which days.
+#[skip_serializing_none]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct CampaignCalendar {
+    /// The first time at which a claim can win. Absent if it opens at once.
+    pub opens_at: Option<Time>,
+    /// The end of the claims, by `closes_at`, the last round and `choice_times`. Absent if there is none.
+    pub closes_at: Option<Time>,
+    /// Number of rounds that begin before `closes_at`. Absent without rounds, or if they have no end.
+    pub round_count: Option<u32>,
+    /// Only if the rounds repeat on several days. The fields below are absent without it.
+    pub rounds_per_day: Option<u32>,
+    /// The openings of the first day, if a day has at most four. After a change, they have the new hours.
+    pub daily: Option<Vec<Time>>,
+    /// When the last round begins.
+    pub last_opening: Option<Time>,
+    /// True if the last round is still open when another day would have begun. Otherwise absent.
+    pub outlasts_last_day: Option<bool>,
+    /// The time zone of a daily schedule.
+    pub zone: Option<String>,
+    /// The weekdays that have rounds. Absent means all.
+    pub weekdays: Option<Vec<String>>,
+    /// The dates of `except` between the first and the last day.
+    pub holidays: Option<Vec<String>>,
 }
 
 /// The times of a win at the next opening, or now if the campaign is open.

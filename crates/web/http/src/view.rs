@@ -1,5 +1,6 @@
 //! Campaigns and wins as the API shows them.
 
+pub mod calendar;
 pub mod draw;
 pub mod expired_rows;
 mod win;
@@ -141,6 +142,7 @@ fn described(
         round: current_round(campaign, now),
         round_count: spec.allotment.rounds().map(|_| spec.round_at(Timestamp::NEVER)),
         daily_schedule: if shows_schedule { daily_schedule(spec) } else { None },
+        calendar: (is_for_staff && !is_lean).then(|| calendar::of(spec)),
         ends_at: Time::if_ever(spec.ends_at()),
         next_opening: campaign
             .awaited_opening(now)

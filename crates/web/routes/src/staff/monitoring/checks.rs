@@ -17,6 +17,7 @@ use crate::{
     RouteState,
     caller::access::Caller,
     staff::{planning::plan, running::codes},
+    view::calendar,
     wire::{extract::Path, problem::Problem},
 };
 
@@ -36,7 +37,8 @@ pub(crate) async fn show(
     let mistakes =
         findings.iter().filter(|finding| finding.kind.info().scope == Scope::Plan).cloned().collect();
     let terms = plan::terms_of(&app, &id, &subject.spec);
-    let plan = CampaignPlan { terms, mistakes, next_win: plan::next_win(&subject.spec, now()) };
+    let next_win = plan::next_win(&subject.spec, now());
+    let plan = CampaignPlan { terms, mistakes, next_win, calendar: Some(calendar::of(&subject.spec)) };
     Ok(Json(CampaignChecks {
         at: Time(now()),
         ready,

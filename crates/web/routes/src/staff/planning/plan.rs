@@ -23,13 +23,13 @@ use dibs_flow::now;
 use dibs_model::{
     CampaignSpec, Rule, Timestamp,
     allotment::{CounterId, Limit, Part, Times},
-    limits,
 };
 
 pub(crate) use self::next_win::next_win;
 pub(crate) use self::table::{find_in_rows, judge_earlier_rows, keys_to_search, search_earlier_rows};
 use crate::{
     RouteState,
+    view::calendar::{self, first_opening, has_endless_rounds, planned_end},
     wire::problem::Problem,
     write::{Outline, Write},
 };
@@ -219,6 +219,7 @@ fn outline(spec: &CampaignSpec, current: Option<Current>, now: Timestamp) -> Cam
         terms: list_terms(spec, &supply, now),
         mistakes: find_mistakes(spec, before.as_ref(), &supply, now),
         next_win: next_win(spec, now),
+        calendar: Some(calendar::of(spec)),
     }
 }
 
@@ -307,24 +308,6 @@ fn duration(seconds: u32) -> String {
     let (size, name) =
         units.into_iter().find(|(size, _)| seconds.is_multiple_of(*size)).unwrap_or((1, "second"));
     counted(seconds / size, name)
-}
-
-/// Time of the first possible win. `None` for at once.
-fn first_opening(spec: &CampaignSpec) -> Option<Timestamp> {
-    Some(spec.round_start(spec.allotment.rounds().map_or(0, |_| 1)).max(spec.allotment.span().opens_at))
-        .filter(|at| *at != Timestamp(0))
-}
-
-/// Whether regular rounds have neither a count nor a closing time.
-fn has_endless_rounds(spec: &CampaignSpec) -> bool {
-    spec.closes_at == Timestamp::NEVER
-        && spec.allotment.rounds().is_some_and(|rounds| rounds.count() == limits::ROUNDS)
-}
-
-/// The end of the claims by `closes_at`, the rounds and the last value.
-fn planned_end(spec: &CampaignSpec) -> Timestamp {
-    let end = if has_endless_rounds(spec) { Timestamp::NEVER } else { spec.ends_at() };
-    end.min(spec.allotment.span().claims_end())
 }
 
 fn opening(spec: &CampaignSpec) -> PlanStatement {

@@ -214,3 +214,43 @@ fn a_store_that_has_ended_needs_no_share_of_the_stock() {
     assert!(warns_at("2030-05-01T12:00:00Z"));
     assert!(!warns_at("2030-05-02T12:00:00Z"));
 }
+
+fn calendar_of(rounds: &Json) -> Json {
+    json!(calendar::of(&spec_of_new(json!({"id": "a", "stock": 100, "rounds": rounds})).unwrap()))
+}
+
+#[test]
+fn a_calendar_skips_days_off_and_follows_daylight_saving_time() {
+    // The clocks of Berlin move on Sunday, 31 March.
+    let rounds = json!({
+        "daily": ["10:00"], "zone": "Europe/Berlin", "from": "2030-03-28", "days": 10,
+        "weekdays": ["thu", "fri"], "except": ["2030-03-28", "2031-01-01"],
+    });
+    let expected = json!({
+        "opens_at": "2030-03-29T09:00:00.000Z", "closes_at": "2030-04-05T22:00:00.000Z",
+        "round_count": 3, "rounds_per_day": 1,
+        "daily": ["2030-03-29T09:00:00.000Z"], "last_opening": "2030-04-05T08:00:00.000Z",
+        "zone": "Europe/Berlin", "weekdays": ["thu", "fri"], "holidays": ["2030-03-28"],
+    });
+    assert_eq!(calendar_of(&rounds), expected);
+}
+
+#[test]
+fn the_calendar_of_ten_years_lists_no_days() {
+    let hours = ["10:00", "11:00", "12:00", "13:00", "14:00"];
+    let calendar = calendar_of(&json!({"daily": hours, "zone": "UTC", "from": "2030-01-01", "days": 3_660}));
+    assert_eq!((&calendar["round_count"], &calendar["rounds_per_day"]), (&json!(18_300), &json!(5)));
+    assert!(calendar.to_string().len() < 300, "{calendar}");
+}
+
+#[test]
+fn listed_rounds_are_daily_only_if_each_day_has_the_same() {
+    let per_day = |times: &[&str]| {
+        let at = Vec::from_iter(times.iter().map(|time| format!("2030-05-{time}:00:00Z")));
+        calendar_of(&json!({"at": at}))["rounds_per_day"].clone()
+    };
+    assert_eq!(per_day(&["01T10", "01T15", "02T10", "02T15"]), 2);
+    assert_eq!(per_day(&["01T10", "01T15", "02T10", "02T16"]), Json::Null);
+    assert_eq!(per_day(&["01T10", "01T15", "02T10"]), Json::Null);
+    assert_eq!(per_day(&["01T10", "01T15"]), Json::Null);
+}
