@@ -126,7 +126,8 @@ impl<'a> Page<'a> {
         let offer = self.offer;
         let title = [Some(self.text(&offer.benefit).unwrap_or(self.title())), self.text(&offer.shop)];
         let title = title.into_iter().flatten().collect::<Vec<_>>().join(" | ");
-        let description = match self.text(&offer.description) {
+        let generated = offer.generated_description.as_ref().map(|line| line.text.get(self.language));
+        let description = match self.text(&offer.description).or(generated) {
             Some(description) => description.to_owned(),
             None => [vec![self.title()], self.texts(&offer.conditions)].concat().join(" · "),
         };

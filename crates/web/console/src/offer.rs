@@ -37,6 +37,9 @@ pub struct Offer {
     pub(crate) steps: Vec<Text>,
     /// What a messenger shows below the title.
     pub(crate) description: Option<Text>,
+    /// What a messenger shows if there is no `description`. The console writes it from the rules, and replaces
+    /// it when staff change them there.
+    pub(crate) generated_description: Option<GeneratedDescription>,
     /// What customers read instead of the name of a choice, or of one of its values.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) names: BTreeMap<String, Text>,
@@ -81,6 +84,17 @@ pub(crate) enum Text {
     },
 }
 
+/// The rules of a campaign in one line of 1 to 200 characters.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct GeneratedDescription {
+    /// The line in both languages.
+    pub(crate) text: Text,
+    /// The time zone of its hours, such as `Asia/Seoul`. An edit from abroad keeps them.
+    #[schemars(length(max = TEXT_CHARS))]
+    zone: String,
+}
+
 impl Text {
     pub(crate) fn get(&self, language: Language) -> &str {
         match (self, language) {
@@ -120,6 +134,13 @@ impl Offer {
             if !texts.iter().all(|text| text.is_valid(most)) {
                 return Err((field, format!("{field}: a text has 1 to {most} characters, in one line")));
             }
+        }
+
+        if let Some(GeneratedDescription { text, zone }) = &self.generated_description
+            && !(text.is_valid(TEXT_CHARS) && zone.chars().count() <= TEXT_CHARS)
+        {
+            let why = format!("generated_description: a text has 1 to {TEXT_CHARS} characters, in one line");
+            return Err(("generated_description", why));
         }
 
         let links = [
