@@ -159,13 +159,12 @@ await test('a draft is published, paused, resumed, restocked and ended, each aft
   equal((await now()).state, 'paused');
   await act(page, 'Resume');
   equal((await now()).state, 'open');
-  const description = { ko: '즉시 열어 선착순 20장, 한 사람은 1장', en: 'The first 20 coupons' };
-  await server.api('campaigns/dawn/page', { description }, 'PUT');
+  await server.api('campaigns/dawn/page', { generated_description: { text: '선착순 20명', zone: 'UTC' } }, 'PUT');
   await press(page, 'Overview');
   await press(await enterQuantity(page, 'Total', 25), 'Change quantity');
   await seen(page, 'of 25');
   equal((await now()).stock, 25);
-  equal((await server.api('campaigns/dawn/page')).description.ko, '선착순 25명 · 1인 1장');
+  equal((await server.api('campaigns/dawn/page')).generated_description.text.ko, '선착순 25명 · 1인 1장');
   await enterQuantity(page, 'Total', 30);
   await server.api('campaigns/dawn/restock', { units: 10 });
   await press(page.getByRole('dialog'), 'Change quantity');

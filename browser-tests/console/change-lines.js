@@ -45,6 +45,7 @@ await test('every setting and every field of the page has a name and its values,
     valid_zone: 'Asia/Seoul',
     unused_coupons: 'return',
     language: 'en',
+    generated_description: { text: 'a', zone: 'UTC' },
   };
   const byType = { integer: 7, boolean: true, array: ['a'], object: { a: 'b' } };
   const changesOf = ({ properties }) =>

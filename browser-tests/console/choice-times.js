@@ -142,8 +142,8 @@ await test('weekdays decide the opening, the stock and the rounds of a week, als
   await saveDraft(page);
   const { id, opens_at: opening, stock, rounds, ends_at: end } = await saved(page);
   equal([rounds.midnight_zone, end], ['Asia/Seoul', '2099-05-15T15:00:00.000Z'], 'the end of Friday');
-  equal([opening, stock, rounds.at.length, rounds.periods], ['2099-05-04T01:00:00.000Z', 1000, 10, { week: 5 }]);
-  const { description } = await server.api(`campaigns/${id}/page`);
+  equal([opening, stock, rounds.at.length, rounds.periods], ['2099-05-04T01:00:00.000Z', 1000, 10, { week: [1, 6] }]);
+  const description = (await server.api(`campaigns/${id}/page`)).generated_description.text;
   equal(/^월~금 오전 10시.*일주일에 1장.*15일\(금\)까지$/.test(description.ko), true, description.ko);
   await group(page, '여는 요일').scrollIntoViewIfNeeded();
   await inspect(page, 'times-weekdays');

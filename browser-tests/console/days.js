@@ -208,13 +208,13 @@ for (const draft of [true, false]) {
 }
 
 await test('an event without days has no table, and its generated description follows a change', async () => {
-  await create(server, { id: 'plain', stock: 20 }, { description: { ko: '선착순 20명 · 1인 1장', en: '20' } });
+  await create(server, { id: 'plain', stock: 20 }, { generated_description: { text: '선착순 20명', zone: 'No/Zone' } });
   const page = await visit('campaigns#campaign=plain');
   await enterQuantity(page, '전체', 12);
   await confirm(page, '20 → 12');
   equal(await figuresOf(page), ['참여 고객: 0 명', '당첨: 0 / 12장', '남음: 12 장']);
   equal(await page.locator('.quantities').count(), 0);
-  equal((await server.api('campaigns/plain/page')).description.ko, '선착순 12명 · 1인 1장');
+  equal((await server.api('campaigns/plain/page')).generated_description.text.ko, '선착순 12명 · 1인 1장');
   await inspect(page, 'days-plain');
   await page.finish();
 });

@@ -154,7 +154,7 @@ await test('the common kinds of event have whole sentences in both languages', a
   }
 });
 
-await test('a link preview of release 0.5.0 still follows the rules', async () => {
+await test('a link preview of an earlier release stays, until staff let it follow the rules', async () => {
   const description = {
     ko: '매일 오전 11시 · 하루 선착순 5명 · 1인 하루 1장 · 2099년 9월 3일(목)까지',
     en: 'Every day at 11:00 · the first 5 people a day · 1 coupon per person a day · until Thu 3 Sept 2099',
@@ -163,8 +163,24 @@ await test('a link preview of release 0.5.0 still follows the rules', async () =
   await create(server, { id: 'card', stock: 15, rounds: daily('09-01', 3), limits }, { description });
   await visit('campaign=card', { '하루 수량': 8 });
   await askToSave();
+  await see(dialog, `메신저에 보이는 설명(${description.ko})은 규칙을 따라 바뀌지 않습니다`);
   await sayYes();
-  equal((await stored('card/page')).description.ko, description.ko.replace('5명', '8명'));
+  equal(await stored('card/page'), { description });
+
+  await visit('campaign=card');
+  await press(page, '규칙으로 자동 작성하기');
+  await askToSave();
+  await sayYes();
+  const preview = async () =>
+    /og:description" content="([^"]*)/.exec(await (await fetch(`${server.url}/e/card?lang=ko`)).text())[1];
+  equal(await preview(), description.ko.replace('5명', '8명'));
+
+  // A program sends back the page that it has read, with a text of its own.
+  await server.api('campaigns/card/page', { ...(await stored('card/page')), description: '직접 쓴 설명' }, 'PUT');
+  await visit('campaign=card', { '하루 수량': 9 });
+  await askToSave();
+  await sayYes();
+  equal(await preview(), '직접 쓴 설명');
 });
 
 await test('a new daily event hides the rare questions, and its confirmation has the total once', async () => {

@@ -89,7 +89,9 @@ export async function paste(page, name, text) {
 
 const sorted = (object) => Object.entries(object).sort(([a], [b]) => a.localeCompare(b));
 // The rounds and `valid_zone` show what `zone` means.
-const NOT_RULES = ['id', 'title', 'zone', 'partition', 'created_offset', 'draw', 'round', 'stock_is_sum', 'definition'];
+const NOT_RULES = ['id', 'title', 'zone', 'partition', 'created_offset', 'draw', 'round', 'stock_is_sum'];
+// These repeat the rules in other words.
+NOT_RULES.push('definition', 'definition_in_dates', 'calendar');
 
 // The rules of a stored campaign, without the orders and spellings that mean the same.
 export function rulesOf(campaign) {

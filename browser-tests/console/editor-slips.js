@@ -44,7 +44,7 @@ await test('the link preview follows an edit from another time zone, and keeps i
   await fill(home, { [HOUR]: '10:00' });
   const id = await finish(home);
   await home.finish();
-  const read = async () => (await server.api(`campaigns/${id}/page`)).description.ko;
+  const read = async () => (await server.api(`campaigns/${id}/page`)).generated_description.text.ko;
   const before = await read();
 
   const context = await browser.newContext({ locale: 'ko', timezoneId: 'America/New_York' });

@@ -116,7 +116,10 @@ for (const size of ['desk', 'phone']) {
       [offer.conditions, offer.names, offer.color],
       [['매장 주문 시', '레귤러 사이즈'], { store: { ko: '매장', en: 'Store' } }, '#d6284b'],
     );
-    equal(offer.description.ko, '매일 오전 10시 · 하루 선착순 50명 · 1인 하루 1장 · 2099년 3월 15일(일)까지');
+    equal(
+      offer.generated_description.text.ko,
+      '매일 오전 10시 · 하루 선착순 50명 · 1인 하루 1장 · 2099년 3월 15일(일)까지',
+    );
     equal((await fetch(`${server.url}/dibs-picture-${offer.picture}`)).headers.get('content-type'), 'image/jpeg');
     await page.finish();
   });

@@ -59,7 +59,7 @@ await test('a save is one entry without its generated preview, and an accepted h
   await finish(editor, '저장하기');
   await editor.finish();
   const stored = await server.api('campaigns/sale/page');
-  equal(stored.description.ko.includes('8'), true, 'the preview follows the rules');
+  equal(stored.generated_description.text.ko.includes('8'), true, 'the preview follows the rules');
   await server.api('campaigns/sale/page', { ...stored, description: '직접 쓴 설명' }, 'PUT');
 
   const page = await open(`${server.url}/console/campaigns#campaign=sale&tab=history`);

@@ -4,6 +4,7 @@ import { browser, finish } from './kit.js';
 const SUITES = [
   'editor',
   'editor-days',
+  'editor-dates',
   'editor-slips',
   'campaigns',
   'freshness',

@@ -10,7 +10,7 @@ import { html, Icon, Select } from './html.js';
 import { roundNames } from './round-names.js';
 import { listedIn } from './rules-limits.js';
 import { firstOpening, localTime } from './rules-rounds.js';
-import { description, descriptionOrigin, countsInDays, keyName } from './rules.js';
+import { countsInDays, generateDescription, keyName } from './rules.js';
 import { LATEST } from './times.js';
 
 const MAX_UNITS = 1_000_000_000;
@@ -69,13 +69,12 @@ export function RoundField(name, campaign, isOptional = false) {
     </div>`;
 }
 
-// A description that was made from the rules names the stock and the limits. `before` is the event before the write.
-export async function updateDescription(before) {
-  const path = campaignPath(before.id);
+// A generated description names the stock and the limits.
+export async function updateDescription(id) {
+  const path = campaignPath(id);
   const [campaign, page] = await Promise.all([api(path), api(`${path}/page`)]);
-  const origin = descriptionOrigin(before, page);
-  if (!origin) return;
-  const body = { ...page, description: description(campaign, page, origin.utcOffset) };
+  if (!page.generated_description) return;
+  const body = { ...page, generated_description: generateDescription(campaign, page, page.generated_description) };
   await api(`${path}/page`, { method: 'PUT', body, unchangedSince: page }).catch((problem) => {
     if (problem.name !== 'changed_meanwhile') throw problem;
   });

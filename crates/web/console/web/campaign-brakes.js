@@ -153,7 +153,7 @@ export async function askToBrake(brake, id, part = {}) {
     }),
     async send(fields) {
       await api(`${path}/${ROUTES[brake]}`, { method: 'POST', key, body: form.body(fields) });
-      if (brake === 'close_part') await updateDescription(campaign);
+      if (brake === 'close_part') await updateDescription(campaign.id);
     },
     explain: (problem) => explain(t, problem),
   });

@@ -1,11 +1,11 @@
 // Describes what a change does to the number of each store, slot and round.
 /** @import { Context } from './campaign-changes.js' */
 /** @import { Keys, Limit } from './rules-limits.js' */
-import { changeWords } from './campaign-changes-words.js';
+import { changeWords, someOf } from './campaign-changes-words.js';
 import { nameOf } from './campaign-texts.js';
 import { dayWords, timeWords } from './dates.js';
-import { firstRoundOf, hasKeys, isPeriod, listedIn, maxReader, periodOf, slotOf } from './rules-limits.js';
-import { roundAt } from './rules-rounds.js';
+import { firstRoundOf, hasKeys, isPeriod, lastSlotOf, listedIn, maxReader, periodOf, slotOf } from './rules-limits.js';
+import { localDate, roundAt } from './rules-rounds.js';
 import { amountWords, countsInDays, keyName, limitName } from './rules.js';
 
 /** A limit before or after a change, with its event. @typedef {{ limit?: Limit, rules: any }} Side */
@@ -17,8 +17,28 @@ const UNLIMITED = 1_000_000_000;
 /** @type {(sides: Side[], key: string) => string[]} */
 const listed = (sides, key) => sides.flatMap(({ limit, rules }) => (limit ? listedIn(limit, rules, key) : []));
 /** @type {(period: string | undefined, rules: any) => number} */
-const lastSlot = (period, rules) =>
-  period ? slotOf(period, rules.rounds?.at?.length ?? rules.rounds?.count ?? Infinity, rules) : 1;
+const lastSlot = (period, rules) => (period ? lastSlotOf(period, rules) : 1);
+
+/** Names each round by its day and its place in that day, which a new hour keeps. @param {string[]} openings */
+function namesOfRounds(openings) {
+  const days = Map.groupBy(openings, localDate);
+  return [...days].flatMap(([day, times]) => times.map((_, place) => `${day} ${place}`));
+}
+
+/**
+ * Gives the old number of each round or period, which a holiday or another first day changes. An added one has none.
+ * @param {string} period @param {any} before @param {any} after @returns {(number | undefined)[]} by its new number
+ */
+function oldSlotsOf(period, before, after) {
+  const oldRounds = new Map(namesOfRounds(before.rounds.at).map((name, i) => [name, i + 1]));
+  /** @type {(number | undefined)[]} */
+  const oldSlots = [];
+  for (const [i, name] of namesOfRounds(after.rounds.at).entries()) {
+    const round = oldRounds.get(name);
+    oldSlots[slotOf(period, i + 1, after)] ??= round && slotOf(period, round, before);
+  }
+  return oldSlots;
+}
 
 /** Every combination of values that a limit counts. `*` stands for the unlisted values of a fact.
  * @param {Limit} limit @param {any} rules @param {Side[]} sides */
@@ -56,13 +76,13 @@ function roundWords(period, rules, slot, next) {
   /** @param {number} n */
   const startOf = (n) => rounds.at?.[n - 1] ?? (Date.parse(opening) || NaN) + (n - 1) * rounds.every_seconds * 1000;
   const start = startOf(first);
-  const isDay = start && countsInDays(rules);
+  const isDay = start && (countsInDays(rules) || (period !== 'round' && rules.calendar?.rounds_per_day));
   const round = isDay ? dayWords(start) : t.round(first, start ? timeWords(start) : '');
   if (!next) return t.from(round);
 
   const last = firstRoundOf(period, next, rules) - 1;
-  if (last === first) return t.only(round);
-  return t.between(round, isDay ? dayWords(startOf(last)) : t.round(last, ''));
+  const end = isDay ? dayWords(startOf(last)) : t.round(last, '');
+  return last === first || end === round ? t.only(round) : t.between(round, end);
 }
 
 /**
@@ -71,8 +91,9 @@ function roundWords(period, rules, slot, next) {
  */
 function stepWords({ limit, rules }, page, { from, to }, values) {
   const t = changeWords();
-  const isDaily = limit.per.includes('round') && countsInDays(rules);
-  const keys = limit.per.filter((key) => key !== 'round' || !isDaily);
+  const period = periodOf(limit, rules);
+  const isDaily = period === 'day' || (period === 'round' && countsInDays(rules));
+  const keys = limit.per.filter((key) => key !== period || !isDaily);
   if (!keys.every((key) => Object.hasOwn(rules.choices ?? {}, key))) {
     return `${t.limit(limitName(limit, rules, page))}: ${values && `${values} `}${from || t.none} → ${to}`;
   }
@@ -81,6 +102,45 @@ function stepWords({ limit, rules }, page, { from, to }, values) {
   if (values) return `${values}: ${isDaily ? t.perDay(amounts) : amounts}`;
   const names = keys.map((key) => keyName(key, page)).join('·');
   return `${isDaily ? t.dailyQuantity(names) : t.quantity(names)}: ${amounts}`;
+}
+
+/**
+ * The slots from the present one on at which a number can differ from the previous one, each with its old number.
+ * @param {string | undefined} period @param {Side[]} sides @param {any} rules @param {string} at
+ * @returns {{ slot: number, oldSlot?: number }[]}
+ */
+function slotsToCompare(period, sides, rules, at) {
+  if (!period) return [{ slot: 1, oldSlot: 1 }];
+  const [before, after] = sides.map((side) => side.rules);
+  const current = slotOf(period, (!rules.draft && roundAt({ campaign: rules }, at).number) || 1, rules);
+  const [oldNamed, newNamed] = sides.map((side) => listed([side], period).map(Number));
+
+  const canMove = oldNamed.length + newNamed.length > 0 && sides.every((side) => side.limit && side.rules.rounds.at);
+  const oldSlots = canMove ? oldSlotsOf(period, before, after) : undefined;
+  const wasNamed = new Set(oldNamed);
+  const moved = oldSlots?.flatMap((oldSlot, slot) => (!oldSlot || wasNamed.has(oldSlot) ? [slot] : []));
+
+  const edges = [...newNamed, ...(moved ?? [...oldNamed, lastSlot(period, before)])];
+  return [...new Set([current, ...edges.flatMap((slot) => [slot, slot + 1])])]
+    .filter((slot) => Number.isFinite(slot) && slot >= current && slot <= lastSlot(period, rules))
+    .sort((a, b) => a - b)
+    .map((slot) => ({ slot, oldSlot: oldSlots ? oldSlots[slot] : slot }));
+}
+
+/** Divides the slots of a counter into runs with the same change. That of a run without one has an empty `step`.
+ * @param {(Step & { slot: number })[]} amounts an added slot has no `from`, and continues a change to its amount
+ * @param {Set<number>} added */
+function runsOf(amounts, added) {
+  /** @type {(Step & { slot: number, step: string })[]} */
+  const runs = [];
+  for (const { slot, from, to } of amounts) {
+    const previous = runs.at(-1);
+    if (added.has(slot) && previous?.to === to) continue;
+
+    const step = added.has(slot) || from === to ? '' : `${from} → ${to}`;
+    if (step !== previous?.step) runs.push({ slot, from, to, step });
+  }
+  return runs;
 }
 
 /** Values with the same change share a line. @param {Limit | undefined} old @param {Limit | undefined} fresh @param {Context} context */
@@ -93,26 +153,27 @@ function linesOf(old, fresh, { before, after, page, at }) {
   const { limit, rules } = /** @type {Required<Side>} */ (sides[fresh ? 1 : 0]);
   const period = periodOf(limit, rules);
   const [oldAmount, newAmount] = sides.map((side) => amountReader(side, period));
-  const current = period ? slotOf(period, (!rules.draft && roundAt({ campaign: rules }, at).number) || 1, rules) : 1;
-  // A number can differ from the previous one only at these slots.
-  const edges = period ? [...listed(sides, period).map(Number), lastSlot(period, before)] : [];
-  const slots = [...new Set([current, ...edges.flatMap((slot) => [slot, slot + 1])])]
-    .filter((slot) => Number.isFinite(slot) && slot >= current && slot <= lastSlot(period, rules))
-    .sort((a, b) => a - b);
+  const slots = slotsToCompare(period, sides, rules, at);
+  const added = new Set(slots.filter(({ oldSlot }) => !oldSlot).map(({ slot }) => slot));
   const counters = countersOf(limit, rules, sides);
+
   /** @type {Record<string, Step & { when: string, names: string[] }>} */
   const groups = {};
   for (const keys of counters) {
-    const steps = slots.map((slot) => {
-      const [from, to] = [oldAmount(keys, slot), newAmount(keys, slot)];
-      return { slot, from, to, step: from === to ? '' : `${from} → ${to}` };
-    });
-    const runs = steps.filter(({ step }, i) => step !== steps[i - 1]?.step);
+    const amounts = slots.map(({ slot, oldSlot }) => ({
+      slot,
+      from: oldSlot ? oldAmount(keys, oldSlot) : '',
+      to: newAmount(keys, slot),
+    }));
+    const runs = runsOf(amounts, added).map((run, i, all) => ({ ...run, next: all[i + 1]?.slot }));
     const name = Object.values(keys).map((value) => (value === '*' ? t.others : nameOf(page, value)));
-    for (const [i, { slot, from, to, step }] of runs.entries()) {
+
+    // The weekends of a month share a line too.
+    for (const [step, alike] of Map.groupBy(runs, (run) => run.step)) {
       if (!step) continue;
-      const when = period && runs.length > 1 ? `, ${roundWords(period, rules, slot, runs[i + 1]?.slot)}` : '';
-      (groups[step + when] ??= { from, to, when, names: [] }).names.push(name.join('·'));
+      const days = period && runs.length > 1 && alike.map(({ slot, next }) => roundWords(period, rules, slot, next));
+      const when = days ? `, ${someOf(days)}` : '';
+      (groups[step + when] ??= { from: alike[0].from, to: alike[0].to, when, names: [] }).names.push(name.join('·'));
     }
   }
   return Object.values(groups).map(({ names, when, ...step }) => {

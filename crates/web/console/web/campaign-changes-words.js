@@ -76,6 +76,7 @@ export const PAGE_FIELDS = {
   benefit: ['혜택', 'Offer'],
   title: ['고객에게 보이는 제목', 'Page title'],
   description: ['메신저에 보이는 설명', 'Link preview text'],
+  generated_description: ['자동 작성한 메신저 설명', 'Generated link preview text'],
   conditions: ['사용 조건', 'Terms of use'],
   steps: ['사용 방법', 'How to use the coupon'],
   names: ['표시 이름', 'Display name'],
@@ -92,9 +93,9 @@ export const PAGE_FIELDS = {
 
 /**
  * @typedef {Record<'none' | 'unlimited' | 'on' | 'off' | 'others' | 'through' | 'tooLarge' | 'sumOfRows' | 'oldImage' | 'newImage', string>
- *   & Record<'added' | 'removed' | 'order' | 'opensOn' | 'limit' | 'from' | 'only' | 'between', (...parts: string[]) => string>
+ *   & Record<'added' | 'removed' | 'order' | 'opensOn' | 'periodsBegin' | 'limit' | 'from' | 'only' | 'between', (...parts: string[]) => string>
  *   & Record<'quantity' | 'dailyQuantity' | 'perDay', (text: string) => string>
- *   & Record<'unused' | 'languages', Record<string, string>> & { round: (n: number, time: string) => string }} Words
+ *   & Record<'unused' | 'languages', Record<string, string>> & { round: (n: number, time: string) => string, more: (n: number) => string }} Words
  */
 
 /** @type {Words} */
@@ -113,6 +114,8 @@ const ko = {
   removed: (choice) => `${choice} 삭제`,
   order: (choice) => `${choice} 순서`,
   opensOn: (days) => `${days} 오픈`,
+  periodsBegin: (name) => `한도(${name})를 새로 세는 날`,
+  more: (n) => ` 외 ${n}건`,
   quantity: (names) => `${names}별 수량`,
   dailyQuantity: (names) => `${names && `${names}별 `}하루 수량`,
   perDay: (amount) => `하루 ${amount}`,
@@ -141,6 +144,8 @@ const en = {
   removed: (choice) => `Removed from “${choice}”`,
   order: (choice) => `Order of “${choice}”`,
   opensOn: (days) => `Opening on ${days}`,
+  periodsBegin: (name) => `The limit per ${name} resets on`,
+  more: (n) => ` and ${n} more`,
   quantity: (names) => `Quantity per ${inSentence(names)}`,
   dailyQuantity: (names) => `Daily quantity${names && ` per ${inSentence(names)}`}`,
   perDay: (amount) => `${amount} a day`,
@@ -153,7 +158,12 @@ const en = {
   languages: { ko: 'Korean', en: 'English' },
 };
 
+const LISTED = 4;
+
 const isKorean = () => document.documentElement.lang === 'ko';
 export const changeWords = () => (isKorean() ? ko : en);
+/** The first few texts of a list, and the number of the others. @param {string[]} texts */
+export const someOf = (texts) =>
+  texts.slice(0, LISTED).join(', ') + (texts.length > LISTED ? changeWords().more(texts.length - LISTED) : '');
 /** @type {(names: Names, field: string) => string} */
 export const nameIn = (names, field) => names[field]?.[isKorean() ? 0 : 1] ?? field;

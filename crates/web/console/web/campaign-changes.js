@@ -1,13 +1,23 @@
 // Describes a change of an event with old and new values, for the editor's confirmation and for the history.
 /** @import { Rounds, Schemas } from './api-types.js' */
+/** @import { Rules } from './rules-limits.js' */
 import { limitLines } from './campaign-changes-limits.js';
-import { changeWords, DAY_FIELDS, nameIn, PAGE_FIELDS, ROUND_FIELDS, SETTINGS } from './campaign-changes-words.js';
+import {
+  changeWords,
+  DAY_FIELDS,
+  nameIn,
+  PAGE_FIELDS,
+  ROUND_FIELDS,
+  SETTINGS,
+  someOf,
+} from './campaign-changes-words.js';
 import { nameOf, textOf } from './campaign-texts.js';
 import { dayWords, endWords, hourWords, timeWords, zoneWords } from './dates.js';
 import { count } from './html.js';
 import { paceText } from './pace-words.js';
-import { addDays, localDate, namedCount } from './rules-rounds.js';
-import { conditionWords, countsInDays, isSame, keyName, spanWords } from './rules.js';
+import { CALENDAR_PERIODS, slotOf } from './rules-limits.js';
+import { addDays, countOf, localDate } from './rules-rounds.js';
+import { conditionWords, countsInDays, isSame, keyName, limitName, spanWords } from './rules.js';
 
 /** @typedef {Schemas['Difference']} Difference */
 /** The event before and after a change, its page, and the time of the change.
@@ -109,15 +119,45 @@ function openingLines(old, fresh) {
   });
 }
 
+/** The openings with which a period begins, among those on some days. @param {string} name @param {Rounds} rounds @param {(day: string) => boolean} isWanted */
+function periodStarts(name, rounds, isWanted) {
+  const rules = /** @type {Rules} */ ({ rounds });
+  const slots = (rounds.at ?? []).map((time, i) => ({ time, slot: slotOf(name, i + 1, rules) }));
+  const wanted = slots.filter(({ time }) => isWanted(localDate(time)));
+  return wanted.filter(({ slot }, i) => i > 0 && slot !== wanted[i - 1].slot).map(({ time }) => dayWords(time));
+}
+
+/**
+ * A holiday renumbers the periods, and an added week has a period of its own. Neither is news. So this compares
+ * the days that both schedules have, and the added ones only for a period with a name of its own.
+ * @param {Rounds} old @param {Rounds} fresh @param {Context} context
+ */
+function periodLines(old, fresh, { after, page }) {
+  const [oldDays, freshDays] = [old, fresh].map(({ at = [] }) => new Set(at.map(localDate)));
+  const kept = Object.keys(fresh.periods ?? {}).filter((name) => Object.hasOwn(old.periods ?? {}, name));
+  return kept.flatMap((name) => {
+    /** @param {string} day */
+    const isWanted = (day) => freshDays.has(day) && (oldDays.has(day) || !CALENDAR_PERIODS.includes(name));
+    const [from, to] = [old, fresh].map((rounds) => periodStarts(name, rounds, isWanted));
+    const title = changeWords().periodsBegin(limitName({ per: [name] }, after, page));
+    return isSame(from, to) ? [] : [line(title, { from, to }, someOf)];
+  });
+}
+
 /** The server lists the times of daily rounds in `at`, so their other fields add nothing. @param {Rounds} old @param {Rounds} fresh @param {Context} context */
 function roundLines(old, fresh, context) {
   const names = countsInDays(context.before) && countsInDays(context.after) ? DAY_FIELDS : ROUND_FIELDS;
   const [before, after] = [old, fresh].map((rounds) => ({
     ...rounds,
-    count: rounds.at?.length ?? namedCount(rounds) ?? (rounds.every_seconds && changeWords().unlimited),
+    count: countOf(rounds) ?? (rounds.every_seconds && changeWords().unlimited),
+    periods: rounds.at ? undefined : rounds.periods,
   }));
   const fields = differences(before, after).filter(({ field }) => field in ROUND_FIELDS);
-  return [...fields.map((one) => valueLine(nameIn(names, one.field), one)), ...openingLines(old, fresh)];
+  return [
+    ...fields.map((one) => valueLine(nameIn(names, one.field), one)),
+    ...openingLines(old, fresh),
+    ...(old.at && fresh.at ? periodLines(old, fresh, context) : []),
+  ];
 }
 
 /** @param {Difference} change @param {Context} context @returns {string[]} */
@@ -176,6 +216,9 @@ function textLines(name, { from, to }) {
   return changed.map(({ language, values }) => line(`${name} (${language})`, values));
 }
 
+/** @param {any} generated */
+const textIn = (generated) => generated?.text;
+
 /** One line for each thing that a change of the customer's page does. @param {Difference[]} changes */
 export const describePage = (changes) =>
   changes.flatMap((change) => {
@@ -186,6 +229,7 @@ export const describePage = (changes) =>
     if (field === 'language') return [line(name, change, (lang) => t.languages[lang])];
     if (field === 'picture' || field === 'logo')
       return [line(name, change, (id) => (id === to ? t.newImage : t.oldImage))];
+    if (field === 'generated_description') return textLines(name, { field, from: textIn(from), to: textIn(to) });
     if (field !== 'names') return textLines(name, change);
     // Without a name, customers read the value itself.
     return differences(from, to).flatMap((one) =>

@@ -34,5 +34,13 @@ const payWarnings = {
 };
 export const noPayPage = () => payWarnings[document.documentElement.lang];
 
+const descriptionNotes = {
+  ko: (text) => `메신저에 보이는 설명(${text})은 규칙을 따라 바뀌지 않습니다. 수정 화면에서 고치거나 지울 수 있습니다.`,
+  en: (text) =>
+    `The description in messengers, “${text}”, does not follow the rules. Correct or clear it in the editor.`,
+};
+// Up to 0.9.0, a generated description was stored like a handwritten one. So any of those may be outdated.
+export const keptDescription = (page) => descriptionNotes[document.documentElement.lang](textOf(page.description));
+
 // The address of a screen of the console for one campaign.
 export const linkTo = (screen, id, key = 'campaign') => `${screen}#${new URLSearchParams({ [key]: id })}`;

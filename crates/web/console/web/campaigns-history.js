@@ -48,10 +48,16 @@ function savesOf(changes) {
   return saves;
 }
 
-/** The console generates the link preview in both languages, and only because something else has changed. @param {Save} save */
+/** @param {Schemas['Difference']} change */
+const isPreview = ({ field }) => field === 'description' || field === 'generated_description';
+
+/** The console generates the link preview only because something else has changed. Up to 0.9.0, it wrote that
+ * into `description`, in both languages. @param {Save} save */
 function typedPreview({ entry, ofPage }) {
   const isAlone = entry.change === 'page' && ofPage.length === 1;
-  return ofPage.filter(({ field, to }) => field === 'description' && (isAlone || !(to instanceof Object)));
+  const isTyped = (/** @type {Schemas['Difference']} */ { field, to }) =>
+    field === 'description' && !(to instanceof Object);
+  return ofPage.filter((change) => isPreview(change) && (isAlone || isTyped(change)));
 }
 
 /** A coupon that is cancelled and won again does not move the sell-out. @param {Schemas['CampaignChanges']} history */
@@ -85,7 +91,7 @@ function withDetails({ campaign, page, ...history }) {
     const details = describeSettings(fields, { before, after, page, at });
     if (fields.some(({ field }) => field === 'limits') && changes.some((one) => one.at < at && movesLimit(one)))
       details.push(t.withoutRestocks);
-    details.push(...describePage(ofPage.filter(({ field }) => field !== 'description')));
+    details.push(...describePage(ofPage.filter((one) => !isPreview(one))));
     details.push(...hazards.map((name) => t.accepted(acceptedRisk(name))));
 
     // The title is a setting, and a field of the page too.

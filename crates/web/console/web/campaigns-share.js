@@ -66,7 +66,9 @@ function Messenger(t, { campaign, page, share: { link = '' } }) {
   const text = (given) => textOf(given, page.language ?? undefined);
   const title = text(page.title) || campaign.title;
   const heading = [text(page.benefit) || title, text(page.shop)].filter(Boolean).join(' | ');
-  const description = text(page.description) || [title, ...(page.conditions ?? []).map(text)].join(' · ');
+  const description =
+    text(page.description ?? page.generated_description?.text) ||
+    [title, ...(page.conditions ?? []).map(text)].join(' · ');
   return html`
     <section class="chat">
       <h2>${t.messenger}</h2>

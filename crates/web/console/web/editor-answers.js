@@ -10,17 +10,18 @@ import {
   PAGE_LISTS,
   PAGE_TEXTS,
   PAGE_VALUES,
-  PERIOD_DAYS,
   isDivided,
+  plainPeriods,
   timeTargets,
   valuesText,
 } from './editor-definition.js';
-import { splitByRound } from './editor-round-quantities.js';
+import { PERIOD_DAYS, periodOfDays } from './editor-periods.js';
+import { ownDaysOf, readShare } from './editor-round-quantities.js';
 import { listText } from './editor-table.js';
-import { hasKeys, ownerOf } from './rules-limits.js';
-import { addDays, daysBetween, localDate, localTime, moveByDays, opensAtOnce, periodOfDays } from './rules-rounds.js';
+import { hasKeys, isPeriod } from './rules-limits.js';
+import { addDays, clockIn, DAY_MS, daysBetween, localDate, localTime, opensAtOnce } from './rules-rounds.js';
 import { textOf } from './campaign-texts.js';
-import { descriptionOrigin, isSame, keyName, unitOf } from './rules.js';
+import { isSame, keyName, unitOf } from './rules.js';
 import { me } from './ui.js';
 
 const SHOP_FIELDS = ['shop', 'link', 'sign_in_page', 'color', 'logo'];
@@ -72,7 +73,8 @@ function scheduleAnswers(definition, campaign) {
 
   const isOwn = ([key, period]) =>
     !definition.limits?.some(({ per }) => per.includes(key)) ||
-    !(key in PERIOD_DAYS && isSame(period, periodOfDays({ rounds, opens_at: opening }, PERIOD_DAYS[key])));
+    !(key in PERIOD_DAYS && isSame(period, periodOfDays(rounds, PERIOD_DAYS[key])));
+  const periods = Object.entries(rounds.periods ?? {});
   const answers = {
     repeat,
     atOnce,
@@ -89,7 +91,8 @@ function scheduleAnswers(definition, campaign) {
     count: rounds.every_seconds ? text(rounds.count) : '4',
     openFor: span(rounds.open_seconds, 3600),
     untilNext: stored.lastsUntilNext,
-    periods: Object.fromEntries(Object.entries(rounds.periods ?? {}).filter(isOwn)),
+    periods: rounds.daily ? {} : Object.fromEntries(periods.filter(isOwn)),
+    datedPeriods: rounds.daily ? periods.map(([name, dates]) => ({ name, starts: valuesText(dates) })) : [],
   };
   for (const name of MOMENTS) answers[name] = definition[name] ? localTime(definition[name]) : '';
   return answers;
@@ -100,27 +103,20 @@ function stockAnswers(campaign, nameOf, keepsKeys) {
   const { rounds, limits = [] } = campaign;
   const lists = Object.entries(campaign.choices ?? {}).map(([key, values]) => [key, values.map(String)]);
   const choices = Object.fromEntries(lists);
-  const keys = [...(rounds ? ['round'] : []), ...Object.keys(choices)];
-  const isShare = (limit) =>
-    hasKeys(limit, keys) &&
-    isFlat(limit.max) &&
-    (!isObject(limit.max) || ownerOf(limit.max, limit.per, campaign) !== 'round');
-  const stored = limits.find((limit) => isShare(splitByRound(limit, campaign).usual));
-  const split = stored && splitByRound(stored, campaign);
-  /** @type {any} */
-  const share = split?.usual;
-  const own = new Map(Object.entries(share?.max ?? {}).filter(([, most]) => Number.isInteger(most)));
-  const owner = own.size ? ownerOf(share.max, share.per, campaign) : undefined;
-  // The server writes `"*":0` if each value has a number of its own.
-  if (owner && own.get('*') === 0 && choices[owner].every((value) => own.has(value))) own.delete('*');
+  const hasDays = rounds?.daily && isPeriod('day', campaign) && !rounds.periods?.day;
+  const periods = rounds ? [['round'], ...(hasDays ? [['day']] : [])] : [[]];
+  const candidates = periods.flatMap((period) =>
+    limits.filter((one) => hasKeys(one, [...period, ...Object.keys(choices)])),
+  );
+  const stored = candidates.find((limit) => limit.counts !== 'wins' && readShare(limit, campaign));
+  const share = stored && readShare(stored, campaign);
+
   const named = (key) => ({ name: nameOf(key) || key, key: keepsKeys || nameOf(key) ? key : undefined });
-  const valueOf = (key, value) => {
-    const ownRounds = split?.ownRoundsOf({ [key]: value }) ?? {};
-    // A value that is listed only for its single rounds follows the common quantity.
-    const follows = Object.keys(ownRounds).length > 0 && own.get(value) === own.get('*');
-    const max = key === owner && !follows ? String(own.get(value) ?? '') : '';
-    return { ...named(value), times: newTimes(campaign.choice_times?.[key]?.[value]), max, ownRounds };
-  };
+  const valueOf = (key, value) => ({
+    ...named(value),
+    times: newTimes(campaign.choice_times?.[key]?.[value]),
+    ...(key === share?.choice ? share.ofValue(value) : { max: '' }),
+  });
   const choiceOf = (key) => ({
     id: randomKey(),
     ...named(key),
@@ -128,20 +124,23 @@ function stockAnswers(campaign, nameOf, keepsKeys) {
     ...(!nameOf(key) && keyName(key) !== key && { key, name: keyName(key), defaultName: keyName(key) }),
     values: choices[key].map((value) => valueOf(key, value)),
   });
-  const order = new Set([owner, ...(share?.per ?? []), ...keys].filter((key) => Object.hasOwn(choices, key)));
-  const each = String((own.size ? own.get('*') : share?.max) ?? '');
+  const keys = [share?.choice, ...(stored?.per ?? []), ...Object.keys(choices)];
+  const order = new Set(keys.filter((key) => Object.hasOwn(choices, key)));
   return {
     rest: limits.filter((limit) => limit !== stored),
     choices: [...order].map(choiceOf),
-    share: each,
-    ownRounds: lists.length ? undefined : split?.ownRoundsOf({}),
+    share: String(share?.usual ?? ''),
+    sharePer: hasDays && stored?.per.includes('day') ? 'day' : 'round',
+    ...ownDaysOf(share?.ownRounds ?? {}),
   };
 }
 
 function limitRow({ per, max, counts }, answers) {
   const ids = new Map([...limitKeys(answers)].map(([id, key]) => [key, id]));
-  const isTyped = isFlat(max) && !namesKey(max);
-  const own = isObject(max) && isTyped ? Object.entries(max).filter(([name]) => name !== '*') : [];
+  // With a single key that has values, `by` says nothing.
+  const isTyped = isFlat(max) && (!namesKey(max) || per.filter((key) => key !== 'user').length === 1);
+  const isOwn = ([name, most]) => name !== '*' && typeof most === 'number';
+  const own = isObject(max) && isTyped ? Object.entries(max).filter(isOwn) : [];
   // The server sorts the names, and the form has the order of the choices.
   const order = answers.choices.flatMap(({ values }) => values.map(({ key, name }) => key ?? name));
   own.sort(([a], [b]) => order.indexOf(a) - order.indexOf(b));
@@ -156,7 +155,7 @@ function limitRow({ per, max, counts }, answers) {
 }
 
 function limitAnswers(campaign, limits, answers) {
-  const periods = campaign.rounds ? ['round', ...Object.keys(PERIOD_DAYS)] : [];
+  const periods = campaign.rounds ? ['round', ...plainPeriods(answers)] : [];
   const periodOf = (limit) => periods.find((key) => hasKeys(limit, ['user', key]) && !(key in answers.periods));
   const own = limits.find((limit) => periodOf(limit) && !isObject(limit.max) && limit.counts !== 'wins');
   return {
@@ -210,14 +209,12 @@ function dataAnswers(data) {
   };
 }
 
-function pageAnswers(campaign, page, lang) {
+function pageAnswers(page, lang) {
   const answers = { page, lang, urlPrefix: '' };
   for (const [field, name] of Object.entries(PAGE_TEXTS)) answers[name] = textOf(page[field], lang);
   for (const field of PAGE_VALUES) answers[field] = page[field] ?? '';
   for (const field of PAGE_LISTS) answers[field] = (page[field] ?? []).map((line) => textOf(line, lang)).join('\n');
-  // A description that was made from the rules follows them.
-  const origin = descriptionOrigin(campaign, page);
-  return origin ? { ...answers, description: '', descriptionOffset: origin.utcOffset } : answers;
+  return answers;
 }
 
 // An event that gets its first waitlist or payment also gets a time for offers, if its rules allow one.
@@ -232,7 +229,7 @@ function kindOf({ draw, hold_seconds: hold, rounds, choices }) {
 
 /** Reads what was written. A question that needs an answer shows the value in effect instead. @returns {any} */
 export function answersOf(campaign, page, keepsKeys = false) {
-  const { definition = {} } = campaign;
+  const definition = campaign.definition_in_dates ?? campaign.definition ?? {};
   const lang = page.language ?? document.documentElement.lang;
   const nameOf = (key) => textOf(page.names?.[key], lang);
   // A written `{}` means no rounds.
@@ -251,7 +248,7 @@ export function answersOf(campaign, page, keepsKeys = false) {
     wholeDays: Boolean(campaign.valid_zone),
     store_choice: stock.choices.find((choice) => choiceKey(choice) === definition.store_choice)?.id ?? '',
     claimant: campaign.customers_claim ? 'customers' : 'backend',
-    ...pageAnswers(campaign, page, lang),
+    ...pageAnswers(page, lang),
     kind: kindOf(campaign),
     id: campaign.id,
     title: campaign.title,
@@ -303,23 +300,65 @@ export function newAnswers(kind, latest, storeName) {
   return { ...plain, ...fresh, ...ofKind[kind] };
 }
 
+// Moves a time of the browser by days, so that it keeps its hour in a zone.
+function moveByDays(local, days, zone) {
+  const offsetAt = (time) => Date.parse(`${clockIn(time, zone)}Z`) - time;
+  const time = Date.parse(local);
+  const later = time + days * DAY_MS;
+  return localTime(later + offsetAt(time) - offsetAt(later));
+}
+
+// Moves the dates in the limits and the periods of daily rounds. A choice or a fact can have dates as its values, which stay.
+function withMovedDays(campaign, days) {
+  const definition = campaign.definition_in_dates ?? campaign.definition;
+  if (!definition.rounds?.daily) return campaign;
+
+  const values = new Set(
+    [definition.choices, definition.require].flatMap((lists) => Object.values(lists ?? {}).flat()),
+  );
+  const moveDate = (name) =>
+    values.has(name) ? name : name.replace(/^\d{4}-\d\d-\d\d/, (date) => addDays(date, days));
+  const moveMax = (max) =>
+    isObject(max)
+      ? Object.fromEntries(Object.entries(max).map(([name, part]) => [moveDate(name), moveMax(part)]))
+      : max;
+  const moveLimit = (limit) =>
+    limit.per.some((key) => isPeriod(key, definition)) ? { ...limit, max: moveMax(limit.max) } : limit;
+  const moveStart = (start) => addDays(start.slice(0, 10), days) + start.slice(10);
+  const periods = Object.entries(definition.rounds.periods ?? {}).map(([name, starts]) => [
+    name,
+    starts.map(moveStart),
+  ]);
+
+  const rounds = { ...definition.rounds, periods: Object.fromEntries(periods) };
+  return { ...campaign, definition_in_dates: { ...definition, rounds, limits: definition.limits?.map(moveLimit) } };
+}
+
+const timeRowsOf = (answers) => timeTargets(answers).map(({ times }) => times);
+
+// The weeks by which the first date must move to be in the future.
+function weeksToMove(answers) {
+  const ofValues = timeRowsOf(answers).flatMap((row) => TIME_FIELDS.map((name) => parseTime(row[name])));
+  const dates = [...ofValues, !answers.atOnce && answers.start, ...MOMENTS.map((name) => answers[name])]
+    .filter(Boolean)
+    .sort();
+  return dates.length ? Math.max(1, Math.floor(daysBetween(dates[0].slice(0, 10), today()) / 7) + 1) : 0;
+}
+
 // Moves all dates by whole weeks, until the first one is in the future.
 export function copiedAnswers(campaign, page) {
-  const answers = answersOf(campaign, { ...page, url: undefined });
+  const weeks = weeksToMove(answersOf(campaign, page));
+  const answers = answersOf(withMovedDays(campaign, weeks * 7), { ...page, url: undefined });
   // The copy is a new event, so its days end at midnight. It needs no second zone for its rounds.
   const { stored } = answers;
   Object.assign(stored, { lastsUntilNext: false, hasZoneInRounds: stored.hasZoneInRounds && Boolean(stored.zone) });
   if (stored.validZone === stored.shownZone && !stored.hasZoneInRounds) stored.validZone = undefined;
 
-  const rows = timeTargets(answers).map(({ times }) => times);
-  const ofValues = rows.flatMap((row) => TIME_FIELDS.map((name) => parseTime(row[name])));
-  const dates = [...ofValues, !answers.atOnce && answers.start, ...MOMENTS.map((name) => answers[name])]
-    .filter(Boolean)
-    .sort();
-  const weeks = dates.length ? Math.max(1, Math.floor(daysBetween(dates[0].slice(0, 10), today()) / 7) + 1) : 0;
   const moved = (local) => local && moveByDays(local, weeks * 7, answers.zone);
   for (const name of MOMENTS) answers[name] = moved(answers[name]);
-  for (const row of rows) for (const name of TIME_FIELDS) row[name] = cellText(moved(parseTime(row[name])));
+  for (const row of timeRowsOf(answers)) {
+    for (const name of TIME_FIELDS) row[name] = cellText(moved(parseTime(row[name])));
+  }
   for (const name of ['start', 'end']) answers[name] = addDays(answers[name], weeks * 7);
   // A holiday belongs to its date.
   answers.except = answers.except.filter((date) => date >= answers.start);

@@ -104,9 +104,9 @@ export function Options(form, path, settings = {}) {
     </fieldset>`;
 }
 
-export function Menu(form, path, options = Object.entries(form.t.options[path.split('.').at(-1)])) {
+export function Menu(form, path, options = Object.entries(form.t.options[path.split('.').at(-1)]), texts = {}) {
   const select = Select(path, question(form, path)[0], options, read(form.answers, path));
-  return Field(form, path, html`<fieldset ${disabled(form, path)}>${select}</fieldset>`, {});
+  return Field(form, path, html`<fieldset ${disabled(form, path)}>${select}</fieldset>`, texts);
 }
 
 export const Check = (form, path, label = question(form, path)[0]) => html`

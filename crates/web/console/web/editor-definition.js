@@ -1,9 +1,11 @@
 // Turns the answers of the form into the definition and the page that the API takes. The server checks the rules.
 import { WEEKDAYS } from './dibs-schedule.js';
-import { daysBetween, namedCount, nearestOpenDay, periodOfDays, timeIn } from './rules-rounds.js';
+import { CALENDAR_PERIODS, isDated } from './rules-limits.js';
+import { countOf, daysBetween } from './rules-rounds.js';
 import { textOf } from './campaign-texts.js';
 import { choiceTimesOf, hasTimes, newTimes } from './editor-choice-times.js';
-import { maxByRound, ownRoundsWithin } from './editor-round-quantities.js';
+import { datesOf, PERIOD_DAYS, periodOfDays, startsOf } from './editor-periods.js';
+import { maxByRound, namesOfDay } from './editor-round-quantities.js';
 import { hasQuantity, parseList } from './editor-table.js';
 import { parseExact } from './exact-json.js';
 import { isSame } from './rules.js';
@@ -14,7 +16,6 @@ const CHOICE_NAMES = { store: { ko: '매장', en: 'Store' }, item: { ko: '상품
 const CHOICE_KEYS = new Map(
   Object.entries(CHOICE_NAMES).flatMap(([key, { ko, en }]) => [ko, en].map((name) => [name, key])),
 );
-export const PERIOD_DAYS = { day: 1, week: 7 };
 export const PERSON_FACTS = ['device', 'card', 'address'];
 export const PAGE_TEXTS = { benefit: 'benefit', title: 'pageTitle', shop: 'shop', description: 'description' };
 export const PAGE_LISTS = ['conditions', 'steps'];
@@ -25,7 +26,8 @@ const split = (text, separator) =>
     .split(separator)
     .map((part) => part.trim())
     .filter(Boolean);
-const instant = (local, zone) => (Number.isNaN(Date.parse(local)) ? null : new Date(timeIn(local, zone)).toISOString());
+const instant = (local) => new Date(local).toJSON();
+const isNumber = (name) => /^\d+$/.test(name);
 const seconds = ({ amount, unit }) => Math.round(amount * unit);
 export const hasOffers = ({ hold, waitlist }) => Number(hold.amount) > 0 && Number(waitlist) > 0;
 const isEmpty = (value) => value == null || (typeof value === 'object' && !Object.keys(value).length);
@@ -40,9 +42,18 @@ export const FAIR_START_SECONDS = 10;
 export const isDrawn = ({ entry }) => Number(entry.amount) > 0;
 export const hasRounds = ({ repeat }) => repeat !== 'once';
 
+// The periods that the event does not name itself.
+export const plainPeriods = ({ repeat }) => (repeat === 'daily' ? CALENDAR_PERIODS : Object.keys(PERIOD_DAYS));
+
+// The periods that it names. Daily rounds have them only in dates, and others only in numbers.
+function ownPeriodsOf(answers) {
+  if (answers.repeat !== 'daily') return answers.periods;
+  return Object.fromEntries(answers.datedPeriods.map((period) => [period.name, datesOf(period, answers)]));
+}
+
 // The keys that a further limit can have, by an id that survives the renaming of a choice.
 export function limitKeys(answers) {
-  const periods = hasRounds(answers) ? ['round', ...Object.keys({ ...PERIOD_DAYS, ...answers.periods })] : [];
+  const periods = hasRounds(answers) ? ['round', ...plainPeriods(answers), ...Object.keys(ownPeriodsOf(answers))] : [];
   const choices = answers.choices.map((choice) => [choice.id, choiceKey(choice)]);
   const plain = (keys) => keys.filter((key) => !choices.some(([, own]) => own === key)).map((key) => [key, key]);
   return new Map([...plain(['user', ...periods]), ...choices, ...plain(PERSON_FACTS)]);
@@ -118,52 +129,64 @@ export function scheduleOf(answers) {
   return { ...common, opens_at: undefined, rounds: { ...rounds, ...end } };
 }
 
-// The schedule in the form of a response, for putting it into words.
-export function shownScheduleOf(answers) {
-  const { opens_at: opening, closes_at: closing, rounds } = scheduleOf(answers);
-  if (!rounds.daily) return { opens_at: opening ?? rounds.at?.[0], closes_at: closing, rounds };
+// The period of the quantity. With one opening a day, the table can change a day's quantity in a limit per round.
+export const sharePeriod = ({ repeat, sharePer }) => (repeat === 'daily' ? sharePer : 'round');
 
-  const { zone } = answers;
-  const hasOtherEnd = rounds.open_seconds || (answers.untilNext && canLastUntilNext(answers));
-  return {
-    opens_at: instant(`${nearestOpenDay(answers.start, rounds)}T${rounds.daily[0]}`, zone) ?? undefined,
-    closes_at: closing,
-    rounds: { ...rounds, zone, midnight_zone: rounds.midnight_zone ?? (hasOtherEnd ? undefined : zone) },
-  };
+// Whether a day can have another quantity than the common one. A value with its own quantity keeps that.
+export const offersOwnDays = ({ repeat, share, choices }) =>
+  repeat === 'daily' && share !== '' && (!choices.length || choices[0].values.some(({ max }) => max === ''));
+
+// The exceptions that no question shows, as far as the schedule has their rounds.
+function carriedRounds(answers, { ownRounds = {} }) {
+  const { repeat, start, end } = answers;
+  const hasDay = (name) => WEEKDAYS.includes(name) || (name >= start && name.slice(0, 10) <= end);
+  const count = repeat === 'once' ? 0 : (countOf(scheduleOf(answers).rounds) ?? Infinity);
+  const isKept = (name) => (repeat === 'daily' ? isDated(name) && hasDay(name) : Number(name) <= count);
+  return Object.fromEntries(Object.entries(ownRounds).filter(([name]) => isKept(name)));
 }
 
-const roundCount = (answers) => (hasRounds(answers) ? (namedCount(scheduleOf(answers).rounds) ?? Infinity) : 0);
-
-// The usual quantity and its exceptions: for each value of the first choice, or else once.
-function quantitiesOf(answers) {
-  const rounds = roundCount(answers);
-  const owners = answers.choices.length ? namedValues(answers.choices[0]) : [{ ownRounds: answers.ownRounds }];
-  return owners.map((owner) => {
-    const usual = owner.max || answers.share;
-    return { owner, usual: Number(usual), exceptions: usual === '' ? [] : ownRoundsWithin(owner, rounds) };
-  });
+function commonRoundsOf(answers) {
+  const rows = offersOwnDays(answers) ? answers.ownDays.filter(({ max }) => max !== '') : [];
+  const typed = rows.flatMap((row) => namesOfDay(row).map((name) => [name, Number(row.max)]));
+  return { ...carriedRounds(answers, answers), ...Object.fromEntries(typed) };
 }
 
-export const hasOwnRounds = (answers) => quantitiesOf(answers).some(({ exceptions }) => exceptions.length > 0);
+// The values of the first choice that differ from the common quantity, on all days or on some.
+function ownValuesOf(answers) {
+  const values = answers.choices.length ? namedValues(answers.choices[0]) : [];
+  const all = values.map((value) => ({
+    value,
+    exceptions: isEmpty(value.ownRounds) ? {} : carriedRounds(answers, value),
+  }));
+  return all.filter(({ value, exceptions }) => value.max !== '' || (answers.share !== '' && !isEmpty(exceptions)));
+}
+
+export const hasOwnRounds = (answers) =>
+  !isEmpty(carriedRounds(answers, answers)) || ownValuesOf(answers).some(({ exceptions }) => !isEmpty(exceptions));
 
 // The limit that divides the stock among rounds and choices.
 function shareOf(answers) {
   const keys = answers.choices.map(choiceKey);
-  const round = hasRounds(answers) ? ['round'] : [];
-  const quantities = quantitiesOf(answers);
-  const own = quantities
-    .filter(({ owner, exceptions }) => keys.length > 0 && (owner.max !== '' || exceptions.length > 0))
-    .map(({ owner, usual, exceptions }) => [valueKey(owner), maxByRound(usual, exceptions)]);
+  const period = sharePeriod(answers);
+  const round = hasRounds(answers) ? [period] : [];
+  const commonRounds = commonRoundsOf(answers);
+  const common = maxByRound(period, Number(answers.share), commonRounds);
+  const own = ownValuesOf(answers).map(({ value, exceptions }) => [
+    valueKey(value),
+    value.max === ''
+      ? maxByRound(period, Number(answers.share), { ...commonRounds, ...exceptions })
+      : maxByRound(period, Number(value.max), exceptions),
+  ]);
   if (!own.length) {
     const per = [...round, ...keys];
-    const max = maxByRound(Number(answers.share), quantities[0]?.exceptions ?? []);
-    return per.length && answers.share !== '' ? [{ per, max }] : [];
+    return per.length && answers.share !== '' ? [{ per, max: common }] : [];
   }
-  const isShared = quantities.some(({ owner }) => owner.max === '');
-  const others = isShared && answers.share !== '' ? [['*', Number(answers.share)]] : [];
+
+  const isShared = namedValues(answers.choices[0]).some(({ max }) => max === '');
+  const others = isShared && answers.share !== '' ? [['*', common]] : [];
   // A value such as "1" could name a round or a value of another choice too.
   const rivals = answers.choices.slice(1).flatMap(namedValues).map(valueKey);
-  const isUnclear = own.every(([name]) => rivals.includes(name) || (round.length && /^\d+$/.test(name)));
+  const isUnclear = own.every(([name]) => rivals.includes(name) || (round.length && (isNumber(name) || isDated(name))));
   const by = isUnclear ? [['by', keys[0]]] : [];
   return [{ per: [...keys, ...round], max: Object.fromEntries([...by, ...own, ...others]) }];
 }
@@ -189,14 +212,14 @@ function limitsOf(answers) {
 }
 
 function periodsOf(answers, limits) {
-  const { opens_at: opening, rounds } = shownScheduleOf(answers);
-  if (!opening) return withoutEmpty({ ...answers.periods });
+  const own = ownPeriodsOf(answers);
+  if (answers.repeat === 'daily') return own;
 
   const isUsed = (key) => limits.some(({ per }) => per.includes(key));
   const isChoice = (key) => answers.choices.some((choice) => choiceKey(choice) === key);
   const used = Object.entries(PERIOD_DAYS).filter(([key]) => isUsed(key) && !isChoice(key));
-  const made = Object.fromEntries(used.map(([key, days]) => [key, periodOfDays({ opens_at: opening, rounds }, days)]));
-  return withoutEmpty({ ...made, ...answers.periods });
+  const { rounds } = scheduleOf(answers);
+  return withoutEmpty({ ...Object.fromEntries(used.map(([key, days]) => [key, periodOfDays(rounds, days)])), ...own });
 }
 
 export const valuesText = (values) => [values].flat().join(', ');
@@ -359,17 +382,27 @@ export function definitionOf(answers) {
 // A definition as a new campaign needs it.
 export const stated = withoutEmpty;
 
-// The definition in the form of a response, for putting it into words.
+// The definition, for putting it into words. The server's plan adds the days.
 export function rulesOf(answers) {
   const validZone = daysOf(answers) && answers.wholeDays ? validZoneOf(answers) || answers.zone : undefined;
   const definition = definitionOf(answers);
-  const schedule = shownScheduleOf(answers);
-  const rounds = withoutEmpty({ ...schedule.rounds, periods: definition.rounds.periods });
-  return withoutEmpty({ ...definition, ...schedule, rounds, valid_zone: validZone });
+  return withoutEmpty({ ...definition, rounds: withoutEmpty(definition.rounds), valid_zone: validZone });
 }
 
 export const difference = (before, after) =>
   Object.fromEntries(Object.entries(after).filter(([name, value]) => !isSame(value, before[name])));
+
+// Whether a further limit of daily rounds names rounds by their numbers, which a holiday would move to other dates.
+function hasRoundNumbers(row, answers) {
+  if (answers.repeat !== 'daily') return false;
+  const keys = limitKeys(answers);
+  const { per, max } = limitOf(row, keys);
+  const period = per.find((key) => keys.has(key) && key !== 'user' && !PERSON_FACTS.includes(key));
+  if (!period || typeof max !== 'object') return false;
+
+  const hasOtherValues = per.some((key) => key !== period && key !== 'user') && max.by !== period;
+  return !hasOtherValues && Object.keys(max).some(isNumber);
+}
 
 // Answers that no definition can express, so that the server could not refuse them.
 export function gapOf(answers) {
@@ -379,17 +412,24 @@ export function gapOf(answers) {
   const isBlank = ({ fact, test, values, min, max }) =>
     !fact.trim() || !({ range: min + max, email: test, phone: test }[test] ?? values).trim();
   const isUnclear = (row) => !limitOf(row, limitKeys(answers)).per.length || !parseList(row.own).every(hasQuantity);
+  const ownDays = offersOwnDays(answers) ? answers.ownDays : [];
+  const lacksAnswer = ({ day, date, max }) => max === '' || (day === 'date' && (!date || hasLongYear(date)));
+  const lacksDates = (period) => !startsOf(period).length || !startsOf(period).every(isDated);
+  const numbered = answers.limits.findIndex((row) => hasRoundNumbers(row, answers));
   const gaps = {
     title: !answers.title.trim() && !answers.benefit.trim(),
     start: hasDate && (!answers.start || hasLongYear(answers.start)),
     end: repeat === 'daily' && !dayCount(answers),
-    weekdays: repeat === 'daily' && !namedCount({ ...scheduleOf(answers).rounds, daily: times, except: undefined }),
+    weekdays: repeat === 'daily' && !answers.weekdays.length,
     except: repeat === 'daily' && answers.except.some((date) => !date || hasLongYear(date)),
     'times.0': hasDate && (repeat === 'daily' ? times : times.slice(0, 1)).includes(''),
     'listed.0': repeat === 'listed' && answers.listed.some((local) => !local || hasLongYear(local)),
     choices:
       hasTwice(answers.choices.map(choiceKey)) || timeTargets(answers).some((one) => !one.value && hasTimes(one)),
+    ownDays: ownDays.some(lacksAnswer) || hasTwice(ownDays.flatMap(namesOfDay)),
+    datedPeriods: repeat === 'daily' && answers.datedPeriods.some(lacksDates),
     limits: answers.limits.some(isUnclear),
+    [`limits.${numbered}.own`]: numbered >= 0,
     require: hasTwice(requireOf(answers).map(([fact]) => fact)) || answers.require.some(isBlank),
     grade: answers.audience === 'grade' && !answers.grade.trim(),
     data: dataOf(answers) == null,

@@ -1,7 +1,7 @@
 // The editor's five groups of questions. A question is in the first view only if the kind of event needs it.
 import { serverNow } from './api.js';
 import { noPayPage } from './campaign-texts.js';
-import { zoneWords } from './dates.js';
+import { dayWords, zoneWords } from './dates.js';
 import { Codes } from './editor-codes.js';
 import {
   Add,
@@ -32,22 +32,27 @@ import {
   isDivided,
   isDrawn,
   missingTableData,
+  offersOwnDays,
   personPeriod,
-  shownScheduleOf,
+  sharePeriod,
 } from './editor-definition.js';
 import { changesAhead, isCommitted, isFixed } from './editor-locks.js';
+import { lengthOf, startsOf } from './editor-periods.js';
 import {
   Choices,
   ChoiceTimes,
   Conditions,
   Holidays,
   Limits,
+  OwnDays,
+  Periods,
   personPeriods,
   roundWord,
   Times,
   Weekdays,
 } from './editor-rows.js';
 import { count, html, Icon } from './html.js';
+import { daysBetween } from './rules-rounds.js';
 import { endsAtMidnight, spanWords } from './rules.js';
 import { me } from './ui.js';
 
@@ -103,6 +108,16 @@ function shopFields(form) {
 
 const EventId = (form) => Text(form, 'id', { placeholder: idOf(form.answers) });
 
+// Earlier releases stored a generated description like a handwritten one, so staff must be able to drop it.
+const Description = (form) => html`
+  <div class="field">
+    ${Text(form, 'description')}
+    ${
+      form.answers.description &&
+      html`<button type="button" class="plain add" data-do="generateDescription">${form.t.generateDescription}</button>`
+    }
+  </div>`;
+
 function Benefit(form) {
   const { answers } = form;
   const shop = shopFields(form);
@@ -123,7 +138,7 @@ function Benefit(form) {
       shop.open.length === 0 && EventId(form),
       Text(form, 'link', { type: 'url' }),
       Text(form, 'url', { type: 'url', placeholder: answers.urlPrefix && answers.urlPrefix + idOf(answers) }),
-      Text(form, 'description'),
+      Description(form),
       Pair(Text(form, 'pageTitle', { placeholder: answers.title }), Menu(form, 'language')),
     ]),
   );
@@ -155,7 +170,7 @@ function Validity(form) {
   const isForRound = answers.validity === 'round';
   const offersRound = isForRound || (hasRounds(answers) && !isRoundFixed);
   const others = isForRound && isRoundFixed ? [] : ['7', '30', 'none', 'other'];
-  const labels = { ...t.options.validity, ...(endsAtMidnight(shownScheduleOf(answers)) && { round: t.untilMidnight }) };
+  const labels = { ...t.options.validity, ...(endsAtMidnight(form.work.plan.rules) && { round: t.untilMidnight }) };
   return [
     Options(form, 'validity', { values: offersRound ? ['round', ...others] : others, labels }),
     answers.validity === 'other' &&
@@ -183,9 +198,20 @@ function Zone(form) {
   return (repeat === 'daily' || wholeDays) && Menu(form, 'zone', options);
 }
 
+// Warns of each period whose last date would hold for added days too, so that its limit would not reset in them.
+export function lengthenedPeriods(t, { answers, campaign }) {
+  const { from, days } = campaign?.definition.rounds ?? {};
+  if (answers.repeat !== 'daily' || !(daysBetween(from, answers.end) >= days)) return [];
+
+  const open = answers.datedPeriods.filter((period) => !lengthOf(period));
+  const lastDays = open.map((period) => ({ name: period.name, last: startsOf(period).at(-1)?.slice(0, 10) ?? '' }));
+  const lengthened = lastDays.filter(({ last }) => daysBetween(from, last) < days);
+  return lengthened.map(({ name, last }) => t.longerPeriod(name, dayWords(`${last}T12:00`)));
+}
+
 function Schedule(form) {
   const { t, answers } = form;
-  const opening = Date.parse(shownScheduleOf(answers).opens_at ?? '');
+  const opening = Date.parse(form.work.plan.rules.opens_at ?? '');
   const isNew = !form.work.isPublished || opening !== Date.parse(form.work.campaign.opens_at);
   const isPast = !isFixed(form, 'opens_at') && isNew && opening < serverNow();
   const lacksPayPage = Number(answers.hold.amount) > 0 && !answers.pay.trim();
@@ -200,6 +226,8 @@ function Schedule(form) {
     'schedule',
     Options(form, 'repeat'),
     Opening(form),
+    Periods(form),
+    lengthenedPeriods(t, form.work).map(Warning),
     changesAhead(form, 'rounds') && NextRound(form),
     isPast && Warning(t.isPast),
     answers.kind === 'draw' ? Span(form, 'entry') : FairStart(form),
@@ -232,7 +260,10 @@ function Stock(form) {
     });
   }
   const names = answers.choices.map(({ name }) => name).filter(Boolean);
-  const label = t.share(names.join('·'), hasRounds(answers) && roundWord(answers));
+  const label = t.share(
+    names.join('·'),
+    hasRounds(answers) && (sharePeriod(answers) === 'day' ? 'day' : roundWord(answers)),
+  );
   const placeholder = form.work.plan.total ? count(form.work.plan.total) : '';
   return Pair(Amount(form, 'share', coupons, { label }), Amount(form, 'stock', coupons, { placeholder }));
 }
@@ -263,12 +294,18 @@ function StoreChoice(form) {
   return Menu(form, 'store_choice', [['', form.t.storeByName], ...named]);
 }
 
+// A stored event can have weeks of its own, whose first days the form shows.
+function weekHint({ t, answers }) {
+  const isOfCalendar = answers.repeat === 'daily' && !answers.datedPeriods.some(({ name }) => name === 'week');
+  return answers.limitPer === 'week' && isOfCalendar ? { hint: t.weeksFromMonday } : {};
+}
+
 function Quantities(form) {
   const { t, answers } = form;
   const [first] = answers.choices;
   const chosen = first ? (['store', 'item'].find((key) => key === choiceKey(first)) ?? 'other') : 'none';
   const Person = Pair(
-    hasRounds(answers) && Menu(form, 'limitPer', personPeriods(form)),
+    hasRounds(answers) && Menu(form, 'limitPer', personPeriods(form), weekHint(form)),
     Amount(form, 'limit', t.units.coupons),
   );
   return Group(
@@ -276,7 +313,9 @@ function Quantities(form) {
     'limits',
     Options(form, 'choose', { chosen }),
     first && [Choices(form), ChoiceTimes(form)],
+    answers.repeat === 'daily' && answers.times.length > 1 && Menu(form, 'sharePer'),
     Stock(form),
+    offersOwnDays(answers) && OwnDays(form),
     (hasOwnRounds(answers) || form.work.campaign?.adjusted) && html`<p class="hint">${t.keepsOwnQuantities}</p>`,
     hasRounds(answers) && changesAhead(form, 'share') && NextRound(form),
     Person,

@@ -21,6 +21,9 @@ const SETTINGS = {
   offer: 'offer_seconds',
   choose: 'choices',
   share: 'limits',
+  sharePer: 'limits',
+  ownDays: 'limits',
+  datedPeriods: 'rounds',
   limitPer: 'limits',
   limit: 'per_user_limit',
   limitInAll: 'per_user_limit',
@@ -32,7 +35,7 @@ const SETTINGS = {
   tableData: 'data',
 };
 // The answers that say what kind of event it is.
-const SHAPE = ['repeat', 'choose', 'limitPer'];
+const SHAPE = ['repeat', 'choose', 'sharePer', 'limitPer'];
 
 /** Whether customers rely on the event, so that a change keeps its past and its restocks. @param {Campaign['can_change']} canChange */
 export const isCommitted = (canChange) => canChange?.choices !== 'freely';

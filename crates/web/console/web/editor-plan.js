@@ -1,8 +1,10 @@
-// What the server makes of the form's answers: the total, the end, and the times of the next win.
+// What the server makes of the form's answers: the days, the total, the end, and the times of the next win.
 /** @import { Campaign, Schemas } from './api-types.js' */
 import { api, campaignPath, Problem, randomKey } from './api.js';
+import { withValues } from './campaign-changes.js';
 import { stated } from './editor-definition.js';
 import { dryRun } from './hazards.js';
+import { limitsAfter } from './rules-limits.js';
 
 /** The settings that a plan's sums and times depend on. */
 const PLANNED = [
@@ -19,7 +21,37 @@ const plannedPart = (settings) =>
 export const planDraft = (settings = {}) =>
   api('campaigns?dry_run=true', { method: 'POST', body: { ...stated(settings), id: randomKey(), draft: true } });
 
+const SCHEDULE = ['zone', 'opens_at', 'closes_at', 'rounds'];
+
+/** The days of a response. Only a list of rounds has an opening that was not written. @param {any} campaign */
+const daysOf = ({ rounds, calendar, opens_at: opening }) => ({
+  rounds,
+  calendar,
+  ...(rounds?.at && { opens_at: opening }),
+});
+
+/** The days and the limits of the event after a write. @param {any} response of its dry run */
+function rulesAfter(response) {
+  const after = { ...withValues(response, response.trial.changes ?? [], 'to'), calendar: response.plan.calendar };
+  // A closed event has no rounds ahead, so its sentence tells what was written.
+  return { ...daysOf(after), ...(after.state !== 'closed' && { limits: limitsAfter(after) }) };
+}
+
+/**
+ * The days of answers that the server rejects, such as those with an unnamed store.
+ * @param {Record<string, any>} definition @param {object} changes @param {Campaign} [campaign]
+ */
+async function planDays(definition, changes, campaign) {
+  const { rounds, zone, opens_at, closes_at } = definition;
+  if (!rounds.daily && !rounds.at && !rounds.every_seconds) return {};
+  if (campaign && !SCHEDULE.some((name) => name in changes)) return daysOf(campaign);
+  return planDraft({ rounds, zone, opens_at, closes_at, stock: 1 }).then(daysOf, ignoreRejection);
+}
+
 export class LivePlan {
+  /** The settings that must agree with each other, as of the latest response. They have the form of a response.
+   * @type {Record<string, any>} */
+  rules = {};
   /** Absent while the server rejects the answers. @type {Schemas['CampaignPlan'] | undefined} */
   #plan;
   /** The settings that were asked about last. */
@@ -72,9 +104,18 @@ export class LivePlan {
 
       // The title keeps a change from being empty.
       const response = campaign
-        ? dryRun(/** @type {const} */ (`${campaignPath(campaign.id)}/change`), { title: campaign.title, ...changes }, campaign)
+        ? dryRun(
+            /** @type {const} */ (`${campaignPath(campaign.id)}/change`),
+            { title: campaign.title, ...changes },
+            campaign,
+          )
         : planDraft(settings);
-      this.#plan = await response.then(({ plan }) => plan, ignoreRejection);
+      const accepted = await response.catch(ignoreRejection);
+      const planned = accepted ? rulesAfter(accepted) : await planDays(settings, changes, campaign);
+
+      const { opens_at, rounds, limits, choices } = settings;
+      this.rules = { opens_at, rounds: stated(rounds), limits, choices, definition: settings, ...planned };
+      this.#plan = accepted?.plan;
     }
   }
 }

@@ -4,14 +4,14 @@ import { Problem, serverNow } from './api.js';
 import { describePage, describeSettings } from './campaign-changes.js';
 import { nameIn, SETTINGS } from './campaign-changes-words.js';
 import { lacksFacts, noFacts } from './campaign-facts.js';
-import { lacksPayPage, noPayPage } from './campaign-texts.js';
+import { keptDescription, lacksPayPage, noPayPage } from './campaign-texts.js';
 import { ChangeRows, warningTexts } from './change-preview.js';
 import { problemText } from './common-words.js';
 import { timeWords } from './dates.js';
 import { invalidCells } from './editor-choice-times.js';
 import { missingCodes, reusesCodes } from './editor-codes.js';
 import { gapOf, offerOf, timeTargets } from './editor-definition.js';
-import { questionOf } from './editor-form.js';
+import { lengthenedPeriods, questionOf } from './editor-form.js';
 import { refusal } from './editor-save.js';
 import { findMisfit, missingTimes, untimedSlots } from './editor-slots.js';
 import { exitOf, reflect, showProblem } from './editor-view.js';
@@ -51,7 +51,7 @@ export function explain(t, work, problem) {
     if (name === 'time_missing') return words.timeMissing(more.label, words.columns[String(more.column)]);
     if (name === 'after_last_round') return words.afterLastRound(timeWords(String(more.end)));
     if (name === 'codes_missing' && work.isPublished) return refusals.codes_first;
-    const ofField = isInvalid && (invalid[field] ?? (field && invalid.other));
+    const ofField = isInvalid && (invalid[field] ?? invalid[field.replace(/\.\d+/, '')] ?? (field && invalid.other));
     return obstacleText(words, more) || refusals[name] || ofField || problemText(problem);
   };
   const toChange = more.extend_with?.[0] ?? more.blocked_by ?? field;
@@ -155,8 +155,7 @@ function changeEffects(t, work, offer) {
     before?.is_past && !after.is_past && html`<b>${t.effects.reopens(count(after.left))}</b>`,
     ...openingNow(work).map(({ label }) => html`<b>${t.effects.valueOpensNow(label)}</b>`),
     ...describeSettings(listed, { ...work.versions, page: offer, at: new Date(serverNow()).toISOString() }),
-    // A generated description only repeats the rules.
-    ...describePage(work.pageDifferences.filter(({ field }) => field !== 'description' || work.isDescriptionEdited)),
+    ...describePage(work.pageDifferences),
     changes.some(({ field }) => field === 'pace_per_minute') && work.answers.pace_per_minute === '' && t.admitsAll,
     work.newFile && t.effects.addsCodes(count(work.newFile.found.count)),
   ].filter(Boolean);
@@ -178,7 +177,9 @@ function confirm(t, work) {
   if (untimed.length) effects.push(html`<b>${t.untimed(untimed[0].label, untimed.length - 1)}</b>`);
   const changesCoupons = work.won > 0 && work.changesCoupons;
   const warnings = warningTexts(work.changePreview, work.versions?.before ?? campaign);
+  warnings.push(...lengthenedPeriods(t, work));
   effects.unshift(...warnings.map((text) => html`<b>${text}</b>`));
+  const mayBeOutdated = work.keepsDescription && (!work.isPublished || work.trialChanges.length > 0);
 
   const Rules = html`${sentence(campaign, offer)}<small class="soft">${details(campaign, offer).join(' · ')}</small>`;
   return ask({
@@ -191,6 +192,7 @@ function confirm(t, work) {
       <p class="quote"><b>${work.answers.benefit || campaign.title}</b>${!work.isPublished && Rules}</p>
       <ul class="effects">${effects.filter(Boolean).map((effect) => html`<li>${effect}</li>`)}</ul>
       ${work.isPublished && ChangeRows(work.changePreview, work.versions.after, offer)}
+      ${mayBeOutdated && html`<p class="hint">${keptDescription(offer)}</p>`}
       ${HazardChecks(work.hazards)}
       ${Plan(planWithoutHazards(work), offer, campaign)}`,
   });

@@ -3,8 +3,9 @@ import { zoneWords } from './dates.js';
 import { hasTimes, parseTime, TIME_FIELDS } from './editor-choice-times.js';
 import { Add, Amount, Check, Compound, Hint, Lines, Menu, named, Pair, Remove, Text, When } from './editor-controls.js';
 import { changesAhead, isFixed } from './editor-locks.js';
-import { choiceKey, limitKeys, timeTargets } from './editor-definition.js';
-import { count, flag, html, Icon } from './html.js';
+import { choiceKey, limitKeys, plainPeriods, timeTargets } from './editor-definition.js';
+import { lengthOf } from './editor-periods.js';
+import { count, flag, html, Icon, Select } from './html.js';
 import { WEEKDAYS } from './dibs-schedule.js';
 import { weekdayName } from './dates.js';
 
@@ -30,6 +31,43 @@ export function Holidays(form) {
     return html`<div class="time-row">${When(form, `except.${i}`, 'date', { label, hint: '' })}${Remove(form, `except.${i}`, label)}</div>`;
   };
   return Compound(form, 'except', html`${answers.except.map(Row)}${Add(form, 'except', t.add.except)}`);
+}
+
+export function OwnDays(form) {
+  const { t, answers } = form;
+  const days = [...Object.entries(t.options.day), ...WEEKDAYS.map((day) => [day, t.everyWeekday(weekdayName(day))])];
+  const Row = ({ day, max }, i) => {
+    const path = `ownDays.${i}`;
+    const label = t.nthOwnDay(i + 1);
+    return html`
+      <fieldset class="own-day" ${flag('disabled', isFixed(form, path))}>
+        ${Select(`${path}.day`, label, days, day)}
+        <span class="unit">
+          <input ${named(form, `${path}.max`, 'ownDays')} type="number" inputmode="numeric" value="${max}"
+            aria-label="${t.amountOf(label)}"><span>${t.units.coupons}</span>
+        </span>
+        ${Remove(form, path, label)}
+        ${day === 'date' && When(form, `${path}.date`, 'date', { label: t.dateOf(label), hint: '' })}
+      </fieldset>`;
+  };
+  if (!answers.ownDays.length && isFixed(form, 'ownDays')) return '';
+
+  const hasOwnValues = answers.choices[0]?.values.some(({ max }) => max !== '');
+  const content = html`${answers.ownDays.map(Row)}${Add(form, 'ownDays', t.add.ownDays)}`;
+  return Compound(form, 'ownDays', content, hasOwnValues ? { hint: t.ownValuesStay } : {});
+}
+
+// The periods that a file or an earlier release has given to daily rounds.
+export function Periods(form) {
+  const { t, answers } = form;
+  if (answers.repeat !== 'daily' || !answers.datedPeriods.length) return '';
+
+  const Row = (period, i) => {
+    const length = lengthOf(period);
+    const options = { label: t.periodStarts(t.keys[period.name] ?? period.name), hint: t.afterLastStart(length) };
+    return Text(form, `datedPeriods.${i}.starts`, options);
+  };
+  return Compound(form, 'datedPeriods', html`<div class="fields">${answers.datedPeriods.map(Row)}</div>`);
 }
 
 export function Weekdays(form) {
@@ -160,7 +198,7 @@ export const roundWord = ({ repeat, times }) => (repeat === 'daily' && times.len
 /** The periods that a limit per person can have. @returns {[string, string][]} */
 export function personPeriods({ t, answers }) {
   const hasDays = roundWord(answers) !== 'day' || answers.limitPer === 'day';
-  const periods = ['round', ...(hasDays ? ['day'] : []), 'week', 'event'];
+  const periods = ['round', ...plainPeriods(answers).filter((key) => key !== 'day' || hasDays), 'event'];
   return periods.map((key) => [key, t.options.limitPer[key === 'round' && !hasDays ? 'day' : key]]);
 }
 

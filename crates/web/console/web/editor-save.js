@@ -3,6 +3,7 @@
 /** @import { Hazards } from './hazards.js' */
 import { adoptRevision, api, campaignPath, Problem, randomKey, revisionOf } from './api.js';
 import { differences, withValues } from './campaign-changes.js';
+import { textOf } from './campaign-texts.js';
 import {
   canLastUntilNext,
   definitionOf,
@@ -19,7 +20,7 @@ import {
 import { LivePlan, planDraft } from './editor-plan.js';
 import { acceptingSender, dryRun } from './hazards.js';
 import { withLastingLimits } from './rules-limits.js';
-import { description, isSame } from './rules.js';
+import { generateDescription, isSame } from './rules.js';
 
 const COUPON_SETTINGS = ['valid_from', 'valid_until', 'valid_days', 'max_redemptions'];
 // The answers that fit any rules, so they can be carried over to a colleague's version of the event.
@@ -106,7 +107,7 @@ export class Work {
     this.#storedPage = answers.page;
     this.#savedTexts = { ...answers };
     this.#savedDefinition = definitionOf(answers);
-    this.#savedOffer = { ...offerOf(answers), description: answers.page.description };
+    this.#savedOffer = { ...offerOf(answers), generated_description: answers.page.generated_description };
   }
 
   get isPublished() {
@@ -134,16 +135,23 @@ export class Work {
 
   // The body of the change that a save sends.
   get changes() {
-    const edited = Object.entries(difference(this.#savedDefinition ?? {}, definitionOf(this.answers)));
+    const definition = definitionOf(this.answers);
+    const edited = Object.entries(difference(this.#savedDefinition ?? {}, definition));
     const changes = Object.fromEntries(edited.filter(([, value]) => value !== undefined));
     const unset = edited.filter(([, value]) => value === undefined).map(([name]) => name);
+    const hasNewRounds = 'rounds' in changes;
+
+    // The form shows stored round numbers as dates. They depend on each other, so both settings are converted at once.
+    if (this.campaign?.definition_in_dates && (hasNewRounds || 'limits' in changes)) {
+      Object.assign(changes, { rounds: definition.rounds, limits: definition.limits });
+    }
 
     // The form has no question for an opening beside a list of rounds, so one from a file must not stay.
     const isListed = ['daily', 'listed'].includes(this.answers.repeat);
     const hasOwnOpening = this.campaign?.definition?.opens_at && this.canChange.opens_at === 'freely';
     // Without its list of rounds, an event keeps its opening unless the change names it.
     const opensAtOnce = this.answers.repeat === 'once' && this.answers.atOnce;
-    if (((isListed && hasOwnOpening) || opensAtOnce) && 'rounds' in changes) unset.push('opens_at');
+    if (((isListed && hasOwnOpening) || opensAtOnce) && hasNewRounds) unset.push('opens_at');
     return unset.length ? { ...changes, unset: [...new Set(unset)] } : changes;
   }
 
@@ -160,11 +168,14 @@ export class Work {
   }
 
   get pageDifferences() {
-    return differences(this.#savedOffer, offerOf(this.answers));
+    // A generated description only repeats the rules.
+    return differences({ ...this.#savedOffer, generated_description: undefined }, offerOf(this.answers));
   }
 
-  get isDescriptionEdited() {
-    return 'description' in this.unsavedTexts;
+  /** Whether the page keeps a description that was there before, and that may name other rules. */
+  get keepsDescription() {
+    const { description, page, lang } = this.answers;
+    return description !== '' && description === textOf(page.description, lang);
   }
 
   /** Whether a save changes the coupons that customers have. They show the event's current page. */
@@ -185,9 +196,9 @@ export class Work {
     return !isSame(before, after) || this.trialChanges.some(({ field }) => COUPON_SETTINGS.includes(field));
   }
 
-  // The definition in the form of a response, with the total and the end of the server's plan.
+  // The definition in the form of a response, with the days, the total and the end of the server's plan.
   get preliminary() {
-    const rules = rulesOf(this.answers);
+    const rules = stated({ ...rulesOf(this.answers), ...this.plan.rules });
     const { total, endsAt } = this.plan;
     return { ...rules, stock: rules.stock ?? total, counts: { quantity: total }, ends_at: endsAt };
   }
@@ -242,7 +253,7 @@ export class Work {
     const after = {
       ...withValues(this.campaign, this.trialChanges, 'to'),
       ...(this.answers.stock === '' && { stock: this.plan.total }),
-      daily_schedule: answer?.daily_schedule,
+      calendar: answer?.plan?.calendar ?? this.campaign.calendar,
       adjusted: this.changePreview?.adjusted,
     };
     this.versions = { before: withLastingLimits(this.campaign), after: withLastingLimits(after) };
@@ -374,7 +385,8 @@ export class Work {
 
   async #savePage() {
     const offer = offerOf(this.answers);
-    offer.description ??= description(this.campaign, offer, this.answers.descriptionOffset);
+    const earlier = this.#storedPage.generated_description;
+    offer.generated_description = offer.description ? undefined : generateDescription(this.campaign, offer, earlier);
     const changes = difference(this.#savedOffer, offer);
     if (!Object.keys(changes).length) return;
     // The call replaces the whole page, and a colleague may have changed another part.

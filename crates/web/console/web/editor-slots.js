@@ -3,7 +3,7 @@
 /** @import { Target, Times } from './editor-choice-times.js' */
 import { serverNow } from './api.js';
 import { hasTimes, parseTime, TIME_FIELDS } from './editor-choice-times.js';
-import { addDays, DAY_MS, timeIn } from './rules-rounds.js';
+import { dateIn, DAY_MS, daysBetween } from './rules-rounds.js';
 
 /** @typedef {Target & { label: string }} Slot */
 /** @typedef {Times & { ends_at?: string, valid_days?: number, valid_zone?: string }} Schedule */
@@ -28,11 +28,10 @@ export function untimedSlots(slots, published) {
   return slots.filter((slot) => timed.has(slot.key) && !hasTimes(slot) && isAdded(slot, published));
 }
 
-/** @param {Schedule} event @param {number} wonAt */
-function expiryByDays({ valid_days: days, valid_zone: timeZone }, wonAt) {
-  if (!days) return Infinity;
-  if (!timeZone) return wonAt + days * DAY_MS;
-  return timeIn(`${addDays(new Date(wonAt).toLocaleDateString('sv', { timeZone }), days)}T00:00`, timeZone);
+/** @param {Schedule} event @param {number} wonAt @param {number} firstUse */
+function expiresBefore({ valid_days: days, valid_zone: zone }, wonAt, firstUse) {
+  if (!days || !firstUse) return false;
+  return (zone ? daysBetween(dateIn(wonAt, zone), dateIn(firstUse, zone)) : (firstUse - wonAt) / DAY_MS) >= days;
 }
 
 /** Names the value for which the server has rejected `choice_times`, if its times show why. @param {Slot[]} slots @param {Schedule} event */
@@ -44,8 +43,7 @@ export function findMisfit(slots, event) {
     const start = Math.max(opening || 0, opens || 0);
     const ends = [closes, until, closing, expiry, Date.parse(event.ends_at ?? '')];
     if (ends.some((end) => end <= start) || until <= from || until <= firstUse) return { slot, expiresFirst: false };
-    if (expiry <= from || expiryByDays(event, Math.max(start, serverNow())) <= from)
-      return { slot, expiresFirst: true };
+    if (expiry <= from || expiresBefore(event, Math.max(start, serverNow()), from)) return { slot, expiresFirst: true };
   }
   return undefined;
 }

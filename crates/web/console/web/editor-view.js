@@ -51,15 +51,19 @@ function Actions(t, work) {
 // An event with a missing date or a blank condition has no rules to tell.
 export const hasRules = (answers) => [undefined, 'data'].includes(gapOf({ ...answers, title: '-' }));
 
+// Only the server knows the days of daily rounds, and it rejects a schedule without any.
+const hasDays = ({ rounds, calendar }) => !rounds?.daily || Boolean(calendar);
+
 function Readback(t, work, campaign, offer) {
   const Part = (part) =>
     part.field ? html`<a href="#form" data-do="jump" data-field="${part.field}">${part.text}</a>` : part;
   const { problem } = work;
   const Refusal = () => html`<p class="warning" id="problem" tabindex="-1">${Icon('alert')}${problem.text(t)}</p>`;
   const hasPlace = problem && document.getElementById(`${problem.question}-hint`);
+  const isTold = hasRules(work.answers) && hasDays(campaign);
   return html`
-    <p class="sentence">${hasRules(work.answers) ? sentenceParts(campaign, offer).map(Part) : t.incomplete}</p>
-    <p class="soft">${hasRules(work.answers) && details(campaign, offer).join(' · ')}</p>
+    <p class="sentence">${isTold ? sentenceParts(campaign, offer).map(Part) : t.incomplete}</p>
+    <p class="soft">${isTold && details(campaign, offer).join(' · ')}</p>
     ${problem && !hasPlace && Refusal()}
     ${problem?.isConflict && html`<button class="button quiet" data-do="loadLatest">${t.loadLatest}</button>`}`;
 }

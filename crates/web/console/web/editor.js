@@ -19,6 +19,7 @@ import { isCommitted } from './editor-locks.js';
 import { uploadPicture } from './editor-picture.js';
 import { planDraft } from './editor-plan.js';
 import { explain, finish, saveDraft } from './editor-publish.js';
+import { newOwnDay } from './editor-round-quantities.js';
 import { refusal, Work } from './editor-save.js';
 import { Kinds, loadEvents, offeredKinds, Past } from './editor-start.js';
 import { listText, parseTable, tableText } from './editor-table.js';
@@ -33,6 +34,7 @@ const NEW_ROWS = {
   times: () => '',
   listed: () => '',
   except: () => '',
+  ownDays: newOwnDay,
   choices: () => newChoice(),
   values: newValue,
   limits: newLimit,
@@ -47,6 +49,7 @@ async function startWork(answers, campaign) {
   const work = new Work(answers, campaign, (campaign ?? (await planDraft({ stock: 1 }))).can_change);
   await work.refreshPlan();
   // What an earlier event has set there must not go unseen.
+  if (answers.description) work.openSections.add('more-benefit');
   if (answers.limits.length) work.openSections.add('more-limits');
   if (answers.require.length) work.openSections.add('more-audience');
   if (timeTargets(answers).some(hasTimes)) work.openSections.add('times');
@@ -154,6 +157,7 @@ function change(t, work, apply) {
   const hasOwnExpiry = hasDatedSlots(answers) || answers.codes === 'file';
   if (work.defaultValidity) answers.validity = hasOwnExpiry ? 'none' : work.defaultValidity;
   if (!hasRounds(answers) && answers.validity === 'round') answers.validity = '7';
+  if (answers.repeat !== 'daily' && answers.limitPer === 'month') answers.limitPer = 'event';
   if (answers.start === before.start) work.daysBeforeTyping = undefined;
   else answers.end = lastDayAfter(answers.start, (work.daysBeforeTyping ??= before));
   Object.assign(work, { problem: undefined, isJustSaved: false });
@@ -313,6 +317,10 @@ const actions = {
   removePicture({ dataset: { path } }, t, { data: work }) {
     change(t, work, (answers) => write(answers, path, ''));
     jump(`${path}-file`);
+  },
+  generateDescription(_, t, { data: work }) {
+    change(t, work, (answers) => (answers.description = ''));
+    jump('description');
   },
   removeFile(_, t, { data: work }) {
     change(t, work, () => (work.file = undefined));

@@ -91,12 +91,13 @@ export function acceptingSender(accepted) {
 
 /**
  * A dry run changes nothing, so it accepts without a question. `hazards` are those that the real write must accept.
- * @template {string} Path @param {Path} path @param {object} body
- * @param {object} [unchangedSince] the campaign as it was read, without which a list cannot lose a limit or a holiday
+ * @template {string} Path @param {Path} path @param {object} body @param {object} [unchangedSince] as in the real write
  */
 export async function dryRun(path, body, unchangedSince) {
   /** @type {Hazards[]} */
   const found = [];
-  const answer = await send(/** @type {const} */ (`${path}?dry_run=true`), { body, unchangedSince }, [], (one) => found.push(one));
+  const answer = await send(/** @type {const} */ (`${path}?dry_run=true`), { body, unchangedSince }, [], (one) =>
+    found.push(one),
+  );
   return { ...answer, hazards: found.at(0) };
 }

@@ -3,7 +3,7 @@ import { serverNow } from './api.js';
 import { needsFacts } from './campaign-facts.js';
 import { couponVerdict, stateOf } from './till-offer.js';
 import { roundDays } from './round-names.js';
-import { latestEnd, localDate, roundAt } from './rules-rounds.js';
+import { dateIn, localDate, roundAt } from './rules-rounds.js';
 
 // Answers to a press that was in time for a round.
 const IN_TIME = ['sold_out', 'limit_reached', 'waitlisted', 'cancelled'];
@@ -199,7 +199,10 @@ function mayHaveMissedOwnTimes(data, { verdict, at }) {
   const { choice_times: times, rounds } = data.campaign;
   if (times) return ['not_open', 'closed'].includes(verdict);
   const { number, start } = roundAt(data, at);
-  return verdict === 'not_open' && number > 0 && Date.parse(at) < latestEnd(rounds, start);
+  if (verdict !== 'not_open' || number === 0) return false;
+
+  const { open_seconds: length = Infinity, midnight_zone: zone } = rounds;
+  return Date.parse(at) < start + length * 1000 && (!zone || dateIn(at, zone) === dateIn(start, zone));
 }
 
 function ofPress(data, press) {

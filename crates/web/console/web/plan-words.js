@@ -13,6 +13,7 @@ const KOREAN_KEYS = {
   user: '1인',
   round: '회차당',
   week: '일주일에',
+  month: '한 달에',
   day: '하루',
   store: '매장마다',
   item: '상품마다',

@@ -2,7 +2,8 @@
 import { api, serverNow } from './api.js';
 import { textOf } from './campaign-texts.js';
 import { html } from './html.js';
-import { holidaysOf, shownSchedule } from './rules-rounds.js';
+import { isPeriod, maxReader } from './rules-limits.js';
+import { shownSchedule } from './rules-rounds.js';
 
 // The server sends these from the folder above the console.
 const fileOf = (name) => new URL(`../${name}`, import.meta.url).href;
@@ -34,7 +35,6 @@ function offerOf(campaign, offer, language) {
     rules: {
       ...campaign,
       ...shownSchedule(campaign),
-      rounds: campaign.rounds && { ...campaign.rounds, except: holidaysOf(campaign.rounds) },
       has_rounds: Boolean(campaign.rounds),
       per_user_limit: campaign.per_user_limit ?? (namesUser ? 0 : (campaign.max_quantity ?? 1)),
       limits: limits
@@ -45,15 +45,14 @@ function offerOf(campaign, offer, language) {
 }
 
 // The choices, before anybody has pressed.
-function optionsOf({ choices = {}, limits = [], choice_times: times = {} }) {
+function optionsOf(campaign) {
+  const { choices = {}, limits = [], choice_times: times = {} } = campaign;
   const names = Object.keys(choices).filter((name) => Array.isArray(choices[name]));
   const order = inOrder(names.sort(), choices);
   const leftOf = (name) => {
-    const { max = Infinity } =
-      limits.find(({ per }) => per.includes(name) && per.every((key) => key === name || key === 'round')) ?? {};
-    return choices[name].map((value) =>
-      [max, max[value], max['*'], Infinity].find((units) => typeof units === 'number'),
-    );
+    const isOfChoice = ({ per }) => per.includes(name) && per.every((key) => key === name || isPeriod(key, campaign));
+    const maxOf = maxReader(limits.find(isOfChoice) ?? { per: [], max: Infinity }, campaign);
+    return choices[name].map((value) => maxOf({ [name]: value }));
   };
   const openingsOf = (name) =>
     Object.fromEntries(Object.entries(times[name] ?? {}).map(([value, own]) => [value, own.opens_at]));

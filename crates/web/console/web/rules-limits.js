@@ -1,7 +1,8 @@
-// Reads and writes the `max` of a limit as the server does. docs/limits.md describes its forms.
+// Reads the `max` of a limit. docs/limits.md describes its forms.
 /** @import { Rounds, Schemas } from './api-types.js' */
 import { serverNow } from './api.js';
-import { namedCount } from './rules-rounds.js';
+import { WEEKDAYS } from './dibs-schedule.js';
+import { countOf } from './rules-rounds.js';
 
 /** @typedef {number | { [name: string]: any }} Max */
 /** @typedef {{ per: string[], max: Max, counts?: string }} Limit */
@@ -16,8 +17,17 @@ import { namedCount } from './rules-rounds.js';
  * @property {string} [state]
  */
 
-/** @type {(key: string, rules: Rules) => boolean} */
-export const isPeriod = (key, { rounds }) => key === 'round' || Object.hasOwn(rounds?.periods ?? {}, key);
+/** The periods that daily rounds have without `periods`. */
+export const CALENDAR_PERIODS = ['day', 'week', 'month'];
+
+/** Whether a name in `max` is a date, with or without a time, or a weekday. @param {string} name */
+export const isDated = (name) => /^\d{4}-\d\d-\d\d/.test(name) || WEEKDAYS.includes(name);
+
+/** @param {string} key @param {Rules} rules */
+export function isPeriod(key, { rounds, choices = {} }) {
+  if (key === 'round' || Object.hasOwn(rounds?.periods ?? {}, key)) return true;
+  return Boolean(rounds?.daily) && CALENDAR_PERIODS.includes(key) && !Object.hasOwn(choices, key);
+}
 /** @type {(limit: Limit, rules: Rules) => string | undefined} */
 export const periodOf = ({ per }, rules) => per.find((key) => isPeriod(key, rules));
 /** @type {(limit: { per: string[] }, keys: string[]) => boolean} */
@@ -29,6 +39,9 @@ export function slotOf(key, round, { rounds }) {
   return Array.isArray(period) ? period.filter((first) => first <= round).length : Math.ceil(round / period);
 }
 
+/** @type {(key: string, rules: Rules) => number} */
+export const lastSlotOf = (key, rules) => slotOf(key, countOf(rules.rounds) ?? Infinity, rules);
+
 /** The first round of a round or period. @param {string} key @param {number} slot @param {Rules} rules */
 export function firstRoundOf(key, slot, { rounds }) {
   const period = key === 'round' ? 1 : (rounds?.periods?.[key] ?? 1);
@@ -36,22 +49,24 @@ export function firstRoundOf(key, slot, { rounds }) {
 }
 
 /** The number of rounds that have begun. @param {Rules} rules */
-export function begunRounds({ round, state }) {
+function begunRounds({ round, state }) {
   if (state === 'closed') return Infinity;
   return round && state !== 'draft' ? round.number - (Date.parse(round.opens_at) > serverNow() ? 1 : 0) : 0;
 }
 
 /** A `by` with a number is a value of that name. @param {Record<string, any>} max @returns {[string, Max][]} */
-const entriesOf = (max) => Object.entries(max).filter(([, inner]) => typeof inner !== 'string');
+export const entriesOf = (max) => Object.entries(max).filter(([, inner]) => typeof inner !== 'string');
 /** @param {Record<string, any>} max */
 const namesIn = (max) => entriesOf(max).flatMap(([name]) => (name === '*' ? [] : [name]));
 /** @type {(max: Record<string, any>, value: string) => Max | undefined} */
-const entryOf = (max, value) => (Object.hasOwn(max, value) && typeof max[value] !== 'string' ? max[value] : max['*']);
+export const entryOf = (max, value) =>
+  Object.hasOwn(max, value) && typeof max[value] !== 'string' ? max[value] : max['*'];
 /** @type {(keys: string[], key: string) => string[]} */
-const without = (keys, key) => keys.filter((other) => other !== key);
+export const without = (keys, key) => keys.filter((other) => other !== key);
 
 /**
  * The key whose values an object of `max` names: that in `by`, or the first that has them all, or else a fact.
+ * The history needs this for the limits of the past, which the server has only as JSON.
  * @param {Record<string, any>} max @param {string[]} keys @param {Rules} rules @returns {string}
  */
 export function ownerOf(max, keys, rules) {
@@ -62,7 +77,8 @@ export function ownerOf(max, keys, rules) {
     const values = new Set(rules.choices?.[key]?.map(String));
     return names.every((name) => (isPeriod(key, rules) ? /^\d+$/.test(name) : values.has(name)));
   };
-  return keys.find(hasAll) ?? keys.find((key) => key !== 'user' && !isPeriod(key, rules)) ?? keys[0];
+  const dated = names.every(isDated) ? keys.find((key) => isPeriod(key, rules)) : undefined;
+  return keys.find(hasAll) ?? dated ?? keys.find((key) => key !== 'user' && !isPeriod(key, rules)) ?? keys[0];
 }
 
 /**
@@ -72,7 +88,7 @@ export function ownerOf(max, keys, rules) {
 export function numbersOf({ per, max }, rules, given = {}) {
   if (typeof max !== 'object') return [max];
   const key = ownerOf(max, per, rules);
-  const total = key === 'round' ? namedCount(rules.rounds ?? {}) : rules.choices?.[key]?.length;
+  const total = isPeriod(key, rules) ? lastSlotOf(key, rules) : rules.choices?.[key]?.length;
   // The server writes `"*":0` also if no value is left for it.
   const used = entriesOf(max).filter(([name]) => name !== '*' || namesIn(max).length !== total);
   const inner = Object.hasOwn(given, key) ? [entryOf(max, given[key])] : used.map(([, part]) => part);
@@ -100,27 +116,11 @@ export function listedIn({ per, max }, rules, wanted) {
 }
 
 /**
- * Removes the maximums of some values of a choice.
- * @param {Limit} limit @param {Rules} rules @param {string} choice @param {string[]} values @returns {Limit}
- */
-export function withoutValues(limit, rules, choice, values) {
-  /** @type {(max: Max, keys: string[]) => Max} */
-  const prune = (max, keys) => {
-    if (typeof max !== 'object') return max;
-    const key = ownerOf(max, keys, rules);
-    const kept = entriesOf(max).filter(([name]) => key !== choice || !values.includes(name));
-    const pruned = Object.fromEntries(kept.map(([name, part]) => [name, prune(part, without(keys, key))]));
-    return namesIn(pruned).length ? { by: key, ...pruned } : (pruned['*'] ?? 0);
-  };
-  const isListed = listedIn(limit, rules, choice).some((value) => values.includes(value));
-  return isListed ? { ...limit, max: prune(limit.max, limit.per) } : limit;
-}
-
-/**
  * The limits without the numbers of the first rounds. After a change, the server keeps these in `max` by itself.
  * @param {Rules} rules @returns {Limit[]}
  */
-export function limitsAfter(rules, rounds = begunRounds(rules)) {
+export function limitsAfter(rules) {
+  const rounds = begunRounds(rules);
   return (rules.limits ?? []).map((limit) => {
     const [{ max, per }, key] = [limit, periodOf(limit, rules)];
     if (!key || typeof max !== 'object' || ownerOf(max, per, rules) !== key || !('*' in max)) return limit;

@@ -2,8 +2,8 @@
 /** @import { Limit } from './rules-limits.js' */
 import { serverNow } from './api.js';
 import { sentenceWords } from './rules-sentence-words.js';
-import { listedIn, maxReader, numbersOf } from './rules-limits.js';
-import { dailyOpenings, localDate, namedCount } from './rules-rounds.js';
+import { isDated, listedIn, maxReader, numbersOf } from './rules-limits.js';
+import { localDate } from './rules-rounds.js';
 
 /** @param {number[]} numbers */
 const isEven = (numbers) => numbers.every((n) => n === numbers[0]);
@@ -11,10 +11,11 @@ const isEven = (numbers) => numbers.every((n) => n === numbers[0]);
 /** The current round, the next one, and each later one whose quantity can differ from the day before. @param {Limit} limit @param {any} campaign */
 function distinctRounds(limit, campaign) {
   const current = campaign.state === 'closed' ? 1 : (campaign.round?.number ?? 1);
-  const last = namedCount(campaign.rounds) ?? Infinity;
-  const listed = listedIn(limit, campaign, 'round').map(Number);
-  const edges = [current, ...listed].flatMap((round) => [round, round + 1]);
-  return [current, ...new Set(edges.filter((round) => round > current && round <= last))];
+  const last = campaign.calendar?.round_count ?? Infinity;
+  const listed = listedIn(limit, campaign, 'round');
+  const edges = [current, ...listed.map(Number)].flatMap((round) => [round, round + 1]);
+  // Only answers that the server has not accepted still have dates.
+  return [current, ...new Set(edges.filter((round) => round > current && round <= last)), ...listed.filter(isDated)];
 }
 
 /** Whether staff have ended a store for all days. @param {any} campaign @param {Record<string, string>} keys */
@@ -66,7 +67,6 @@ export function shareWords(limit, campaign, nameOfKey) {
 export function totalWords(campaign) {
   const t = sentenceWords();
   const total = campaign.counts?.quantity ?? campaign.stock;
-  const days = campaign.rounds && namedCount(campaign.rounds);
-  const closesEarly = dailyOpenings(campaign)?.last !== dailyOpenings({ ...campaign, closes_at: undefined })?.last;
-  return days > 1 && !closesEarly ? t.overDays(total, days) : t.inAll(total);
+  const days = campaign.calendar?.round_count;
+  return days > 1 ? t.overDays(total, days) : t.inAll(total);
 }

@@ -1,24 +1,11 @@
 // The rules of an event in words. `campaign` is an answer of the API, or a definition.
 import { nameOf, textOf } from './campaign-texts.js';
-import { dayWords, endWords, reader, timeWords, zoneWords } from './dates.js';
+import { dayWords, endWords, reader, timeWords, zone as browserZone, zoneWords } from './dates.js';
 import { dailyWords, holidayWords, weekdayWords } from './dibs-schedule.js';
 import { count } from './html.js';
 import { paceText, paceWords } from './pace-words.js';
-import { isPeriod, limitsAfter, numbersOf, ownerOf, withLastingLimits } from './rules-limits.js';
-import {
-  dailyOpenings,
-  dailyPattern,
-  dayAfter,
-  firstOpening,
-  holidaysOf,
-  localTime,
-  namedCount,
-  namedTimes,
-  opensAtOnce,
-  periodOfDays,
-  periodText,
-  shownSchedule,
-} from './rules-rounds.js';
+import { CALENDAR_PERIODS, isPeriod, limitsAfter, numbersOf, ownerOf, withLastingLimits } from './rules-limits.js';
+import { clockIn, countOf, firstOpening, opensAtOnce, periodText, shownSchedule } from './rules-rounds.js';
 import { sentenceWords } from './rules-sentence-words.js';
 import { runningValues, shareWords, totalWords } from './rules-supply.js';
 import { words } from './rules-words.js';
@@ -39,41 +26,64 @@ const drawSeconds = (campaign) => campaign.draw?.seconds ?? campaign.draw_second
 // Whether a limit with these keys divides the stock.
 const isShare = (per, campaign) =>
   per.every((key) => isPeriod(key, campaign) || Object.hasOwn(campaign.choices ?? {}, key));
-export const hasOneRoundADay = ({ rounds }) =>
-  rounds?.every_seconds === 86_400 || dailyPattern(rounds)?.times.length === 1;
-// After a change of the hour, only `daily_schedule` tells that the listed rounds are days.
-const withDailySchedule = (campaign) =>
-  campaign.daily_schedule ? { ...campaign, rounds: { ...campaign.rounds, ...campaign.daily_schedule } } : campaign;
-export const countsInDays = (campaign) => hasOneRoundADay(withDailySchedule(campaign));
+// The history shows earlier rounds beside the present calendar.
+export const countsInDays = (/** @type {any} */ { rounds, calendar }) =>
+  Boolean(rounds) && calendar?.rounds_per_day === 1 && !(rounds.daily?.length > 1);
 export const endsAtMidnight = (campaign) =>
   countsInDays(campaign) && Boolean(campaign.rounds.midnight_zone) && !campaign.rounds.open_seconds;
 
-function openingParts(campaign, t) {
-  const { rounds } = campaign;
+// With one round a day, a limit per day is one per round.
+export function withDaysAsRounds(campaign) {
+  const isSameUnit = isPeriod('day', campaign) && (campaign.rounds.periods?.day ?? 1) === 1;
+  if (!isSameUnit || !campaign.limits) return campaign;
+
+  const renamed = (key) => (key === 'day' ? 'round' : key);
+  const rename = (name, value) => (name === 'by' ? renamed(value) : value);
+  const limits = campaign.limits.map((limit) =>
+    limit.per.includes('day')
+      ? { ...limit, per: limit.per.map(renamed), max: JSON.parse(JSON.stringify(limit.max, rename)) }
+      : limit,
+  );
+  return { ...campaign, limits };
+}
+
+// Daily rounds have the hours of their own zone. Other times have those of `zone`, or else of the browser.
+function openingParts(campaign, t, zone) {
+  const { rounds, calendar = {} } = campaign;
   const opening = rounds ? campaign.opens_at : firstOpening(campaign);
-  const [pattern, times = []] = [dailyPattern(rounds), namedTimes(rounds)];
-  const isAtOnce = !times.length && opensAtOnce({ opens_at: opening });
-  let [text, after] = isAtOnce ? [t.atOnce, t.afterRounds] : [timeWords(times[0] ?? opening), t.afterTime];
-  if (pattern && pattern.times.length > LISTED)
-    [text, after] = [t.timesADay(pattern.times.length, weekdayWords(reader(), campaign)), t.afterRounds];
-  else if (pattern) text = dailyWords(reader(), { daily: times.slice(0, pattern.times.length), rounds });
-  else if (times.length > 1) [text, after] = [t.listed(text, times.length), t.afterRounds];
-  else if (dailyOpenings(campaign) && !t.isFormer) text = dailyWords(reader(), { daily: [opening] });
-  else if (rounds?.every_seconds)
+  const isAtOnce = opensAtOnce({ opens_at: opening });
+  const days = shownSchedule(campaign);
+
+  let [text, after] = isAtOnce ? [t.atOnce, t.afterRounds] : [timeWords(clockIn(opening, zone)), t.afterTime];
+  if (calendar.daily) {
+    text = dailyWords(reader(), { ...days, daily: calendar.daily.map((time) => clockIn(time, calendar.zone ?? zone)) });
+  } else if (calendar.rounds_per_day > 1) {
+    [text, after] = [t.timesADay(calendar.rounds_per_day, weekdayWords(reader(), days)), t.afterRounds];
+  } else if (rounds?.at?.length > 1) {
+    [text, after] = [t.listed(text, rounds.at.length), t.afterRounds];
+  } else if (rounds?.every_seconds) {
     [text, after] = [t.every(isAtOnce ? t.fromNow : text, spanWords(rounds.every_seconds)), t.afterRounds];
+  }
+
   const seconds = drawSeconds(campaign);
   const rest = seconds ? t.draw({ text: spanWords(seconds), field: 'draw_seconds' }) : [after];
   return [{ text, field: 'opens_at' }, ...rest];
 }
 
 function periodWords(key, campaign, t) {
-  if (!campaign.rounds) return '';
+  const { rounds, definition } = campaign;
+  if (!rounds) return '';
   if (!key) return t.wholeEvent;
-  if (key === 'round') return hasOneRoundADay(campaign) ? t.perDay : t.perRound;
-  const period = campaign.rounds.periods[key];
-  if (isSame(period, periodOfDays(campaign, 1))) return t.perDay;
-  if (isSame(period, periodOfDays(campaign, 7))) return t.perWeek;
-  return Array.isArray(period) ? t.perPeriod(key) : t.perRounds(period);
+  if (key === 'round') return countsInDays(campaign) ? t.per.day : t.per.round;
+
+  // The server also writes a period of the calendar as a number of rounds.
+  const written = definition?.rounds?.periods?.[key];
+  if (typeof written !== 'number') return CALENDAR_PERIODS.includes(key) ? t.per[key] : t.perPeriod(key);
+
+  const { rounds_per_day: perDay, weekdays } = campaign.calendar ?? {};
+  const roundsADay = rounds.every_seconds ? 86_400 / rounds.every_seconds : perDay;
+  if (written === roundsADay) return t.per.day;
+  return written === roundsADay * (weekdays?.length ?? 7) ? t.per.week : t.perRounds(written);
 }
 
 // A store or a round without coupons is no part of a range.
@@ -100,7 +110,7 @@ function limitWords(limit, campaign, page, t) {
   const period = per.find((key) => isPeriod(key, campaign));
   // "Every day" has been said already.
   const isSaid =
-    period === 'round' && !per.includes('user') && namedTimes(campaign.rounds) && hasOneRoundADay(campaign);
+    period === 'round' && !per.includes('user') && countsInDays(campaign) && !campaign.rounds.every_seconds;
   const undrawn = keys.length || per.includes('user') ? amount : t.firstCome(amount);
   const won = isShare(per, campaign) && drawSeconds(campaign) ? t.drawn(amount) : undrawn;
   return t.limit(isSaid ? '' : periodWords(period, campaign, t), keys.join('·'), won, per.includes('user'));
@@ -108,7 +118,7 @@ function limitWords(limit, campaign, page, t) {
 
 // Whether a limit with one number for all its counters adds up to the stock.
 function addsUp({ per, max }, { stock, rounds, choices }) {
-  const sizes = per.map((key) => (key === 'round' ? namedCount(rounds) : choices?.[key]?.length));
+  const sizes = per.map((key) => (key === 'round' ? countOf(rounds) : choices?.[key]?.length));
   return sizes.reduce((product, size) => product * size, max) === stock;
 }
 
@@ -171,7 +181,8 @@ function furtherParts(campaign, page, t) {
   return Object.entries(rest).flatMap(([field, text]) => (text ? [{ text, field }] : []));
 }
 
-function clauses(campaign, page, t = phrases()) {
+function clauses(campaign, page) {
+  const t = phrases();
   const [first = [], ...supply] = supplyClauses(campaign, page, t);
   return [
     [...openingParts(campaign, t), ...first],
@@ -188,7 +199,7 @@ const sharedLimits = (campaign) => (campaign.limits ?? []).filter(({ per }) => !
 // Whether the event opens once or daily, and has at most one quantity: per day, per store, or per both.
 function isCommonKind(campaign) {
   const [share, ...others] = sharedLimits(campaign);
-  const isDaily = hasOneRoundADay(campaign) && dailyOpenings(campaign);
+  const isDaily = countsInDays(campaign) && campaign.calendar.daily;
   if (others.length || (campaign.rounds && !isDaily)) return false;
   if (!share) return !isDaily;
 
@@ -230,7 +241,7 @@ function wholeSentences(campaign, page) {
 
 // The rules in pieces. A piece with a `field` tells the value of that setting. A rare kind of event gets a list of phrases.
 export function sentenceParts(campaign, page) {
-  const rules = withDailySchedule(campaign);
+  const rules = withDaysAsRounds(campaign);
   return isCommonKind(rules) ? joined(wholeSentences(rules, page), ' ') : joined(clauses(rules, page), ', ');
 }
 
@@ -239,7 +250,7 @@ export const sentence = (campaign, page) => plain(sentenceParts(campaign, page))
 // The rules without the quantities of days and stores, as phrases by subject.
 export function termsOf(campaign, page) {
   const t = phrases();
-  const rules = withDailySchedule(campaign);
+  const rules = withDaysAsRounds(campaign);
   const seconds = drawSeconds(rules);
   const [{ text: opening }] = openingParts(rules, t);
 
@@ -248,7 +259,7 @@ export function termsOf(campaign, page) {
   return {
     schedule: [
       opening,
-      holidayWords(reader(), { rounds: { except: holidaysOf(rules.rounds ?? {}) } }),
+      holidayWords(reader(), shownSchedule(rules)),
       seconds && sentenceWords().entries(spanWords(seconds)),
     ]
       .filter(Boolean)
@@ -262,9 +273,8 @@ export function termsOf(campaign, page) {
 }
 
 // A later closing time adds no round.
-function extensionWords(campaign, pattern, t) {
-  const { closes_at: end } = shownSchedule(campaign);
-  return end && localTime(end) > dayAfter(pattern) && t.lastStaysOpen(dayWords(`${pattern.end}T12:00`), timeWords(end));
+function extensionWords({ outlasts_last_day: staysOpen, last_opening: last, closes_at: end, zone }, t) {
+  return staysOpen && t.lastStaysOpen(dayWords(clockIn(last, zone)), timeWords(end));
 }
 
 // One phrase for each value with its own times, in the order of the choices.
@@ -287,16 +297,15 @@ export function choiceTimeWords({ choice_times: setting = {}, choices = {} }, pa
 // What the sentence leaves out, as short phrases.
 export function details(campaign, page) {
   const t = phrases();
-  const { rounds, choices = {}, valid_until: until, valid_days: days } = campaign;
-  const pattern = dailyPattern(rounds);
+  const { rounds, calendar = {}, choices = {}, valid_until: until, valid_days: days } = campaign;
   return [
     shownSchedule(campaign).closes_at && periodText(campaign),
-    holidayWords(reader(), { rounds: { except: holidaysOf(withDailySchedule(campaign).rounds ?? {}) } }),
-    pattern?.zone && zoneWords(pattern.zone) !== zoneWords() && t.inZone(zoneWords(pattern.zone)),
+    holidayWords(reader(), shownSchedule(campaign)),
+    calendar.zone && zoneWords(calendar.zone) !== zoneWords() && t.inZone(zoneWords(calendar.zone)),
     rounds?.count && !countsInDays(campaign) && t.rounds(rounds.count),
     rounds?.open_seconds && (countsInDays(campaign) ? t.openEachDay : t.openFor)(spanWords(rounds.open_seconds)),
     rounds?.midnight_zone && t.untilMidnight,
-    pattern && extensionWords(campaign, pattern, t),
+    extensionWords(calendar, t),
     ...Object.entries(choices).map(([key, values]) => t.choice(key, keyName(key, page), values.length)),
     campaign.stock !== undefined &&
       !sentenceParts(campaign, page).some(({ field }) => field === 'stock') &&
@@ -334,105 +343,50 @@ function winnerWords(campaign, t) {
   return t.limit(periodWords(period, campaign, t), '', (drawSeconds(campaign) ? t.drawn : t.firstCome)(amount));
 }
 
-// The time that reads in this browser as `time` reads at an offset from UTC, in minutes.
-function readAt(time, utcOffset) {
-  if (utcOffset === undefined || !time || opensAtOnce({ opens_at: new Date(time).toJSON() })) return time;
-  const clock = new Date(new Date(time).getTime() + utcOffset * 60_000).toISOString().slice(0, -1);
-  return new Date(clock).toISOString();
-}
-
-// Daily rounds name their hours in a zone of their own, so they stay.
-function scheduleAt(campaign, utcOffset) {
-  const { rounds, opens_at: opening, closes_at: closing } = campaign;
-  if (utcOffset === undefined || rounds?.daily) return campaign;
-  const moved = (time) => readAt(time, utcOffset);
-  return {
-    ...campaign,
-    opens_at: moved(opening),
-    closes_at: moved(closing),
-    rounds: rounds?.at ? { ...rounds, at: rounds.at.map(moved) } : rounds,
-  };
-}
-
-function cardPhrases(stored, page, utcOffset) {
-  const campaign = scheduleAt(withDailySchedule(stored), utcOffset);
+function cardPhrases(campaign, page, zone) {
   const t = phrases();
-  const [{ text: opening }] = openingParts(campaign, t);
-  const isAhead = /draft|scheduled/.test(campaign.state ?? 'draft') && !campaign.reopens_at && !opensAtOnce(campaign);
-  const daily = dailyOpenings(campaign);
+  const { rounds, calendar = {} } = campaign;
+  const [{ text: opening }] = openingParts(campaign, t, zone);
+  const isAhead = /draft|scheduled/.test(campaign.state ?? 'draft') && !campaign.reopens_at;
   return [
-    campaign.rounds ? (namedTimes(campaign.rounds) || !opensAtOnce(campaign)) && opening : isAhead && t.opens(opening),
+    !opensAtOnce(campaign) && (rounds ? opening : isAhead && t.opens(opening)),
     winnerWords(campaign, t),
     personClauses(campaign, page, t).map(plain).join(', '),
-    daily?.last && t.until(dayWords(campaign.rounds.daily ? readAt(daily.last, utcOffset) : daily.last)),
+    calendar.last_opening && t.until(dayWords(clockIn(calendar.last_opening, calendar.zone ?? zone))),
     // The API shows the conditions only to staff.
     Object.keys(campaign.require ?? {}).length && t.eligible,
     campaign.max_redemptions && t.redemptions(campaign.max_redemptions),
   ].filter(Boolean);
 }
 
-// A long text loses whole phrases, so that the rest stays true. The numbers of rounds that have begun are left out.
-function describe(campaign, lang, separator, phrasesOf) {
+// A long text loses whole phrases, so that the rest stays true.
+function describe(campaign, page, lang, zone) {
   const shown = root.lang;
   // Dates take their language from the document.
   root.lang = lang;
   try {
-    const texts = phrasesOf({ ...campaign, limits: limitsAfter(campaign) });
-    while (texts.length > 1 && texts.join(separator).length > DESCRIPTION_CHARS) texts.pop();
-    return [...texts.join(separator)].slice(0, DESCRIPTION_CHARS).join('');
+    const texts = cardPhrases(campaign, page, zone);
+    while (texts.length > 1 && texts.join(' · ').length > DESCRIPTION_CHARS) texts.pop();
+    return [...texts.join(' · ')].slice(0, DESCRIPTION_CHARS).join('');
   } finally {
     root.lang = shown;
   }
 }
 
-// The line on a messenger's card, such as `선착순 46명 · 1인 1장`, in both languages.
-// Pages store it, and are recognised by its Korean wording. So that wording must stay.
-// Its times are those of the browser, or those at `utcOffset`.
-export function description(campaign, page, utcOffset) {
-  const rules = withLastingLimits(campaign);
-  const [ko, en] = ['ko', 'en'].map((lang) =>
-    describe(rules, lang, ' · ', (ahead) => cardPhrases(ahead, page, utcOffset)),
-  );
-  return { ko, en: en[0].toUpperCase() + en.slice(1) };
+function isKnownZone(zone) {
+  try {
+    return Boolean(zone && zoneWords(zone));
+  } catch {
+    return false;
+  }
 }
 
-// Earlier releases stored the whole sentence in these words. Such a description must follow the rules too.
-function formerDescription(campaign, page) {
-  const t = { ...words.ko, isFormer: true, fromNow: '즉시', afterRounds: ' 열어 ', person: '한 사람은 ' };
-  t.drawn = (amount) => `추첨으로 ${amount}`;
-  t.only = () => t.eligible;
-  return describe(withLastingLimits(campaign), 'ko', ', ', (ahead) => clauses(ahead, page, t).map(plain));
-}
-
-// Offsets from UTC in minutes. Several can fit a description that names only a day, so the likeliest comes first.
-const UTC_OFFSETS = [540, ...Array.from({ length: 53 }, (_, i) => (i - 24) * 30), 345];
-
-// Returns nothing unless the description of the page was made from these rules. A date names its year only in another year.
-// If it was made in another time zone, `utcOffset` tells which, so that a new one keeps the customers' hours.
-export function descriptionOrigin(campaign, page) {
-  const withoutYears = (text) => (textOf(text, 'ko') ?? '').replace(/\d{4}년 /g, '');
-  // Publishing turns "at once" into a time, and earlier releases ignored the times of choices.
-  const versions = [campaign, { ...campaign, state: 'draft' }].flatMap((one) => [
-    one,
-    { ...one, opens_at: undefined },
-    { ...one, choice_times: undefined },
-    // A grant can raise a limit, which the descriptions of 0.5.0 ignored.
-    { ...one, adjusted: undefined },
-    // A store can be ended without the console.
-    { ...one, stopped_parts: undefined },
-    // 0.8.0 described moved daily rounds as a list.
-    { ...one, daily_schedule: undefined },
-  ]);
-  const texts = versions.flatMap((version) => [description(version, page), formerDescription(version, page)]);
-  const stored = withoutYears(page.description);
-  if (texts.map(withoutYears).includes(stored)) return { utcOffset: undefined };
-
-  // The number of winners is the same in all zones. This spares a handwritten text the search.
-  const winners = (version) =>
-    describe(withLastingLimits(version), 'ko', '', (ahead) => [winnerWords(ahead, phrases())]);
-  const likely = versions.filter((version) => stored.includes(winners(version)));
-  const utcOffset = UTC_OFFSETS.find((offset) =>
-    likely.some((version) => withoutYears(description(version, page, offset)) === stored),
-  );
-  return utcOffset === undefined ? undefined : { utcOffset };
+// The `generated_description` of a page, such as `선착순 46명 · 1인 1장`. Its hours stay in the zone of the `earlier` one.
+// The numbers of rounds that have begun are left out.
+export function generateDescription(campaign, page, earlier) {
+  const zone = isKnownZone(earlier?.zone) ? earlier.zone : browserZone();
+  const rules = withDaysAsRounds(withLastingLimits(campaign));
+  const ahead = { ...rules, limits: limitsAfter(rules) };
+  const [ko, en] = ['ko', 'en'].map((lang) => describe(ahead, page, lang, zone));
+  return { text: { ko, en: en[0].toUpperCase() + en.slice(1) }, zone };
 }

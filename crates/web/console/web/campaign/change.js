@@ -6,7 +6,7 @@ import { ask, say } from '../actions.js';
 import { campaignPath, randomKey } from '../api.js';
 import { Effects, followEffects } from '../campaign-actions-effects.js';
 import { explainRefusal, NumberField, updateDescription } from '../campaign-actions.js';
-import { nameOf } from '../campaign-texts.js';
+import { keptDescription, nameOf } from '../campaign-texts.js';
 import { acceptingSender, dryRun } from '../hazards.js';
 import { html } from '../html.js';
 import { openingNames } from '../quantities-texts.js';
@@ -58,7 +58,7 @@ export async function askToFollowLimit({ campaign, page, row, by = '' }) {
     onInput: followEffects({ campaign, page, predict, explain: explainProblem, isFixed: true }),
     async send() {
       await post(path, { key, body, unchangedSince: campaign });
-      await updateDescription(campaign);
+      await updateDescription(campaign.id);
     },
     explain: explainProblem,
   });
@@ -112,6 +112,7 @@ export async function askForQuantity({ campaign, page, row, by = '', first = row
       ${RowName(campaign, page, row)}
       ${NumberField('quantity', t.newQuantity, first, isTotal ? 1 : 0)}
       ${Effects()}
+      ${page.description && html`<p class="hint">${keptDescription(page)}</p>`}
       <div id="raise" hidden><label class="check"><input type="checkbox" name="raisesTotal"><span></span></label></div>`,
     async onInput(form) {
       body.quantity = form.quantity.valueAsNumber;
@@ -126,7 +127,7 @@ export async function askForQuantity({ campaign, page, row, by = '', first = row
       const total = fields.has('raisesTotal') && raised;
       changed = await post(path, { key, body, unchangedSince: changed ?? campaign });
       if (total) await post(path, { key: totalKey, body: { quantity: total }, unchangedSince: changed });
-      await updateDescription(campaign);
+      await updateDescription(campaign.id);
     },
     explain: explainProblem,
   });

@@ -9,7 +9,7 @@ import { lapsedText, leftText, nextText, openingNames, rateOf, sellOutText } fro
 import { quantityWords } from '../quantities-words.js';
 import { hasKeys } from '../rules-limits.js';
 import { localDate } from '../rules-rounds.js';
-import { keyName } from '../rules.js';
+import { keyName, withDaysAsRounds } from '../rules.js';
 import { clockTime } from '../times.js';
 import { canOperate } from '../ui.js';
 import { Pager, Search } from './pager.js';
@@ -123,8 +123,10 @@ const offersChanges = ({ campaign }) => canOperate() && campaign.state !== 'clos
  * A sum changes through its parts, if each store has a limit per day.
  * @param {Campaign} campaign @param {Quantities} quantities @param {Row} row
  */
-export function leadsToParts({ limits = [] }, { selection }, row) {
+export function leadsToParts(campaign, { selection }, row) {
   if (row.is_past || row.state === 'ended' || selection.round || selection.value) return false;
+  /** @type {{ per: string[] }[]} */
+  const limits = withDaysAsRounds(campaign).limits ?? [];
   return limits.some((limit) => hasKeys(limit, ['round', selection.by ?? '']));
 }
 
