@@ -172,6 +172,17 @@ await test('the editor warns when added days lengthen the last of several phases
   );
 });
 
+await test('evenly spaced phases with a longer last one stay as they are', async () => {
+  const periods = { phase: ['2099-05-01', '2099-05-11', '2099-05-21'] };
+  const limits = [{ per: ['user', 'phase'], max: 1 }];
+  await create(server, { id: 'thirds', zone, stock: 9, rounds: daily('05-01', 31, { periods }), limits });
+  await visit('campaign=thirds');
+  await addHoliday('2099-05-05');
+  await askToSave();
+  await sayYes();
+  equal((await stored('thirds')).definition.rounds.periods, periods);
+});
+
 const SENTENCES = [
   [
     {

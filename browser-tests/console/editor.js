@@ -316,7 +316,8 @@ await test('each example is saved without a change, and its copy has the same ru
   }));
   for (const example of [...examples, odd, numbered, ...midnights]) {
     const { id } = example;
-    const before = await server.api('campaigns', { ...example, draft: true });
+    await server.api('campaigns', { ...example, draft: true });
+    const before = await stored(id);
     await goTo(page, `campaign=${id}`);
     equal((await summary(page)).join().match(/undefined|NaN|null/), null, id);
     await saveDraft(page);

@@ -69,6 +69,7 @@ function scheduleAnswers(definition, campaign) {
   const atOnce = opensAtOnce({ opens_at: opening });
   const first = atOnce ? `${addDays(today(), 1)}T10:00` : localTime(opening);
   const start = rounds.from ?? first.slice(0, 10);
+  const end = addDays(start, (rounds.days ?? 7) - 1);
   const stored = storedCalendar(definition, campaign);
 
   const isOwn = ([key, period]) =>
@@ -81,7 +82,7 @@ function scheduleAnswers(definition, campaign) {
     stored,
     zone: stored.shownZone,
     start,
-    end: addDays(start, (rounds.days ?? 7) - 1),
+    end,
     // A time field needs 09:00 for the 9:00 of a file, and shows seconds only if there are some.
     times: rounds.daily?.map((time) => time.padStart(5, '0').replace(/^(\d\d:\d\d):00$/, '$1')) ?? [first.slice(11)],
     weekdays: rounds.weekdays ?? WEEKDAYS,
@@ -92,7 +93,7 @@ function scheduleAnswers(definition, campaign) {
     openFor: span(rounds.open_seconds, 3600),
     untilNext: stored.lastsUntilNext,
     periods: rounds.daily ? {} : Object.fromEntries(periods.filter(isOwn)),
-    datedPeriods: rounds.daily ? periods.map(([name, dates]) => ({ name, starts: valuesText(dates) })) : [],
+    datedPeriods: rounds.daily ? periods.map(([name, dates]) => ({ name, starts: valuesText(dates), planned: { start, end } })) : [],
   };
   for (const name of MOMENTS) answers[name] = definition[name] ? localTime(definition[name]) : '';
   return answers;
@@ -360,6 +361,7 @@ export function copiedAnswers(campaign, page) {
     for (const name of TIME_FIELDS) row[name] = cellText(moved(parseTime(row[name])));
   }
   for (const name of ['start', 'end']) answers[name] = addDays(answers[name], weeks * 7);
+  for (const period of answers.datedPeriods) period.planned = { start: answers.start, end: answers.end };
   // A holiday belongs to its date.
   answers.except = answers.except.filter((date) => date >= answers.start);
   return { ...answers, listed: answers.listed.map(moved), id: '', suffix: suffix(), urlPrefix: urlPrefixOf(page) };

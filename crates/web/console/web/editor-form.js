@@ -37,7 +37,7 @@ import {
   sharePeriod,
 } from './editor-definition.js';
 import { changesAhead, isCommitted, isFixed } from './editor-locks.js';
-import { lengthOf, startsOf } from './editor-periods.js';
+import { lengthenedFrom } from './editor-periods.js';
 import {
   Choices,
   ChoiceTimes,
@@ -52,7 +52,6 @@ import {
   Weekdays,
 } from './editor-rows.js';
 import { count, html, Icon } from './html.js';
-import { daysBetween } from './rules-rounds.js';
 import { endsAtMidnight, spanWords } from './rules.js';
 import { me } from './ui.js';
 
@@ -199,14 +198,11 @@ function Zone(form) {
 }
 
 // Warns of each period whose last date would hold for added days too, so that its limit would not reset in them.
-export function lengthenedPeriods(t, { answers, campaign }) {
-  const { from, days } = campaign?.definition.rounds ?? {};
-  if (answers.repeat !== 'daily' || !(daysBetween(from, answers.end) >= days)) return [];
-
-  const open = answers.datedPeriods.filter((period) => !lengthOf(period));
-  const lastDays = open.map((period) => ({ name: period.name, last: startsOf(period).at(-1)?.slice(0, 10) ?? '' }));
-  const lengthened = lastDays.filter(({ last }) => daysBetween(from, last) < days);
-  return lengthened.map(({ name, last }) => t.longerPeriod(name, dayWords(`${last}T12:00`)));
+export function lengthenedPeriods(t, { repeat, datedPeriods, end }) {
+  return (repeat === 'daily' ? datedPeriods : []).flatMap((period) => {
+    const first = lengthenedFrom(period, end);
+    return first ? [t.longerPeriod(t.keys[period.name] ?? period.name, dayWords(`${first}T12:00`))] : [];
+  });
 }
 
 function Schedule(form) {
@@ -227,7 +223,7 @@ function Schedule(form) {
     Options(form, 'repeat'),
     Opening(form),
     Periods(form),
-    lengthenedPeriods(t, form.work).map(Warning),
+    lengthenedPeriods(t, answers).map(Warning),
     changesAhead(form, 'rounds') && NextRound(form),
     isPast && Warning(t.isPast),
     answers.kind === 'draw' ? Span(form, 'entry') : FairStart(form),

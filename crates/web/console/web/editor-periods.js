@@ -2,7 +2,10 @@
 /** @import { Rounds } from './api-types.js' */
 import { addDays, daysBetween, localDate } from './rules-rounds.js';
 
-/** A period of daily rounds, with its first days as the form shows them. @typedef {{ name: string, starts: string }} DatedPeriod */
+/**
+ * A period of daily rounds. `starts` has its first days as the form shows them, and `planned` the days that they were written for.
+ * @typedef {{ name: string, starts: string, planned: { start: string, end: string } }} DatedPeriod
+ */
 
 /** The periods that other rounds can have, with their days. @type {Record<string, number>} */
 export const PERIOD_DAYS = { day: 1, week: 7 };
@@ -21,7 +24,7 @@ export function periodOfDays({ every_seconds: interval, at }, days) {
 export const startsOf = ({ starts }) => starts.split(/[\s,]+/).filter(Boolean);
 
 /**
- * The days of each period, if they repeat. Two dates are no series yet, unless the name says so.
+ * The days of each period, if they repeat through all planned days. Two dates are no series, unless the name says so.
  * @param {DatedPeriod} period
  */
 export function lengthOf(period) {
@@ -29,7 +32,11 @@ export function lengthOf(period) {
   const gaps = starts.slice(1).map((date, i) => daysBetween(starts[i], date));
   const length = gaps.length > 1 ? gaps[0] : PERIOD_DAYS[period.name];
   const areDates = starts.length > 0 && starts.every((date) => date.length === 10 && Date.parse(date));
-  return areDates && length > 0 && gaps.every((gap) => gap === length) ? length : undefined;
+  if (!areDates || !(length > 0) || gaps.some((gap) => gap !== length)) return undefined;
+
+  const { start, end } = period.planned;
+  const hasLongerEdge = daysBetween(start, starts[0]) > length || daysBetween(starts[starts.length - 1], end) >= length;
+  return hasLongerEdge ? undefined : length;
 }
 
 /**
@@ -44,4 +51,11 @@ export function datesOf(period, { start, end }) {
 
   const [first, last] = [start, end].map((day) => Math.floor(daysBetween(starts[0], day) / length));
   return Array.from({ length: last - first + 1 }, (_, i) => addDays(starts[0], (first + i) * length));
+}
+
+/** The first day of the last period, if that has grown by added days. @param {DatedPeriod} period @param {string} end */
+export function lengthenedFrom(period, end) {
+  const last = startsOf(period).at(-1)?.slice(0, 10) ?? '';
+  const hasGrown = !lengthOf(period) && end > period.planned.end && daysBetween(last, period.planned.end) >= 0;
+  return hasGrown ? last : undefined;
 }

@@ -177,7 +177,7 @@ function confirm(t, work) {
   if (untimed.length) effects.push(html`<b>${t.untimed(untimed[0].label, untimed.length - 1)}</b>`);
   const changesCoupons = work.won > 0 && work.changesCoupons;
   const warnings = warningTexts(work.changePreview, work.versions?.before ?? campaign);
-  warnings.push(...lengthenedPeriods(t, work));
+  warnings.push(...lengthenedPeriods(t, work.answers));
   effects.unshift(...warnings.map((text) => html`<b>${text}</b>`));
   const mayBeOutdated = work.keepsDescription && (!work.isPublished || work.trialChanges.length > 0);
 

@@ -82,6 +82,8 @@ export class Work {
   preview = { state: 'open', dark: undefined };
   plan = new LivePlan();
   #savedAnswers;
+  // Whether the event was loaded with round numbers, which the form shows as dates.
+  #hasRoundNumbers = false;
   /** The answers as of the latest save of the page. @type {Record<string, string>} */
   #savedTexts = {};
   /** @type {ReturnType<typeof definitionOf> | undefined} */
@@ -104,6 +106,7 @@ export class Work {
     this.canChange = canChange;
     this.#savedAnswers = JSON.stringify(answers);
     if (!campaign) return;
+    this.#hasRoundNumbers = Boolean(campaign.definition_in_dates);
     this.#storedPage = answers.page;
     this.#savedTexts = { ...answers };
     this.#savedDefinition = definitionOf(answers);
@@ -141,8 +144,8 @@ export class Work {
     const unset = edited.filter(([, value]) => value === undefined).map(([name]) => name);
     const hasNewRounds = 'rounds' in changes;
 
-    // The form shows stored round numbers as dates. They depend on each other, so both settings are converted at once.
-    if (this.campaign?.definition_in_dates && (hasNewRounds || 'limits' in changes)) {
+    // The numbers in `max` count the stored periods, so both settings must get their dates at once.
+    if (this.#hasRoundNumbers && (hasNewRounds || 'limits' in changes)) {
       Object.assign(changes, { rounds: definition.rounds, limits: definition.limits });
     }
 

@@ -169,6 +169,7 @@ fn described(
         created_offset: campaign.created(),
         definition: (is_for_staff && !is_lean)
             .then(|| definition_of(&Stored::new(campaign, now)).into_settings().collect()),
+        definition_in_dates: None,
         settings,
     }
 }

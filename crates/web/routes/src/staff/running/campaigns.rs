@@ -9,6 +9,7 @@ use dibs_api::{
     findings::Hazard,
 };
 use dibs_decide::{Campaign, Phase};
+use dibs_definition::{Stored, in_dates};
 use dibs_flow::Work;
 use dibs_model::{CampaignId, Command, Keys, Verdict, allotment::text_of, campaign::Audience, limits::STOCK};
 use serde_json::Value;
@@ -98,6 +99,11 @@ pub(crate) async fn show(
     let intake = if audience == Audience::Staff { intake::fetch_status(&app, &id).await } else { None };
     let mut campaign = app.show_campaign(&id, Detail { audience, draw_of: round, is_lean: lean })?;
     campaign.intake = intake;
+    if campaign.definition.is_some() {
+        // The conversion visits each round, so the decider must not wait for it.
+        let stored = app.read_campaign(&id, Stored::new)?;
+        campaign.definition_in_dates = in_dates(&stored).map(|dated| dated.into_settings().collect());
+    }
     Ok((etag(revision), Json(campaign)))
 }
 
