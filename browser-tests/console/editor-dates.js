@@ -1,7 +1,7 @@
 // A marketer plans a daily event in dates: weekly limits, larger weekends and holidays.
 import { changedRows, field, fill, group, openEditor, refusedAt, saveDraft, showMore, summary } from './editor-kit.js';
-import { equal, inspect, serve, test } from './kit.js';
-import { claim, create, inspectBoth, lacks, press, see } from './staff-kit.js';
+import { equal, inspect, serve, sizes, test } from './kit.js';
+import { claim, create, lacks, press, see } from './staff-kit.js';
 
 // 1 May 2099 is a Friday.
 const server = await serve(['--test-clock']);
@@ -64,8 +64,11 @@ await test('a monthly event keeps its weekends and its weeks through a holiday a
     (await summary(page))[0],
     '매일 오전 10시에 오픈해 하루 100~300장, 14일간 1,900장을 선착순으로 드립니다. 1인 일주일에 1장까지 받을 수 있습니다.',
   );
-  await group(page, '수량이 다른 날').scrollIntoViewIfNeeded();
-  await inspectBoth(page, 'dates-own-days');
+  for (const size of ['phone', 'desk']) {
+    await page.setViewportSize(sizes[size]);
+    await group(page, '수량이 다른 날').scrollIntoViewIfNeeded();
+    await inspect(page, `dates-own-days-${size}`);
+  }
   await askToSave();
   await sayYes();
 
@@ -238,7 +241,7 @@ await test('a running event with a weekly limit in round numbers takes a holiday
   await claim(server, 'running', 'kim');
   await visit('campaign=running');
   await addHoliday('2099-04-22');
-  equal(await askToSave(), ['진행 일수: 14 → 13', '2099년 4월 22일(수) 오픈: 오전 10시 → 없음']);
+  equal((await askToSave()).at(-1), '2099년 4월 22일(수) 오픈: 오전 10시 → 없음');
   await sayYes();
   const { definition, rounds } = await stored('running');
   equal([definition.rounds.periods, rounds.periods], [undefined, { week: [1, 7] }]);

@@ -12,6 +12,7 @@ mod availability;
 mod backup;
 mod batches;
 mod brakes;
+mod calendars;
 mod can_change;
 mod checkout;
 mod choice_times;

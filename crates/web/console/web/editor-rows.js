@@ -42,12 +42,12 @@ export function OwnDays(form) {
     return html`
       <fieldset class="own-day" ${flag('disabled', isFixed(form, path))}>
         ${Select(`${path}.day`, label, days, day)}
+        ${day === 'date' && When(form, `${path}.date`, 'date', { label: t.dateOf(label), hint: '' })}
         <span class="unit">
           <input ${named(form, `${path}.max`, 'ownDays')} type="number" inputmode="numeric" value="${max}"
             aria-label="${t.amountOf(label)}"><span>${t.units.coupons}</span>
         </span>
         ${Remove(form, path, label)}
-        ${day === 'date' && When(form, `${path}.date`, 'date', { label: t.dateOf(label), hint: '' })}
       </fieldset>`;
   };
   if (!answers.ownDays.length && isFixed(form, 'ownDays')) return '';
