@@ -104,7 +104,7 @@ await test('a day keeps its own quantity when the usual quantity and the last da
   for (const [rules, days, total] of events) {
     await create(server, { ...rules, rounds: daily('09-01', 3) });
     await visit(`campaign=${rules.id}`, { 종료일: '2099-09-04' });
-    await see(page, '수량을 따로 정한 날짜나 항목은');
+    await see(page, rules.choices ? '수량을 따로 정한 날짜나 항목은' : '2099년 9월 2일(수)');
     await page.locator('#share').fill('6');
     await askToSave();
     await sayYes();

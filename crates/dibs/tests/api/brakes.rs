@@ -333,7 +333,7 @@ fn a_lean_campaign_lacks_only_what_grows_with_its_definition() {
     let api = Api::new(&server.address);
     create_daily(&api, "c", &json!([{"per": ["round", "store"], "max": 3}]));
     let mut whole = api.get("/v1/campaigns/c").expect_status(200);
-    for member in ["choices", "limits", "rounds", "can_change", "definition"] {
+    for member in ["choices", "limits", "rounds", "calendar", "can_change", "definition"] {
         assert!(whole.as_object_mut().unwrap().remove(member).is_some(), "{member}");
     }
     assert_eq!(api.get("/v1/campaigns/c?lean=true").expect_status(200), whole);

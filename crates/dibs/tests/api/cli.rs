@@ -316,7 +316,7 @@ fn every_api_command_prints_json_and_text() {
         "3",
     ]);
     let mut public = created.clone();
-    for staff_only in ["can_change", "counts", "definition"] {
+    for staff_only in ["calendar", "can_change", "counts", "definition"] {
         public.as_object_mut().unwrap().remove(staff_only).unwrap();
     }
     assert_eq!(public, Api::new(&server.address).get("/v1/campaigns/c").expect_status(200));

@@ -81,7 +81,7 @@ pub struct Campaign {
     /// The schedule of the coming rounds, after a change has turned daily `rounds` into a list. Only staff
     /// see it.
     pub daily_schedule: Option<DailySchedule>,
-    /// Only for staff: its days.
+    /// Its days. Only for staff, and on the Live screen.
     pub calendar: Option<CampaignCalendar>,
     /// Time from which no claim can win: `closes_at`, or the end of the last round if that is earlier. Absent
     /// if there is neither.

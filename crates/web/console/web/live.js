@@ -58,8 +58,8 @@ async function readLive(data, previous) {
   if (!live.campaign.round) return live;
 
   const isSameRound = previous?.round?.opens_at === live.campaign.round.opens_at;
-  const { rounds } = isSameRound ? previous : (await api(path(data, 'live'))).campaign;
-  return { ...live, campaign: { ...live.campaign, rounds } };
+  const { rounds, calendar } = isSameRound ? previous : (await api(path(data, 'live'))).campaign;
+  return { ...live, campaign: { ...live.campaign, rounds, calendar } };
 }
 
 // Reads what has changed. The record of the opening is large, so it is not read before the last coupon has gone.

@@ -89,6 +89,9 @@ pub(crate) async fn show(
 ) -> Result<Json<Live>, Problem> {
     let mut campaign = view::campaign(&app, &id, Detail { is_lean: lean, ..Detail::PUBLIC })?;
     campaign.counts = Some(app.read_campaign(&id, |campaign, now| app.counts(campaign, now))?);
+    if !lean {
+        campaign.calendar = Some(app.read_campaign(&id, |campaign, _| view::calendar::of(campaign.spec()))?);
+    }
     let latest_round = count_latest_round(&app, &id).await?;
 
     let now = now();
