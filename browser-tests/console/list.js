@@ -55,7 +55,9 @@ await test('a daily event is listed as running between its rounds, and can be pa
 
   const page = await open(`${server.url}/console/campaigns`);
   const row = (name) => page.getByRole('row', { name });
-  await row('첫날').getByRole('link', { name: /^내용 수정/ }).waitFor();
+  await row('첫날')
+    .getByRole('link', { name: /^내용 수정/ })
+    .waitFor();
   equal(await row('첫날').locator('.state').innerText(), '예정');
   await press(page, '진행 중 1');
   await row('첫날').waitFor({ state: 'detached' });

@@ -93,7 +93,9 @@ function scheduleAnswers(definition, campaign) {
     openFor: span(rounds.open_seconds, 3600),
     untilNext: stored.lastsUntilNext,
     periods: rounds.daily ? {} : Object.fromEntries(periods.filter(isOwn)),
-    datedPeriods: rounds.daily ? periods.map(([name, dates]) => ({ name, starts: valuesText(dates), planned: { start, end } })) : [],
+    datedPeriods: rounds.daily
+      ? periods.map(([name, dates]) => ({ name, starts: valuesText(dates), planned: { start, end } }))
+      : [],
   };
   for (const name of MOMENTS) answers[name] = definition[name] ? localTime(definition[name]) : '';
   return answers;
