@@ -117,8 +117,8 @@ pub struct Campaign {
     pub created_offset: u64,
     /// Only for staff: what was written. With an `id`, it is a file for `apply`.
     pub definition: Option<WrittenSettings>,
-    /// Only for staff who get a single campaign whose daily rounds are named by numbers in `periods` or `max`:
-    /// the same `definition` with dates.
+    /// Only for staff who get a single campaign whose daily rounds are named by numbers in `periods` or
+    /// `max`: the same `definition` with dates.
     pub definition_in_dates: Option<WrittenSettings>,
     /// Its settings, with their defaults.
     #[serde(flatten)]

@@ -37,8 +37,8 @@ pub struct Offer {
     pub(crate) steps: Vec<Text>,
     /// What a messenger shows below the title.
     pub(crate) description: Option<Text>,
-    /// What a messenger shows if there is no `description`. The console writes it from the rules, and replaces
-    /// it when staff change them there.
+    /// What a messenger shows if there is no `description`. The console writes it from the rules, and
+    /// replaces it when staff change them there.
     pub(crate) generated_description: Option<GeneratedDescription>,
     /// What customers read instead of the name of a choice, or of one of its values.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
