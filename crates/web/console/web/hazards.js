@@ -91,7 +91,8 @@ export function acceptingSender(accepted) {
 
 /**
  * A dry run changes nothing, so it accepts without a question. `hazards` are those that the real write must accept.
- * @template {string} Path @param {Path} path @param {object} body @param {object} [unchangedSince] as in the real write
+ * @template {string} Path @param {Path} path @param {object} body
+ * @param {object} [unchangedSince] the campaign as it was read, without which a list cannot lose a limit or a holiday
  */
 export async function dryRun(path, body, unchangedSince) {
   /** @type {Hazards[]} */
