@@ -105,7 +105,7 @@ impl Row {
         let rounds = campaign.rounds_to_set(self.when, self.zone.as_ref(), now).map_err(brakes::explain)?;
         let effect = campaign.check_quantity(quantity, &self.values, &rounds).map_err(|futility| {
             match (futility, self.longer_period(campaign)) {
-                (Futility::Keys(_), Some(key)) => wrong_keys(format!(
+                (Futility::Keys(_), Some(key)) => wrong_keys(&format!(
                     "the limit counts per {key}, so a round has no quantity of its own. Write the date into the \
                      max of that limit, with set_limits (--set-limit)"
                 )),
