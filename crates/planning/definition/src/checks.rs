@@ -6,7 +6,7 @@ use dibs_decide::Campaign;
 use dibs_model::{CampaignSpec, Rule, Setting, SpecChange, Timestamp, allotment::Limit, campaign::Value};
 
 pub use self::effects::check_effect;
-use crate::{Invalid, Obstacle, choice_times, values::AT_ONCE};
+use crate::{Invalid, Obstacle, choice_times, dates, values::AT_ONCE, written};
 
 /// `existing` is the campaign that has this id already.
 pub(crate) fn check_creation(
@@ -74,6 +74,11 @@ pub fn complete_publication(
 
     // Reports count from the opening, which would otherwise be the creation.
     Ok(if spec.opens_at == AT_ONCE { change.with(Setting::OpensAt, Value::Time(now)) } else { change })
+}
+
+/// The written dates and times of `periods` and `max` that select no round, apart from holidays.
+pub fn unused_dates(spec: &CampaignSpec) -> Vec<String> {
+    written::read(spec).map(|definition| dates::find_unused(&definition, spec)).unwrap_or_default()
 }
 
 /// Without an opening time, regular rounds would begin in 1970.

@@ -8,7 +8,7 @@ use dibs_model::{
 use crate::{
     Context, Definition, Invalid, Stored, calendar, checks, dates,
     defaults::{first_listed_round, new_spec, remind_days},
-    definition_of, past,
+    definition_of, numbers, past,
     values::AT_ONCE,
     written,
 };
@@ -32,8 +32,8 @@ pub fn compile(
 
     if let Some(stored) = stored {
         past::check_new_holidays(&spec, stored, context)?;
-        dates::check_numbers(definition, &spec, Some(stored))?;
-        dates::check_own_quantities(definition, &spec, stored)?;
+        numbers::check_numbers(definition, &spec, Some(stored))?;
+        numbers::check_own_quantities(definition, &spec, stored)?;
     }
     Ok(spec)
 }
@@ -51,7 +51,7 @@ pub fn compile_creation(
     };
     checks::check_creation(&spec, existing.map(|stored| &stored.spec), context.now)?;
     if existing.is_none() {
-        dates::check_numbers(definition, &spec, None)?;
+        numbers::check_numbers(definition, &spec, None)?;
     }
     Ok(spec)
 }

@@ -1,6 +1,5 @@
 //! Periods and maximums in dates, for daily rounds. The log has only the numbers of rounds and periods.
 
-mod numbers;
 mod owner;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,30 +15,29 @@ use dibs_model::{
 use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
-pub(crate) use self::numbers::{check_numbers, check_own_quantities};
-pub use self::numbers::{in_dates, lengthens_last_period};
-use self::owner::{BY, OTHERS, Owners, names_in};
-use crate::{Definition, Invalid, calendar, written};
+pub(crate) use self::owner::{BY, names_in};
+use self::owner::{OTHERS, Owners};
+use crate::{Definition, Invalid, calendar};
 
 /// The key of a limit that counts in each round.
-const ROUND: &str = "round";
+pub(crate) const ROUND: &str = "round";
 
 /// A definition with daily rounds, beside the rounds that its campaign really has.
 pub(crate) struct Dates<'a> {
     definition: &'a Definition,
-    schedule: DailySchedule,
-    rounds: LocalRounds,
+    pub(crate) schedule: DailySchedule,
+    pub(crate) rounds: LocalRounds,
     /// The written periods, and those of the calendar that a limit names.
-    periods: BTreeMap<&'a str, Vec<Period>>,
+    pub(crate) periods: BTreeMap<&'a str, Vec<Period>>,
     owners: Owners<'a>,
 }
 
 /// An object of `max` whose names stand for rounds or periods.
-struct Timed<'a> {
-    limit: &'a Json,
+pub(crate) struct Timed<'a> {
+    pub(crate) limit: &'a Json,
     /// `round`, or the name of the period.
-    key: &'a str,
-    fields: &'a Map<String, Json>,
+    pub(crate) key: &'a str,
+    pub(crate) fields: &'a Map<String, Json>,
 }
 
 /// How narrowly a name selects a period. The narrowest one gives the maximum.
@@ -85,10 +83,9 @@ pub(crate) fn has_dated_maximums(definition: &Definition, spec: &CampaignSpec) -
     is_dated
 }
 
-/// The written dates and times of `periods` and `max` that select no round, apart from holidays.
-pub fn unused_dates(spec: &CampaignSpec) -> Vec<String> {
-    let Some(definition) = written::read(spec) else { return Vec::new() };
-    let Some(dates) = Dates::of(&definition, spec) else { return Vec::new() };
+/// See [`unused_dates`](crate::checks::unused_dates).
+pub(crate) fn find_unused(definition: &Definition, spec: &CampaignSpec) -> Vec<String> {
+    let Some(dates) = Dates::of(definition, spec) else { return Vec::new() };
 
     let mut unused = Vec::new();
     for (name, json) in dates.written_periods() {
@@ -143,16 +140,16 @@ impl<'a> Dates<'a> {
     }
 
     /// For a definition that has given this spec.
-    fn of(definition: &'a Definition, spec: &'a CampaignSpec) -> Option<Dates<'a>> {
+    pub(crate) fn of(definition: &'a Definition, spec: &'a CampaignSpec) -> Option<Dates<'a>> {
         Dates::read(definition, &RoundsSetting::find(&spec.values())?, Some(spec)).ok()?
     }
 
-    fn written_periods(&self) -> impl Iterator<Item = (&'a str, &'a Json)> + use<'a> {
+    pub(crate) fn written_periods(&self) -> impl Iterator<Item = (&'a str, &'a Json)> + use<'a> {
         let periods = self.definition.get(Setting::Rounds).and_then(|rounds| rounds["periods"].as_object());
         periods.into_iter().flatten().map(|(name, json)| (name.as_str(), json))
     }
 
-    fn limits(&self) -> &'a [Json] {
+    pub(crate) fn limits(&self) -> &'a [Json] {
         self.definition.get(Setting::Limits).and_then(Json::as_array).map_or(&[], Vec::as_slice)
     }
 
@@ -185,7 +182,7 @@ impl<'a> Dates<'a> {
     }
 
     /// The written limits, with what `rewrite` makes of each [`Timed`] object.
-    fn map_maximums(
+    pub(crate) fn map_maximums(
         &self,
         mut rewrite: impl FnMut(Timed<'_>) -> Result<Json, String>,
     ) -> Result<Option<Json>, Invalid> {
@@ -222,7 +219,7 @@ impl<'a> Dates<'a> {
         inner.collect::<Result<Map<_, _>, _>>().map(Json::from)
     }
 
-    fn visit_maximums(&self, mut visit: impl FnMut(Timed<'_>)) {
+    pub(crate) fn visit_maximums(&self, mut visit: impl FnMut(Timed<'_>)) {
         // A definition that has given a spec has no error.
         let _ = self.map_maximums(|timed| {
             visit(timed);
@@ -325,20 +322,20 @@ impl<'a> Dates<'a> {
     }
 }
 
-fn keys_of(limit: &Json) -> impl Iterator<Item = &str> {
+pub(crate) fn keys_of(limit: &Json) -> impl Iterator<Item = &str> {
     limit["per"].as_array().into_iter().flatten().filter_map(Json::as_str)
 }
 
-fn firsts_of(periods: &[Period]) -> Vec<u32> {
+pub(crate) fn firsts_of(periods: &[Period]) -> Vec<u32> {
     periods.iter().map(|period| period.rounds.start).collect()
 }
 
 /// Reads the number of a round or a period, as the model does.
-fn parse_number(name: &str) -> Option<u32> {
+pub(crate) fn parse_number(name: &str) -> Option<u32> {
     if name.starts_with(['0', '+']) { None } else { name.parse().ok() }
 }
 
-fn is_dated(period: &Json) -> bool {
+pub(crate) fn is_dated(period: &Json) -> bool {
     period.as_array().is_some_and(|firsts| firsts.iter().any(Json::is_string))
 }
 

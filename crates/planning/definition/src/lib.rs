@@ -20,6 +20,7 @@ mod edit;
 mod file;
 mod invalid;
 mod merge;
+mod numbers;
 mod older;
 mod past;
 mod stored;
@@ -30,16 +31,16 @@ mod zones;
 
 pub use self::{
     compile::{compile, compile_creation},
-    dates::{in_dates, lengthens_last_period, unused_dates},
     defaults::Context,
     definition::Definition,
     differences::Difference,
     edit::{Edit, UNSET},
     file::{Merged, PreviousFile, merge_file},
     invalid::{Invalid, Obstacle},
+    numbers::{in_dates, lengthens_last_period},
     stored::Stored,
     toml_file::toml_as_json,
     values::json_of,
-    written::definition_of,
+    written::{definition_of, is_written_alike},
     zones::{zone_for_log, zone_of_rounds},
 };

@@ -18,6 +18,11 @@ pub fn definition_of(stored: &Stored) -> Definition {
     definition
 }
 
+/// Whether both specs say that people have written the same for a setting.
+pub fn is_written_alike(setting: Setting, one: &CampaignSpec, other: &CampaignSpec) -> bool {
+    read(one).zip(read(other)).is_some_and(|(one, other)| one.get(setting) == other.get(setting))
+}
+
 /// `None` if the log does not say what was written.
 pub(crate) fn read(spec: &CampaignSpec) -> Option<Definition> {
     let names: Map<String, Json> = serde_json::from_str(&spec.written).ok()?;

@@ -12,7 +12,7 @@ use crate::{Definition, Invalid};
 /// Stands for all values that an object of `max` does not name.
 pub(super) const OTHERS: &str = "*";
 /// With a string, it names the key whose values the object lists.
-pub(super) const BY: &str = "by";
+pub(crate) const BY: &str = "by";
 
 /// The keys of a definition that are no periods.
 pub(super) struct Owners<'a> {
@@ -91,6 +91,6 @@ fn named_key(max: &Map<String, Json>) -> Option<&str> {
 }
 
 /// The values that an object of `max` names.
-pub(super) fn names_in(max: &Map<String, Json>) -> impl Iterator<Item = &str> {
+pub(crate) fn names_in(max: &Map<String, Json>) -> impl Iterator<Item = &str> {
     max.keys().map(String::as_str).filter(|name| *name != OTHERS && (*name != BY || named_key(max).is_none()))
 }

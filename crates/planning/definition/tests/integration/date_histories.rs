@@ -1,5 +1,5 @@
-//! Seeded edits of a daily event, beside a table of dates. After any mix of holidays, weekdays and moves, each
-//! date has the quantity and the week that the table gives. Real claims tell that at the end.
+//! Seeded edits of a daily event, beside a table of dates. After any mix of holidays, weekdays and moves,
+//! each date has the quantity and the week that the table gives. Real claims tell that at the end.
 //!
 //! `SEED=17` runs one history, and `SEEDS=100` runs more.
 

@@ -1,6 +1,6 @@
 //! Periods and maximums in dates, and round numbers that must not move.
 
-use dibs_definition::{in_dates, lengthens_last_period, unused_dates};
+use dibs_definition::{checks::unused_dates, in_dates, lengthens_last_period};
 use dibs_model::{Setting, Verdict};
 use serde_json::{Value, json};
 

@@ -14,12 +14,11 @@ use axum::{
     response::{Html, IntoResponse, Response},
 };
 use data_encoding::HEXLOWER;
-use dibs_calendar::daily_schedule;
 use dibs_console::{Event, Language, PICTURE_FILE, Shop, UNAVAILABLE_PAGE, cookie};
 use dibs_decide::{Campaign, Phase, Stop};
 use dibs_definition::json_of;
 use dibs_flow::now;
-use dibs_model::{CampaignSpec, Setting, Timestamp, allotment::Part, limits::ROUNDS};
+use dibs_model::{Setting, Timestamp, allotment::Part};
 use hyper::{
     Method, Request, StatusCode,
     header::{self, HeaderValue},
@@ -32,7 +31,7 @@ use super::{entry::ClaimEntry, pictures};
 use crate::{
     App,
     caller::{access::Access, port::Port, user::UserSource},
-    view::{self, draw, last_win_at},
+    view::{self, calendar, draw, last_win_at},
     wire::{
         arrival_waker::ArrivalWaker,
         extract::{Path, Query},
@@ -345,35 +344,13 @@ fn rules(campaign: &Campaign) -> Value {
         Some(json!({ "per": Vec::from_iter(per), "max": max, "counts_wins": counts_wins }))
     });
 
-    let span = spec.allotment.span();
-    let ends_at = spec.ends_at().min(span.claims_end());
-    // Nobody can win a coupon that has expired.
-    let last_round = spec.round_at(ends_at);
-    let last_to_open = *spec.open_rounds().end();
-    let (last_round, ends_at) = if last_to_open < last_round && last_round < ROUNDS {
-        (last_to_open, spec.round_end(last_to_open).min(spec.validity.until))
-    } else {
-        (last_round, ends_at)
-    };
-    // Rounds without a count go on for centuries, so their end is not shown.
-    let closes_at = if last_round < ROUNDS { time(ends_at) } else { None };
-
-    // Look for a daily pattern in all rounds. If staff have moved the hour of the coming rounds, only those
-    // have one.
-    let schedule = daily_schedule(spec);
-    let holidays = schedule.as_ref().map(|schedule| schedule.split_holidays().0).unwrap_or_default();
-    let weekdays = schedule.and_then(|schedule| schedule.weekdays);
-    let has_days_off = weekdays.is_some() || !holidays.is_empty();
-    let next_round = spec.round_at(now()) + 1;
-    let daily = daily_openings(spec, 1, last_round, has_days_off)
-        .or_else(|| daily_openings(spec, next_round, last_round, has_days_off));
-
+    let calendar = calendar::of(spec);
     json!({
-        "opens_at": time(spec.opens_at.max(span.opens_at)),
-        "closes_at": closes_at,
+        "opens_at": time(spec.opens_at.max(spec.allotment.span().opens_at)),
+        "closes_at": calendar.closes_at,
         "stock": offered_units(campaign),
         "shares_stock": campaign.forecast(now()).sum_of_rows(Part::default()).is_some_and(|sum| sum > campaign.stock()),
-        "daily": daily,
+        "daily": calendar.daily,
         "has_rounds": spec.allotment.rounds().is_some(),
         "limits": Value::from_iter(limits),
         "per_user_limit": spec.per_user_limit,
@@ -394,7 +371,7 @@ fn rules(campaign: &Campaign) -> Value {
         "service_cancels": spec.service_cancels,
         "cancel_until": time(spec.cancel_until),
         "waitlist": spec.waitlist,
-        "rounds": { "weekdays": weekdays, "except": Vec::from_iter(holidays.iter().map(ToString::to_string)) },
+        "rounds": { "weekdays": calendar.weekdays, "except": calendar.holidays.unwrap_or_default() },
         "choice_times": json_for(Setting::ChoiceTimes),
     })
 }
@@ -422,29 +399,6 @@ fn offered_units(campaign: &Campaign) -> u64 {
         return campaign.live() + campaign.left(now(), 0).all;
     }
     campaign.forecast(now()).quantity(Part::default()).unwrap_or(campaign.stock())
-}
-
-/// The openings of one day, if the rounds from `first` to `last` repeat them every day, apart from days
-/// off.
-fn daily_openings(spec: &CampaignSpec, first: u32, last: u32, has_days_off: bool) -> Option<Vec<Time>> {
-    /// Maximum number of hours that the page lists.
-    const LISTED: u32 = 4;
-    const DAY_MS: i64 = 86_400_000;
-
-    let is_list = spec.allotment.rounds()?.first_listed().is_some();
-    // Two regular rounds tell the distance of all.
-    let last = if is_list { last } else { last.min(first + 1) };
-
-    let repeats_after = |step: &u32| {
-        let is_repeated = |round: u32| {
-            let distance = spec.round_start(round + step).0 - spec.round_start(round).0;
-            distance == DAY_MS || (has_days_off && distance % DAY_MS == 0)
-        };
-        first + step <= last && (first..=last - step).all(is_repeated)
-    };
-
-    let per_day = (1..=LISTED).find(repeats_after)?;
-    Some((first..first + per_day).map(|round| Time(spec.round_start(round))).collect())
 }
 
 fn unknown(app: &App, id: &str, lang: Option<Language>) -> Response {

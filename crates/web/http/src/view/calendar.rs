@@ -1,4 +1,5 @@
-//! When a campaign opens and ends, and on which days. The console only puts this into words.
+//! When a campaign opens and ends, and on which days. The console and the event page only put this into
+//! words.
 
 use dibs_api::{Time, plan::CampaignCalendar};
 use dibs_calendar::{DailySchedule, daily_schedule};
@@ -25,10 +26,24 @@ pub fn planned_end(spec: &CampaignSpec) -> Timestamp {
     end.min(spec.allotment.span().claims_end())
 }
 
+/// The last round that opens before the closing, and before the coupons expire. Otherwise the first.
+fn last_round(spec: &CampaignSpec) -> u32 {
+    (*spec.open_rounds().end()).max(1)
+}
+
+/// The [`planned_end`], unless rounds before it never open.
+fn shown_end(spec: &CampaignSpec) -> Timestamp {
+    let last = last_round(spec);
+    if has_endless_rounds(spec) || last >= spec.round_at(planned_end(spec)) {
+        return planned_end(spec);
+    }
+    spec.round_end(last).min(spec.validity.until)
+}
+
 /// The calendar of a definition.
 pub fn of(spec: &CampaignSpec) -> CampaignCalendar {
     let opens_at = first_opening(spec).and_then(Time::if_ever);
-    let closes_at = Time::if_ever(planned_end(spec));
+    let closes_at = Time::if_ever(shown_end(spec));
     if spec.allotment.rounds().is_none() {
         return CampaignCalendar { opens_at, closes_at, ..CampaignCalendar::default() };
     }
@@ -44,7 +59,7 @@ pub fn of(spec: &CampaignSpec) -> CampaignCalendar {
         };
     }
 
-    let round_count = (!has_endless_rounds(spec)).then(|| spec.round_at(Timestamp::NEVER));
+    let round_count = (!has_endless_rounds(spec)).then(|| last_round(spec));
     let calendar = CampaignCalendar { opens_at, closes_at, round_count, ..CampaignCalendar::default() };
     match daily_schedule(spec) {
         Some(schedule) if schedule.days > 1 => with_schedule(calendar, spec, schedule),
@@ -63,7 +78,7 @@ fn with_schedule(
         let from = zone.to_datetime(jiff::Timestamp::from_millisecond(at.0).ok()?).date().to_string();
         DailySchedule { from, days: 1, weekdays: None, except: None, ..schedule.clone() }.times().ok()
     };
-    let last = spec.round_start(spec.round_at(Timestamp::NEVER));
+    let last = spec.round_start(last_round(spec));
     let (Some(first_day), Some(last_day)) = (day_of(spec.round_start(1)), day_of(last)) else {
         return calendar;
     };

@@ -8,7 +8,7 @@ use dibs_api::{
     results::{ResultsBy, RowKind},
 };
 use dibs_decide::{Campaign, Phase, Record, State};
-use dibs_definition::zone_of_rounds;
+use dibs_definition::{is_written_alike, zone_of_rounds};
 use dibs_model::{
     CampaignSpec, Command, Keys, Setting, Timestamp, When,
     allotment::{Axis, CounterId, Part},
@@ -242,6 +242,11 @@ fn round_that_keeps_limits<'a>(
     after: &'a Version,
     now: Timestamp,
 ) -> Option<&'a QuantityRow> {
+    // A holiday gives the same dates other numbers.
+    if is_written_alike(Setting::Limits, &before.spec, &after.spec) {
+        return None;
+    }
+
     let old = &before.spec.allotment;
     let new = &after.spec.allotment;
     let open = after.spec.round_at(now);

@@ -6,7 +6,7 @@ use dibs_api::{
     plan::StatementValue as Value,
 };
 use dibs_calendar::daily_schedule;
-use dibs_definition::unused_dates;
+use dibs_definition::checks::unused_dates;
 use dibs_model::{CampaignSpec, CodeSource, Timestamp, UnusedCoupons, allotment::Limit};
 
 use super::{

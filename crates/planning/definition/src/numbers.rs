@@ -8,8 +8,13 @@ use dibs_model::{CampaignSpec, Setting, allotment::Limit};
 use jiff::civil::Date;
 use serde_json::{Map, Value as Json, json};
 
-use super::{Dates, ROUND, Timed, firsts_of, is_dated, keys_of, owner::names_in, parse_number};
-use crate::{Definition, Invalid, Stored, definition_of, merge::key_of_limit, written};
+use crate::{
+    Definition, Invalid, Stored,
+    dates::{BY, Dates, ROUND, Timed, firsts_of, is_dated, keys_of, names_in, parse_number},
+    definition_of,
+    merge::key_of_limit,
+    written,
+};
 
 /// Where numbers are written.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,8 +64,8 @@ pub(crate) fn check_numbers(
     Ok(())
 }
 
-/// Rejects a change that would move the own quantity of a row to other dates. The log keeps it by date only in
-/// a limit that counts in each round, and otherwise by the number of its period.
+/// Rejects a change that would move the own quantity of a row to other dates. The log keeps it by date only
+/// in a limit that counts in each round, and otherwise by the number of its period.
 pub(crate) fn check_own_quantities(
     definition: &Definition,
     spec: &CampaignSpec,
@@ -231,7 +236,7 @@ impl Dates<'_> {
             }
             // A date could also be the value of another key.
             if fields != *timed.fields && keys_of(timed.limit).any(|key| key != timed.key && key != "user") {
-                fields.insert(super::BY.into(), timed.key.into());
+                fields.insert(BY.into(), timed.key.into());
             }
             Ok(fields.into())
         };
