@@ -114,6 +114,30 @@ await test('a store that has sold out shows its own next opening', async () => {
   await moveTo(may(27), 60_000);
   await look(page);
   await page.getByText(/^다음 오픈: 5월 29일/).waitFor();
+  await radio(page, /^연남점 소진 · 5월 29일/).waitFor();
+  await page.finish();
+});
+
+await test('a winner with a weekly limit is sent to the next week, and not offered a claim before it', async () => {
+  const rounds = { daily: ['10:00'], zone: 'Asia/Seoul', from: `${YEAR + 1}-01-01`, days: 21 };
+  const limits = [
+    { per: ['day'], max: 5 },
+    { per: ['user', 'week'], max: 1 },
+  ];
+  await create(server, { id: 'weekly', rounds, limits });
+  const day = (number) => `${YEAR + 1}-01-${String(number).padStart(2, '0')}T10:00:00+09:00`;
+  const monday = [2, 3, 4, 5, 6, 7, 8].find((number) => new Date(day(number)).getUTCDay() === 1);
+  await moveTo(day(monday));
+  await server.api('campaigns/weekly/claims', { user: 'kim' });
+
+  await moveTo(day(monday + 1));
+  const page = await visit('weekly');
+  await see(page, `1월 ${monday + 7}일`);
+  equal(await page.getByRole('button', { name: /받기$/ }).count(), 0, 'buttons that claim');
+
+  await moveTo(day(monday + 7));
+  await page.reload();
+  await page.getByRole('button', { name: /받기$/ }).waitFor();
   await page.finish();
 });
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use dibs_api::journal::Difference;
 use dibs_calendar::DailySchedule;
+use dibs_model::Setting;
 use serde_json::{Map, Value};
 
 use super::fields::format_value;
@@ -11,6 +12,15 @@ use super::fields::format_value;
 /// An indented line for each field, or each part of a field, that differs.
 pub(super) fn format_changes(changes: &[Difference]) -> String {
     changes.iter().map(|Difference { field, from, to }| format_parts(field, from, to)).collect()
+}
+
+/// Puts the `edits` of rounds and limits in place of their changes. The campaign's own values have the past in
+/// them, and numbers in place of dates.
+pub(super) fn as_written(changes: &[Difference], edits: &[Difference]) -> Vec<Difference> {
+    let is_compiled = |change: &Difference| {
+        !edits.is_empty() && [Setting::Rounds, Setting::Limits].iter().any(|one| change.field == one.name())
+    };
+    changes.iter().filter(|change| !is_compiled(change)).chain(edits).cloned().collect()
 }
 
 fn format_line(field: &str, from: &Value, to: &Value) -> String {

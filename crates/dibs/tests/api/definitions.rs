@@ -277,3 +277,16 @@ fn a_day_with_several_rounds_sells_out_as_a_whole() {
     let own = api.post("/v1/campaigns/lunch/quantity", &json!({"quantity": 5, "date": "2060-05-06"})).json();
     assert!(own["detail"].as_str().unwrap().contains("Write the date into the max"), "{own}");
 }
+
+#[test]
+fn a_change_prints_what_was_written_and_no_round_numbers() {
+    let server = Server::start(&[]);
+    let file = LUNCH.replace("max = 100", r#"max = { thu = 200, "*" = 100 }"#);
+    apply_toml(&Api::new(&server.address), file.as_bytes());
+
+    let change =
+        ["campaign", "change", "lunch", "--add-holiday", "2060-05-02", "--yes", "--url", &server.url()];
+    let printed = String::from_utf8(run_dibs(&change).stdout).unwrap();
+    assert!(printed.contains("rounds.except: "), "{printed}");
+    assert!(!printed.contains("opens_at") && !printed.contains("limits"), "{printed}");
+}

@@ -150,7 +150,7 @@ impl<'a> Dates<'a> {
     }
 
     pub(crate) fn limits(&self) -> &'a [Json] {
-        self.definition.get(Setting::Limits).and_then(Json::as_array).map_or(&[], Vec::as_slice)
+        self.definition.limits()
     }
 
     /// The field `periods` of the log.

@@ -54,6 +54,10 @@ impl Definition {
         self.0.get(&setting)
     }
 
+    pub(crate) fn limits(&self) -> &[Json] {
+        self.get(Setting::Limits).and_then(Json::as_array).map_or(&[], Vec::as_slice)
+    }
+
     pub(crate) fn has(&self, setting: Setting) -> bool {
         self.0.contains_key(&setting)
     }

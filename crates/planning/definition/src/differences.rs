@@ -35,6 +35,12 @@ pub(crate) fn differences(before: &Definition, after: &Definition) -> Vec<Differ
     found
 }
 
+/// Leaves the differences in rounds and limits, whose written form differs from that of the campaign.
+pub(crate) fn keep_rounds_and_limits(differences: &mut Vec<Difference>) {
+    let settings = [Setting::Rounds, Setting::Limits];
+    differences.retain(|one| settings.iter().any(|setting| one.field.starts_with(setting.name())));
+}
+
 /// Neither the order of limits nor that of their keys shows in the result.
 pub(crate) fn single_values(definition: &Definition, setting: Setting) -> SingleValues {
     let mut values = SingleValues::new();

@@ -10,7 +10,7 @@ use crate::{
     Context, Definition, Difference, Invalid, Stored, compile,
     compile::reword,
     definition_of,
-    differences::{differences, single_values},
+    differences::{differences, keep_rounds_and_limits, single_values},
     json_of,
     merge::{kind_of_rounds, merge},
     older::{Digests, digest_of},
@@ -104,9 +104,7 @@ pub fn merge_file(
 
     let mut edits = differences(&own, &merged);
     let replaced = list_replaced(&previous, &own, &edits);
-    edits.retain(|edit| {
-        [Setting::Rounds, Setting::Limits].iter().any(|one| edit.field.starts_with(one.name()))
-    });
+    keep_rounds_and_limits(&mut edits);
 
     let sets_total = file.get(Setting::Stock) != previous.get(Setting::Stock);
     let change = stored.change_to(&spec, if sets_total { &[Setting::Stock] } else { &[] })?;

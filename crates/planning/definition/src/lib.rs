@@ -25,6 +25,7 @@ mod older;
 mod past;
 mod stored;
 mod toml_file;
+mod twin_limits;
 mod values;
 mod written;
 mod zones;
@@ -41,6 +42,6 @@ pub use self::{
     stored::Stored,
     toml_file::toml_as_json,
     values::json_of,
-    written::{definition_of, is_written_alike},
+    written::{definition_of, is_written_alike, list_written_edits},
     zones::{zone_for_log, zone_of_rounds},
 };

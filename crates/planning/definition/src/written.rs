@@ -7,7 +7,12 @@
 use dibs_model::{CampaignSpec, Setting};
 use serde_json::{Map, Value as Json};
 
-use crate::{Definition, Stored, older, values::as_written};
+use crate::{
+    Definition, Difference, Stored,
+    differences::{differences, keep_rounds_and_limits},
+    older,
+    values::as_written,
+};
 
 /// What was written for a campaign. [`compile`](crate::compile) turns it into the campaign's present spec.
 pub fn definition_of(stored: &Stored) -> Definition {
@@ -21,6 +26,14 @@ pub fn definition_of(stored: &Stored) -> Definition {
 /// Whether both specs say that people have written the same for a setting.
 pub fn is_written_alike(setting: Setting, one: &CampaignSpec, other: &CampaignSpec) -> bool {
     read(one).zip(read(other)).is_some_and(|(one, other)| one.get(setting) == other.get(setting))
+}
+
+/// The single values in which the written rounds and limits of two specs differ.
+pub fn list_written_edits(before: &CampaignSpec, after: &CampaignSpec) -> Vec<Difference> {
+    let Some((before, after)) = read(before).zip(read(after)) else { return Vec::new() };
+    let mut edits = differences(&before, &after);
+    keep_rounds_and_limits(&mut edits);
+    edits
 }
 
 /// `None` if the log does not say what was written.

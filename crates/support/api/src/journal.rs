@@ -10,7 +10,7 @@ use serde_with::skip_serializing_none;
 use crate::Time;
 
 /// A field before and after a write. In the journal, a value above 8 KiB is `{"omitted_bytes":N}`.
-#[derive(Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Difference {
     /// Its name.
     pub field: String,

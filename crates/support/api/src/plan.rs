@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
 pub use crate::statement_value::StatementValue;
-use crate::{Time, findings::Finding};
+use crate::{Time, findings::Finding, journal::Difference};
 
 /// What Dibs has understood of a definition.
 #[skip_serializing_none]
@@ -22,6 +22,9 @@ pub struct CampaignPlan {
     pub next_win: Option<PlannedWin>,
     /// Its days.
     pub calendar: Option<CampaignCalendar>,
+    /// For a `change`: the single values that it alters in the written `rounds` and `limits`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub edits: Vec<Difference>,
 }
 
 /// When a campaign opens and ends, and on which days.

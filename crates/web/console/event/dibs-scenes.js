@@ -195,9 +195,12 @@ const canWaitFor = (view, name, value) =>
 function supply(view, name, value, left) {
   const { t, pick } = view;
   if (isClosed(view, name, value)) return t.hasClosed;
-  if (!left) return isPaused(view, name, value) ? t.onHold : canWaitFor(view, name, value) ? t.canWait : t.gone;
   const opensAt = own(own(pick.options.opens_at, name), value);
-  if (view.now < Date.parse(opensAt)) return fill(t.valueOpens, { time: timeWords(view, opensAt) });
+  const opening = view.now < Date.parse(opensAt) && fill(t.valueOpens, { time: timeWords(view, opensAt) });
+  // The next opening of the event is not that of a store with a day off.
+  const gone = join([t.gone, opensAt > view.next?.opensAt && opening], ' · ');
+  if (!left) return isPaused(view, name, value) ? t.onHold : canWaitFor(view, name, value) ? t.canWait : gone;
+  if (opening) return opening;
   const isOnSale = view.state !== 'scheduled' || (view.next?.phase === 'open' && !view.next.isLaterRound);
   return (
     left < wholeOf(view, name) &&

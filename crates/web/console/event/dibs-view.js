@@ -6,7 +6,8 @@ import { stateAt } from './dibs-client.js';
 
 /** @typedef {import('dibs-openapi').components['schemas']} Schemas */
 /** @typedef {Schemas['Win']} Win */
-/** @typedef {{ per: string[], max: number, counts_wins?: boolean }} Limit */
+/** @typedef {{ first: number, last: number, next?: string }} Period */
+/** @typedef {{ per: string[], max: number, counts_wins?: boolean, periods?: Period[] }} Limit */
 // The server sends no comment that has a line of its own, so none of these spans lines.
 /** @typedef {{ claim_again_after_cancel?: boolean, counts_cancelled_reservations?: boolean }} CancelRules */
 /** @typedef {CancelRules & { limits: Limit[], per_user_limit: number, unused_coupons?: string, opens_at?: string }} Rules */
@@ -55,10 +56,14 @@ export const mayHaveOthers = (rules, win) =>
     ({ per, max }) => String(per) === 'user' && max === 1,
   );
 
-// Whether the limits of a person leave room at a time. The server decides those that the page cannot count.
+/** @param {Limit} limit @param {number} [round] @returns {Period | undefined} */
+const periodOf = ({ per, periods }, round = 0) =>
+  per.includes('round') ? { first: round, last: round } : periods?.find(({ last }) => round <= last);
+
+// A limit of a person that has no room at a time. The server decides those that the page cannot count.
 /** @param {Rules | undefined} rules @param {Win[]} wins @param {number | undefined} round @param {number} at */
-function hasRoom(rules, wins, round, at) {
-  if (!rules) return true;
+function fullLimit(rules, wins, round, at) {
+  if (!rules) return undefined;
   const taken = wins.filter((win) => {
     const state = stateAt(win, at);
     if (state === 'cancelled')
@@ -67,12 +72,23 @@ function hasRoom(rules, wins, round, at) {
     return state !== 'ended' || rules.unused_coupons !== 'return';
   });
   /** @param {Limit} limit */
-  const isFull = ({ per, max, counts_wins: countsWins }) => {
-    const counted = taken.filter((win) => !per.includes('round') || win.round === round);
+  const isFull = (limit) => {
+    const { per, max, counts_wins: countsWins } = limit;
+    const period = periodOf(limit, round);
+    const counted = taken.filter(({ round: own = 0 }) => !period || (own >= period.first && own <= period.last));
     const used = counted.reduce((sum, win) => sum + (countsWins ? 1 : (win.quantity ?? 1)), 0);
-    return per.includes('user') && per.every((key) => key === 'user' || key === 'round') && max > 0 && used >= max;
+    return per.includes('user') && per.length === (period ? 2 : 1) && max > 0 && used >= max;
   };
-  return ![...rules.limits, { per: ['user'], max: rules.per_user_limit }].some(isFull);
+  return [...rules.limits, { per: ['user'], max: rules.per_user_limit }].find(isFull);
+}
+
+// This opening, or the first one after the period whose limit is full.
+/** @param {Rules | undefined} rules @param {Win[]} wins @param {number} round @param {string} [opening] @returns {string | undefined} */
+function openingWithRoom(rules, wins, round, opening) {
+  const full = opening && fullLimit(rules, wins, round, Date.parse(opening));
+  if (!full) return opening;
+  const period = periodOf(full, round);
+  return period && openingWithRoom(rules, wins, period.last + 1, period.next ?? undefined);
 }
 
 // What the person has. Without a login or a server, that is the saved copy.
@@ -96,14 +112,14 @@ function nextOf({ campaign, rules }, person, has, now) {
   const shown = campaign?.round;
   const round = shown && shown.number - (now < Date.parse(shown.opens_at) ? 1 : 0);
   const isOpen = phase === 'open' || (phase === 'sold_out' && Boolean(campaign?.waitlist));
-  const canPress = isOpen && campaign?.redeemable !== 0 && hasRoom(rules, has.wins, round, now);
+  const canPress = isOpen && campaign?.redeemable !== 0 && !fullLimit(rules, has.wins, round, now);
   const first = phase === 'scheduled' ? campaign?.opens_at : undefined;
   // A choice can open in the middle of a round.
   const ofAll = first && first !== shown?.opens_at ? first : person.nextRoundAt;
   const opening = phase === 'paused' ? undefined : (person.choiceOpensAt ?? ofAll);
   const at = Date.parse(opening ?? '');
   const isInRound = round === shown?.number && at < Date.parse(shown?.closes_at ?? '');
-  const opensAt = opening && hasRoom(rules, has.wins, (round ?? 0) + Number(!isInRound), at) ? opening : undefined;
+  const opensAt = openingWithRoom(rules, has.wins, (round ?? 0) + Number(!isInRound), opening);
   const opensIn = Date.parse(opensAt ?? '') - now;
   const isGone = phase === 'closed' || (phase === 'sold_out' && !isOpen && !(opensIn <= OPENING));
   // Without rules, only an answer that has ended shows that another press can win.

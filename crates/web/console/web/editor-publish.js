@@ -46,6 +46,8 @@ export function explain(t, work, problem) {
   const text = (words) => {
     const { refusals, invalid } = words;
     if (more.extend_with) return extensionText(words, more.extend_with);
+    if (more.blocked_by === 'valid_until' && field === 'rounds')
+      return words.daysAfterExpiry(labelOf(words, more.blocked_by));
     if (more.blocked_by) return words.blockedBy(labelOf(words, more.blocked_by));
     if (misfit) return `${misfit.slot.label}: ${misfit.expiresFirst ? words.expiresBeforeSlot : invalid.choice_times}`;
     if (name === 'time_missing') return words.timeMissing(more.label, words.columns[String(more.column)]);

@@ -227,6 +227,7 @@ const ko = {
   },
   oneLanguage: (lang) =>
     `지금은 ${lang === 'ko' ? '한국어' : '영어'} 문구를 고치고 있습니다. 줄을 지우면 다른 언어의 그 줄도 지워집니다. 다른 언어의 문구는 콘솔의 언어를 바꾸고 새로고침하면 고칠 수 있습니다.`,
+  daysAfterExpiry: (label) => `쿠폰이 먼저 만료되어 추가한 날에는 열리지 않습니다. ‘${label}’도 함께 늦춰 주세요.`,
   blockedBy: (label) => `‘${label}’ 때문에 바꿔도 효과가 없습니다. 이 값도 함께 바꿔 주세요.`,
   extendWith: (labels) =>
     `당첨자가 나온 뒤에는 지금의 기한을 늘릴 수만 있습니다. 다른 기한은 추가하지 말고 ‘${labels.join('’, ‘')}’ 값을 늘려 주세요.`,
@@ -495,6 +496,7 @@ const en = {
   },
   oneLanguage: (lang) =>
     `You are editing the ${lang === 'ko' ? 'Korean' : 'English'} texts. The others stay, unless you delete their line. To edit them, switch the console’s language and reload.`,
+  daysAfterExpiry: (label) => `The coupons expire before an added day, so it would never open. Move “${label}” too.`,
   blockedBy: (label) => `“${label}” keeps your change from having an effect. Change it too.`,
   extendWith: (labels) =>
     `After the first win, you can only extend the expiry that coupons have. Extend “${labels.join('” and “')}”, and add no other expiry.`,

@@ -8,7 +8,6 @@ use std::{
 use anyhow::{Context, anyhow, bail, ensure};
 use dibs_api::campaigns::{Applied, ApplyResult};
 use dibs_definition::toml_as_json;
-use dibs_model::Setting;
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
 
@@ -16,7 +15,7 @@ use super::accept::Accept;
 use crate::cli::{
     api_client::{ApiClient, encode_segment},
     confirm::Confirm,
-    differences::format_changes,
+    differences::{as_written, format_changes},
     outcome::{InvalidConfig, Refused},
     output::print_body,
     plan,
@@ -202,18 +201,8 @@ fn describe(applied: &Applied, tense: &str) -> String {
     format!("{}: {tense}{}{effect}\n{}", applied.id, applied.result.name(), format_edits(applied))
 }
 
-/// Rounds and limits appear as they are written, because the campaign's own have the past in them.
 fn format_edits(applied: &Applied) -> String {
-    let mut lines = applied.changes.clone();
-    for setting in [Setting::Rounds, Setting::Limits].map(Setting::name) {
-        let edits =
-            Vec::from_iter(applied.edits.iter().filter(|edit| edit.field.starts_with(setting)).cloned());
-        if !edits.is_empty() {
-            lines.retain(|line| line.field != setting);
-            lines.extend(edits);
-        }
-    }
-
+    let lines = as_written(&applied.changes, &applied.edits);
     let note = |field| format!("  The file replaces the value that staff have given {field}.\n");
     format_changes(&lines) + &String::from_iter(applied.replaced.iter().map(note))
 }

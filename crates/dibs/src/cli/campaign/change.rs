@@ -17,7 +17,7 @@ use super::{
 use crate::cli::{
     api_client::{ApiClient, encode_segment, now},
     confirm::Confirm,
-    differences::format_changes,
+    differences::{as_written, format_changes},
     outcome::InvalidConfig,
     output::print_body,
     plan,
@@ -84,8 +84,10 @@ fn print_dry_run(api: &ApiClient, path: &str, body: &impl Serialize) -> anyhow::
     let plan = &response.json["plan"];
     let preview = Preview::of(&response.json);
 
-    let mut text = format!("{}: would be {}\n", response.id, describe_result(&trial.changes));
-    text += &format_changes(&trial.changes);
+    let changes = as_written(&trial.changes, &edits_in(plan));
+
+    let mut text = format!("{}: would be {}\n", response.id, describe_result(&changes));
+    text += &format_changes(&changes);
     text += &preview.format_rows();
     text.extend(trial.people.map(|people| format!("People affected: {people}.\n")));
     text += &plan::format(plan);
@@ -104,11 +106,16 @@ fn send(api: &ApiClient, path: &str, body: &impl Serialize, confirm: Confirm) ->
         change.to = campaign.json.get(&change.field).unwrap_or(&change.to).clone();
     }
 
+    let changes = as_written(&changes, &edits_in(&dry_run["plan"]));
     let result = describe_result(&changes);
     let rows = Preview::of(&dry_run).format_rows();
     print_body(api, &campaign.json, |_| {
         format!("{}: {result}\n{}{rows}", campaign.id, format_changes(&changes))
     })
+}
+
+fn edits_in(plan: &serde_json::Value) -> Vec<Difference> {
+    Vec::deserialize(&plan["edits"]).unwrap_or_default()
 }
 
 fn describe_result(changes: &[Difference]) -> &'static str {

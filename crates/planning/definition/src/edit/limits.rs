@@ -40,7 +40,7 @@ impl LimitEdits {
 
     /// Rejects an edit that fits several of the written limits, and a removal that fits none.
     pub(super) fn check(&self, before: &Definition) -> Result<(), Invalid> {
-        let written = limits_of(before);
+        let written = before.limits();
         for (field, limit) in self.by_field() {
             let name = name_of(limit);
             let detail = match count_like(limit, written) {
@@ -60,7 +60,7 @@ impl LimitEdits {
             return;
         }
 
-        let mut limits = limits_of(definition).to_vec();
+        let mut limits = definition.limits().to_vec();
         limits.retain(|limit| count_like(limit, &self.remove) == 0);
         for new in &self.set {
             match limits.iter_mut().find(|old| key_of_limit(old) == key_of_limit(new)) {
@@ -74,7 +74,7 @@ impl LimitEdits {
 
 /// Rejects a whole list that leaves out one of the written limits.
 pub(super) fn check_none_is_lost(before: &Definition, after: &Definition) -> Result<(), Invalid> {
-    let (old, new) = (limits_of(before), limits_of(after));
+    let (old, new) = (before.limits(), after.limits());
     let lost = Vec::from_iter(old.iter().filter(|limit| count_like(limit, new) < count_like(limit, old)));
     let Some(first) = lost.first() else { return Ok(()) };
 
@@ -103,10 +103,6 @@ fn take_limits(fields: &mut Map<String, Json>, field: &str) -> Result<Vec<Json>,
             ),
         )),
     }
-}
-
-fn limits_of(definition: &Definition) -> &[Json] {
-    definition.get(Setting::Limits).and_then(Json::as_array).map_or(&[], Vec::as_slice)
 }
 
 fn count_like(limit: &Json, list: &[Json]) -> usize {

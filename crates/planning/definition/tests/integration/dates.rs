@@ -278,3 +278,17 @@ fn numbers_that_a_program_sends_back_stay_dates() {
     assert_eq!(event.definition()["limits"][0], limits[0]);
     assert_eq!(in_log(&event, Setting::Rounds)["periods"]["week"], json!([1, 6, 13, 20, 27]));
 }
+
+#[test]
+fn a_limit_per_day_is_not_added_beside_the_same_one_per_round() {
+    let mut event = Event::new(definition(&json!({}), &limit(&["round"], &json!(5))));
+    let per_day = limit(&["day"], &json!(7));
+    let added = json!({"set_limits": per_day});
+    assert!(event.check(added.clone()).unwrap_err().detail.contains(r#"this limit with "per":["round"]"#));
+    event.check(json!({"limits": per_day})).unwrap();
+    event.check(with(&added, &json!({"rounds": rounds(&json!({"daily": ["10:00", "14:00"]}))}))).unwrap();
+
+    win_on_first_day(&mut event);
+    let file = definition(&json!({}), &per_day);
+    assert!(event.apply(&file).unwrap_err().detail.contains(r#"this limit with "per":["round"]"#));
+}

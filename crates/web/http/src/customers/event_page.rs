@@ -18,7 +18,10 @@ use dibs_console::{Event, Language, PICTURE_FILE, Shop, UNAVAILABLE_PAGE, cookie
 use dibs_decide::{Campaign, Phase, Stop};
 use dibs_definition::json_of;
 use dibs_flow::now;
-use dibs_model::{Setting, Timestamp, allotment::Part};
+use dibs_model::{
+    Setting, Timestamp,
+    allotment::{Limit, Part},
+};
 use hyper::{
     Method, Request, StatusCode,
     header::{self, HeaderValue},
@@ -341,7 +344,11 @@ fn rules(campaign: &Campaign) -> Value {
         // The page can count a person's wins in a round, whatever a period of one round is called.
         let period = spec.allotment.period_key(limit).filter(|_| limit.is_per_round());
         let per = limit.per().iter().map(|key| if period == Some(key) { "round" } else { key });
-        Some(json!({ "per": Vec::from_iter(per), "max": max, "counts_wins": counts_wins }))
+        let mut shown = json!({ "per": Vec::from_iter(per), "max": max, "counts_wins": counts_wins });
+        if limit.names_user() && limit.period(1) > 0 && !limit.is_per_round() {
+            shown["periods"] = coming_periods(campaign, limit);
+        }
+        Some(shown)
     });
 
     let calendar = calendar::of(spec);
@@ -374,6 +381,21 @@ fn rules(campaign: &Campaign) -> Value {
         "rounds": { "weekdays": calendar.weekdays, "except": calendar.holidays.unwrap_or_default() },
         "choice_times": json_for(Setting::ChoiceTimes),
     })
+}
+
+/// The first and the last round of the next few periods of a limit, each with the opening that follows it. A
+/// page that stays open for longer lets the server decide.
+fn coming_periods(campaign: &Campaign, limit: &Limit) -> Value {
+    const PERIODS: usize = 8;
+    let spec = campaign.spec();
+    let current = limit.first_round(limit.period(spec.round_at(now()).max(1)));
+
+    let firsts = std::iter::successors(current, |first| limit.next_round(*first));
+    let periods = firsts.take(PERIODS).take_while(|first| *first <= spec.round_count()).map(|first| {
+        let last = limit.next_round(first).map_or(spec.round_count(), |next| next - 1);
+        json!({ "first": first, "last": last, "next": campaign.opening_after_round(last).and_then(Time::if_ever) })
+    });
+    periods.collect()
 }
 
 /// Whether staff have given a counter of this limit its own maximum, now or later. One without units makes no

@@ -54,6 +54,10 @@ impl Outline {
         self.map(|plan| plan.terms.push(term))
     }
 
+    pub(crate) fn with_edits(self, edits: Vec<dibs_api::journal::Difference>) -> Outline {
+        self.map(|plan| plan.edits = edits)
+    }
+
     /// Adds a mistake that the response to a real write shows too.
     pub(crate) fn with_mistake(self, mistake: Finding) -> Outline {
         Outline { is_urgent: true, ..self.map(|plan| plan.mistakes.push(mistake)) }

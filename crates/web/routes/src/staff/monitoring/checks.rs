@@ -38,7 +38,13 @@ pub(crate) async fn show(
         findings.iter().filter(|finding| finding.kind.info().scope == Scope::Plan).cloned().collect();
     let terms = plan::terms_of(&app, &id, &subject.spec);
     let next_win = plan::next_win(&subject.spec, now());
-    let plan = CampaignPlan { terms, mistakes, next_win, calendar: Some(calendar::of(&subject.spec)) };
+    let plan = CampaignPlan {
+        terms,
+        mistakes,
+        next_win,
+        calendar: Some(calendar::of(&subject.spec)),
+        edits: Vec::new(),
+    };
     Ok(Json(CampaignChecks {
         at: Time(now()),
         ready,

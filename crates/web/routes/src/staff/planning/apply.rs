@@ -14,7 +14,7 @@ use dibs_model::{CampaignId, CampaignSpec, Setting};
 
 use super::{
     checked_change::{CheckedChange, check_data},
-    edits::{creation, in_context, send_create},
+    edits::{creation, for_api, in_context, send_create},
     extension::Extension,
     plan::{self, Effect},
     previous_apply,
@@ -125,10 +125,6 @@ async fn apply_to_existing(
 
 fn apply_again() -> Handler {
     Box::new(|write| Box::pin(apply(write)))
-}
-
-fn for_api(dibs_definition::Difference { field, from, to }: dibs_definition::Difference) -> Difference {
-    Difference { field, from, to }
 }
 
 fn finding_of(Difference { field, from, to }: &Difference) -> Finding {

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use dibs_api::journal::Difference;
 use dibs_definition::{
     Context, Definition, Edit, Invalid, Stored, checks::check_effect, compile, compile_creation, json_of,
+    list_written_edits,
 };
 use dibs_flow::{Work, now};
 use dibs_http::App;
@@ -142,7 +144,8 @@ pub(crate) async fn change(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
     let change = check_edit(&write, &Edit::read(write.body()?)?)?;
 
     let extension = Extension::survey(&write, &change.before, &change.after).await?;
-    let outline = extension.add_to(change.outline(&write).await?, &write.variable);
+    let edits = list_written_edits(&change.before, &change.after).into_iter().map(for_api).collect();
+    let outline = extension.add_to(change.outline(&write).await?, &write.variable).with_edits(edits);
 
     let prepared =
         change.into_write(&write, write.show_campaign(&write.variable)?, |change, write| async move {
@@ -151,6 +154,12 @@ pub(crate) async fn change(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
             write.show_campaign(&write.variable)
         });
     Ok(prepared.safe_to_repeat().replanned_by(change_again()).with_outline(outline))
+}
+
+pub(super) fn for_api(
+    dibs_definition::Difference { field, from, to }: dibs_definition::Difference,
+) -> Difference {
+    Difference { field, from, to }
 }
 
 fn change_again() -> Handler {

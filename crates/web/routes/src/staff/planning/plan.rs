@@ -220,6 +220,7 @@ fn outline(spec: &CampaignSpec, current: Option<Current>, now: Timestamp) -> Cam
         mistakes: find_mistakes(spec, before.as_ref(), &supply, now),
         next_win: next_win(spec, now),
         calendar: Some(calendar::of(spec)),
+        edits: Vec::new(),
     }
 }
 
