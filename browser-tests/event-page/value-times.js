@@ -115,6 +115,10 @@ await test('a store that has sold out shows its own next opening', async () => {
   await look(page);
   await page.getByText(/^다음 오픈: 5월 29일/).waitFor();
   await radio(page, /^연남점 소진 · 5월 29일/).waitFor();
+
+  for (const user of 'abcde') await server.api('campaigns/day-off/claims', { user, choice: { store: '성수점' } });
+  await look(page);
+  await see(page, '연남점 · 다음 오픈');
   await page.finish();
 });
 

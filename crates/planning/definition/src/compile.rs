@@ -8,7 +8,7 @@ use dibs_model::{
 use crate::{
     Context, Definition, Invalid, Stored, calendar, checks, dates,
     defaults::{first_listed_round, new_spec, remind_days},
-    definition_of, numbers, past, twin_limits,
+    definition_of, numbers, past,
     values::AT_ONCE,
     written,
 };
@@ -32,7 +32,6 @@ pub fn compile(
 
     if let Some(stored) = stored {
         past::check_new_holidays(&spec, stored, context)?;
-        twin_limits::check(definition, stored)?;
         numbers::check_numbers(definition, &spec, Some(stored))?;
         numbers::check_own_quantities(definition, &spec, stored)?;
     }

@@ -25,7 +25,6 @@ mod older;
 mod past;
 mod stored;
 mod toml_file;
-mod twin_limits;
 mod values;
 mod written;
 mod zones;

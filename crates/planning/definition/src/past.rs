@@ -118,14 +118,20 @@ fn changed_rounds(
     }
 
     // If the stored list has no schedule, a request that gives the same times leaves it unchanged.
-    let changed = after_begun(new, stored, begun, now);
+    let changed = after_begun(new, old, stored, begun, now);
     (old.daily.is_some() || !changed.is_equivalent(old)).then_some(changed)
 }
 
 /// Joins two schedules: the stored start times of the rounds that have begun, and then the times in `new`
 /// that are still to come. `begun` is the number of rounds that must stay. Returns `new` unchanged if it
 /// needs no joining, or cannot be joined.
-fn after_begun(mut new: RoundsSetting, stored: &CampaignSpec, begun: u32, now: Timestamp) -> RoundsSetting {
+fn after_begun(
+    mut new: RoundsSetting,
+    old: &RoundsSetting,
+    stored: &CampaignSpec,
+    begun: u32,
+    now: Timestamp,
+) -> RoundsSetting {
     if begun == 0 {
         return new;
     }
@@ -149,9 +155,14 @@ fn after_begun(mut new: RoundsSetting, stored: &CampaignSpec, begun: u32, now: T
     // would reopen the last round before that end.
     let cutoff = if can_begin_late && has_ended { stored.ends_at().0 - 1 } else { now.0 };
 
+    // A day off that is taken back has had no round, so it gets all its times.
+    let today = local_day(&new, now.0);
+    let day_off = today.as_ref().filter(|today| !has_ended && was_day_off(old, today));
+    let cutoff = day_off.map_or(cutoff, |today| cutoff.min(today.start - 1));
+
     let mut times = past;
     times.extend(given.iter().skip(replaced).filter(|at| **at > cutoff));
-    if let Some(today) = local_day(&new, now.0) {
+    if let Some(today) = today {
         keep_today(&mut times, &given, stored, &today);
     }
 
@@ -191,6 +202,14 @@ fn count_replaced(
     } else {
         Some(end.min(start + positions_in(past, &day).len()))
     }
+}
+
+/// Whether neither the stored schedule nor the stored list has a round on a day.
+fn was_day_off(old: &RoundsSetting, day: &Range<i64>) -> bool {
+    let scheduled = old.daily.as_ref().and_then(|schedule| schedule.times().ok());
+    scheduled.zip(old.starts.as_ref()).is_some_and(|(scheduled, listed)| {
+        positions_in(&scheduled.starts, day).is_empty() && positions_in(listed, day).is_empty()
+    })
 }
 
 /// Restores the stored times of today, if it would lose a round because its new time has passed.

@@ -147,7 +147,7 @@ impl<const PLACE: u8> JsonSchema for Settings<PLACE> {
 }
 
 /// The fields of a change that edit one limit or one holiday, and keep the others.
-fn single_edits(generator: &mut SchemaGenerator) -> [(&'static str, Value); 4] {
+fn single_edits(generator: &mut SchemaGenerator) -> [(&'static str, Value); 5] {
     let list = |items: Value, description: &str| json!({ "type": "array", "items": items, "description": description });
     let date = json!({ "type": "string" });
     [
@@ -155,9 +155,10 @@ fn single_edits(generator: &mut SchemaGenerator) -> [(&'static str, Value); 4] {
             "set_limits",
             list(
                 generator.subschema_for::<Limit>().into(),
-                "Each replaces the limit with the same `per` and `counts`, or is added. The other limits stay.",
+                "Each replaces the limit with the same `per` and `counts`. The other limits stay.",
             ),
         ),
+        ("add_limits", list(generator.subschema_for::<Limit>().into(), "Limits to add.")),
         ("remove_limits", list(generator.subschema_for::<LimitName>().into(), "Limits to remove.")),
         (
             "add_holidays",

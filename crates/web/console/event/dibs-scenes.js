@@ -353,7 +353,8 @@ function calendar(view, time, kind) {
 function nextRound(view) {
   const { t, nextRoundAt: at, state } = view;
   if (!at || /user_unknown|not_eligible|held|queued|entered/.test(state)) return '';
-  const words = tag('span', [text('small', t.nextRound), text('b', timeWords(view, at))]);
+  const label = join([view.isNextOfChoice && picked(view, view.pick.choice), t.nextRound], ' · ');
+  const words = tag('span', [text('small', label), text('b', timeWords(view, at))]);
   return tag('p', [words, calendar(view, at, 'quiet')], 'class="line"');
 }
 

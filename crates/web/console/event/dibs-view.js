@@ -278,6 +278,7 @@ export function viewOf(event, person, now) {
   const isLaterRound = isAhead && next.phase !== 'scheduled' && (!person.choiceOpensAt || looksAhead(event, next));
   const current = isAhead && next.phase === 'scheduled' ? campaign?.round?.number : next.round;
   const round = current === undefined ? undefined : current + Number(isLaterRound);
+  const reopening = reopeningOfChoice(event, person, next.opensAt);
   const showsWin = /^(won|held|queued|saved|redeemed|ended|expired|cancelled)$/.test(scene.state);
   return {
     ...scene,
@@ -296,7 +297,9 @@ export function viewOf(event, person, now) {
       hasWaitlist:
         !(isLaterRound || next.phase === 'scheduled') && Boolean(campaign?.waitlist) && campaign?.draw !== 'open',
     },
-    nextRoundAt: campaign?.round && reopeningOfChoice(event, person, next.opensAt),
+    // Without choices on the page, the next opening is the only way back to them.
+    nextRoundAt: campaign?.round && (reopening ?? (next.phase === 'open' ? undefined : next.opensAt)),
+    isNextOfChoice: Boolean(reopening) && reopening !== next.opensAt,
     used: usedBeside(has, scene.answer),
     others: has.usable.filter(({ rank }) => !showsWin || rank !== scene.answer?.rank),
     pick: { ...person.wish, options: optionsIn(event.options, round) },

@@ -84,7 +84,7 @@ fn print_dry_run(api: &ApiClient, path: &str, body: &impl Serialize) -> anyhow::
     let plan = &response.json["plan"];
     let preview = Preview::of(&response.json);
 
-    let changes = as_written(&trial.changes, &edits_in(plan));
+    let changes = select_lines(&trial.changes, plan);
 
     let mut text = format!("{}: would be {}\n", response.id, describe_result(&changes));
     text += &format_changes(&changes);
@@ -106,7 +106,7 @@ fn send(api: &ApiClient, path: &str, body: &impl Serialize, confirm: Confirm) ->
         change.to = campaign.json.get(&change.field).unwrap_or(&change.to).clone();
     }
 
-    let changes = as_written(&changes, &edits_in(&dry_run["plan"]));
+    let changes = select_lines(&changes, &dry_run["plan"]);
     let result = describe_result(&changes);
     let rows = Preview::of(&dry_run).format_rows();
     print_body(api, &campaign.json, |_| {
@@ -114,8 +114,11 @@ fn send(api: &ApiClient, path: &str, body: &impl Serialize, confirm: Confirm) ->
     })
 }
 
-fn edits_in(plan: &serde_json::Value) -> Vec<Difference> {
-    Vec::deserialize(&plan["edits"]).unwrap_or_default()
+/// New hours appear round by round, because some rounds keep their old ones.
+fn select_lines(changes: &[Difference], plan: &serde_json::Value) -> Vec<Difference> {
+    let edits = Vec::<Difference>::deserialize(&plan["edits"]).unwrap_or_default();
+    let has_new_hours = edits.iter().any(|edit| edit.field == "rounds.daily");
+    if has_new_hours { changes.to_vec() } else { as_written(changes, &edits) }
 }
 
 fn describe_result(changes: &[Difference]) -> &'static str {

@@ -6,11 +6,15 @@ use serde_json::Value;
 /// The fields have their names in the request.
 #[derive(clap::Args, Serialize, Default)]
 pub(super) struct SingleEdits {
-    /// Replace the limit with the same per and counts, or add it, such as {"per":["round"],"max":150}. Repeat
-    /// the option for more limits
+    /// Replace the limit with the same per and counts, such as {"per":["round"],"max":150}. Repeat the option
+    /// for more limits
     #[arg(long = "set-limit", value_name = "JSON", value_parser = parse_json, conflicts_with = "limits")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     set_limits: Vec<Value>,
+    /// Add a limit, such as {"per":["user","week"],"max":1}
+    #[arg(long = "add-limit", value_name = "JSON", value_parser = parse_json, conflicts_with = "limits")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    add_limits: Vec<Value>,
     /// Remove the limit with this per and counts, such as {"per":["user","round"]}
     #[arg(long = "remove-limit", value_name = "JSON", value_parser = parse_json, conflicts_with = "limits")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -27,7 +31,8 @@ pub(super) struct SingleEdits {
 
 impl SingleEdits {
     pub(super) fn is_given(&self) -> bool {
-        !self.set_limits.is_empty() || !self.remove_limits.is_empty() || self.has_holidays()
+        [&self.set_limits, &self.add_limits, &self.remove_limits].iter().any(|limits| !limits.is_empty())
+            || self.has_holidays()
     }
 
     pub(super) fn has_holidays(&self) -> bool {

@@ -53,7 +53,7 @@ fn its_keys_and_what_it_counts_identify_a_limit() {
 
     let two_a_day = json!({"per": ["round", "user"], "max": 2, "counts": "units"});
     let of_wins = json!({"per": ["user", "round"], "max": 1, "counts": "wins"});
-    let limits = change(&api, &json!({"set_limits": [of_wins, two_a_day]}))["limits"].take();
+    let limits = change(&api, &json!({"add_limits": [of_wins], "set_limits": [two_a_day]}))["limits"].take();
     assert_eq!(limits, json!([daily(40), two_a_day, of_wins]));
 
     let removal =
@@ -97,6 +97,8 @@ fn an_unclear_edit_is_rejected_at_its_field() {
         (json!({"remove_limits": [{"per": ["user"]}]}), "remove_limits", "no limit"),
         (json!({"remove_limits": [{"per": ["round"], "counts": "wins"}]}), "remove_limits", "no limit"),
         (json!({"remove_limits": [{"per": ["round"], "counts": "all"}]}), "remove_limits", "units or wins"),
+        (json!({"set_limits": [{"per": ["day"], "max": 60}]}), "set_limits", r#"{"max":40,"per":["round"]}"#),
+        (json!({"add_limits": [daily(60)]}), "add_limits", "--set-limit"),
         (json!({"set_limits": [{"max": 5}]}), "set_limits", "needs per"),
         (json!({"set_limits": [daily(1), daily(2)]}), "set_limits", "twice"),
         (json!({"set_limits": [daily(1)], "remove_limits": [{"per": ["round"]}]}), "set_limits", "twice"),
@@ -176,7 +178,7 @@ fn the_command_line_has_single_edits_and_its_lists_drop_nothing() {
     expect_exit(&dibs("--except 2060-05-03 --add-holiday 2060-05-04"), 2);
 
     let in_total = json!({"per": ["user"], "max": 3});
-    let limits = format!("--set-limit {} --set-limit {in_total}", daily(60));
+    let limits = format!("--set-limit {} --add-limit {in_total}", daily(60));
     expect_exit(&dibs(&format!(r#"{limits} --remove-limit {{"per":["round","user"]}}"#)), 0);
     expect_exit(&dibs("--days 9 --add-holiday 2060-05-08 --remove-holiday 2060-05-02"), 0);
     expect_exit(&dibs("--days 10"), 0);

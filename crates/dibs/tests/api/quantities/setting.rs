@@ -167,7 +167,7 @@ fn a_day_with_0_and_a_closed_day_survive_other_limits_and_another_first_day() {
     event.post("parts/close", &json!({"per": {"round": 4}})).expect_status(200);
 
     let per_store = json!({"per": ["round", "store"], "max": 5});
-    let replacement = json!({"set_limits": [per_store], "remove_limits": [{"per": ["round"]}]});
+    let replacement = json!({"add_limits": [per_store], "remove_limits": [{"per": ["round"]}]});
     assert_eq!(event.post("change", &replacement).expect_status(409)["obstacle"], "shut_row");
 
     let mut rounds = daily(4);

@@ -80,8 +80,13 @@ impl<'a> Owners<'a> {
             )),
             Some(fact) => Ok(fact),
             None if is_dated => Ok(period),
-            // Either one rejects the names.
-            None => Ok(others().next().unwrap_or(period)),
+            None => match (others().next(), names_in(fields).find(|name| parse_number(name).is_none())) {
+                (Some(key), Some(name)) => {
+                    Err(format!("max names {name:?}, which is no value of {key}, and no day"))
+                }
+                // Either one rejects the names.
+                (key, _) => Ok(key.unwrap_or(period)),
+            },
         }
     }
 }

@@ -7,21 +7,28 @@ use serde_json::{Map, Value as Json, json};
 use crate::{Definition, Invalid, merge::key_of_limit};
 
 const SET: &str = "set_limits";
+const ADD: &str = "add_limits";
 const REMOVE: &str = "remove_limits";
 
-/// The limits that a request sets or removes.
+/// The limits that a request sets, adds or removes. Setting never adds, because a slip in the keys would
+/// leave the old maximum in force, beside a second limit.
 #[derive(Debug, Default)]
 pub(super) struct LimitEdits {
     set: Vec<Json>,
+    add: Vec<Json>,
     remove: Vec<Json>,
 }
 
 impl LimitEdits {
     /// Takes its fields out of a request.
     pub(super) fn take_from(fields: &mut Map<String, Json>) -> Result<LimitEdits, Invalid> {
-        let edits = LimitEdits { set: take_limits(fields, SET)?, remove: take_limits(fields, REMOVE)? };
+        let edits = LimitEdits {
+            set: take_limits(fields, SET)?,
+            add: take_limits(fields, ADD)?,
+            remove: take_limits(fields, REMOVE)?,
+        };
 
-        let all = [&edits.set[..], &edits.remove].concat();
+        let all = [&edits.set[..], &edits.add, &edits.remove].concat();
         if let Some((field, limit)) = edits.by_field().find(|(_, limit)| count_like(limit, &all) > 1) {
             return Err(Invalid::new(field, format!("the request names the limit {} twice", name_of(limit))));
         }
@@ -34,20 +41,23 @@ impl LimitEdits {
     }
 
     fn by_field(&self) -> impl Iterator<Item = (&'static str, &Json)> {
-        let set = self.set.iter().map(|limit| (SET, limit));
-        set.chain(self.remove.iter().map(|limit| (REMOVE, limit)))
+        let lists = [(SET, &self.set), (ADD, &self.add), (REMOVE, &self.remove)];
+        lists.into_iter().flat_map(|(field, limits)| limits.iter().map(move |limit| (field, limit)))
     }
 
-    /// Rejects an edit that fits several of the written limits, and a removal that fits none.
+    /// Rejects a new limit that exists, and any other edit unless it fits exactly one of the written limits.
     pub(super) fn check(&self, before: &Definition) -> Result<(), Invalid> {
         let written = before.limits();
         for (field, limit) in self.by_field() {
             let name = name_of(limit);
-            let detail = match count_like(limit, written) {
-                0 if field == REMOVE => {
-                    format!("the campaign has no limit {name}. Its limits are {}", json!(written))
+            let missing = || format!("the campaign has no limit {name}. Its limits are {}", json!(written));
+            let detail = match (field, count_like(limit, written)) {
+                (ADD, 0) | (SET | REMOVE, 1) => continue,
+                (ADD, _) => format!("the campaign has a limit {name}. To change it, use {SET} (--set-limit)"),
+                (SET, 0) => {
+                    format!("{}. Write the keys of one of them, or use {ADD} (--add-limit)", missing())
                 }
-                0 | 1 => continue,
+                (_, 0) => missing(),
                 _ => format!("the campaign has several limits {name}. Send all limits, or apply a file"),
             };
             return Err(Invalid::new(field, detail));
@@ -62,7 +72,8 @@ impl LimitEdits {
 
         let mut limits = definition.limits().to_vec();
         limits.retain(|limit| count_like(limit, &self.remove) == 0);
-        for new in &self.set {
+        // A retry finds the limits that it has added.
+        for new in self.set.iter().chain(&self.add) {
             match limits.iter_mut().find(|old| key_of_limit(old) == key_of_limit(new)) {
                 Some(old) => *old = new.clone(),
                 None => limits.push(new.clone()),
@@ -79,7 +90,7 @@ pub(super) fn check_none_is_lost(before: &Definition, after: &Definition) -> Res
     let Some(first) = lost.first() else { return Ok(()) };
 
     let detail = format!(
-        "limits replaces all limits, so the campaign would lose {}. To change or add one limit, use {SET} \
+        "limits replaces all limits, so the campaign would lose {}. To change one limit, use {SET} \
          (--set-limit). To remove one, use {REMOVE} (--remove-limit '{}')",
         Vec::from_iter(lost.iter().map(ToString::to_string)).join(" and "),
         name_of(first),

@@ -280,15 +280,12 @@ fn numbers_that_a_program_sends_back_stay_dates() {
 }
 
 #[test]
-fn a_limit_per_day_is_not_added_beside_the_same_one_per_round() {
-    let mut event = Event::new(definition(&json!({}), &limit(&["round"], &json!(5))));
-    let per_day = limit(&["day"], &json!(7));
-    let added = json!({"set_limits": per_day});
-    assert!(event.check(added.clone()).unwrap_err().detail.contains(r#"this limit with "per":["round"]"#));
-    event.check(json!({"limits": per_day})).unwrap();
-    event.check(with(&added, &json!({"rounds": rounds(&json!({"daily": ["10:00", "14:00"]}))}))).unwrap();
-
+fn a_day_off_that_is_taken_back_opens_also_after_its_hour() {
+    let mut event = Event::new(definition(&json!({"except": ["2030-05-02"]}), &limit(&["day"], &json!(5))));
     win_on_first_day(&mut event);
-    let file = definition(&json!({}), &per_day);
-    assert!(event.apply(&file).unwrap_err().detail.contains(r#"this limit with "per":["round"]"#));
+
+    event.now = time("2030-05-02T10:30:00+09:00");
+    event.change(json!({"remove_holidays": ["2030-05-02"]}));
+    assert_eq!(event.append(br#"{"type":"claim","user":"lee"}"#), Verdict::Won { rank: 2 });
+    assert_eq!(event.spec().round_count(), 21);
 }

@@ -41,7 +41,7 @@ fn a_definition_that_contradicts_itself_is_refused_with_field_and_reason() {
         (json!({"limits": [{"per": [], "max": 1}]}), "limits", "per must be a list"),
         (limit(json!(["stroe"]), json!(1)), "limits", "Do you mean store?"),
         (limit(json!(["stor"]), json!(1)), "limits", "Do you mean store?"),
-        (limit(json!(["user", "day"]), json!(1)), "limits", "no period"),
+        (limit(json!(["user", "day"]), json!(1)), "limits", "needs daily rounds"),
         (limit(json!(["store", "store"]), json!(1)), "limits", "each key once"),
         (limit(json!(["store"]), json!(0)), "limits", "nobody could win"),
         (limit(json!(["store"]), json!({"a": 1})), "limits", "every value of store"),

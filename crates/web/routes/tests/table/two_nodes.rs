@@ -132,7 +132,8 @@ async fn a_change_with_a_revision_is_not_planned_again() {
 async fn two_edits_of_single_limits_both_take_effect() {
     let nodes = Nodes::with_campaign(lunch()).await;
     let limits = [json!({"per": ["round"], "max": 60}), json!({"per": ["user", "round"], "max": 1})];
-    let [first, second] = limits.each_ref().map(|limit| change(json!({"set_limits": [limit]})));
+    let first = change(json!({"set_limits": [limits[0]]}));
+    let second = change(json!({"add_limits": [limits[1]]}));
     assert_eq!(nodes.race(first, second).await, [200, 200]);
     assert_eq!(nodes.definition().await["limits"], json!(limits));
 }

@@ -61,9 +61,14 @@ public final class Change {
         return append("remove_holidays", List.of(dates));
     }
 
-    /** Replaces the limit that has the same keys and counts the same, or adds this one. The other limits stay. */
+    /** Replaces the limit that has the same keys and counts the same. Dibs rejects the change if there is none. */
     public Change setLimit(Limit limit) {
         return append("set_limits", List.of(limit.fields()));
+    }
+
+    /** Adds a limit, and keeps the others. */
+    public Change addLimit(Limit limit) {
+        return append("add_limits", List.of(limit.fields()));
     }
 
     /** Removes the limit of units that has these keys. Dibs rejects the change if there is none. */

@@ -140,13 +140,14 @@ class DefinitionTest {
         assertThatThrownBy(() -> dibs.change(Change.of("edited").limits(Limit.of(60).per("round")))).hasMessageContaining("would lose");
 
         Change change = Change.of("edited").setLimit(Limit.of(60).per("round")).removeLimit("user").removeLimitOfWins("user")
-                .addHolidays(FIRST_DAY.plusDays(3)).removeHolidays(FIRST_DAY.plusDays(1));
+                .addLimit(Limit.of(2).per("user", "week")).addHolidays(FIRST_DAY.plusDays(3)).removeHolidays(FIRST_DAY.plusDays(1));
         Dibs withKey = dibs.withIdempotencyKey("edit-1");
         withKey.change(change);
         assertThat(withKey.detailed(client -> client.change(change)).fields())
                 .extracting("definition.rounds.except", "definition.limits")
                 .containsExactly(List.of("2060-05-03", "2060-05-04"),
-                        List.of(Map.of("per", List.of("round"), "max", 60L), Map.of("per", List.of("user", "round"), "max", 1L)));
+                        List.of(Map.of("per", List.of("round"), "max", 60L), Map.of("per", List.of("user", "round"), "max", 1L),
+                                Map.of("per", List.of("user", "week"), "max", 2L)));
     }
 
     @Test
