@@ -14,8 +14,8 @@ pub(super) fn format_changes(changes: &[Difference]) -> String {
     changes.iter().map(|Difference { field, from, to }| format_parts(field, from, to)).collect()
 }
 
-/// Puts the `edits` of rounds and limits in place of their changes. The campaign's own values have the past in
-/// them, and numbers in place of dates.
+/// Puts the `edits` of rounds and limits in place of their changes. The campaign's own values have the past
+/// in them, and numbers in place of dates.
 pub(super) fn as_written(changes: &[Difference], edits: &[Difference]) -> Vec<Difference> {
     let is_compiled = |change: &Difference| {
         !edits.is_empty() && [Setting::Rounds, Setting::Limits].iter().any(|one| change.field == one.name())

@@ -290,3 +290,21 @@ fn a_change_prints_what_was_written_and_no_round_numbers() {
     assert!(printed.contains("rounds.except: "), "{printed}");
     assert!(!printed.contains("opens_at") && !printed.contains("limits"), "{printed}");
 }
+
+#[test]
+fn a_new_weekly_limit_says_that_it_begins_on_monday() {
+    let server = Server::start(&["--test-clock"]);
+    let api = Api::new(&server.address);
+    apply_toml(&api, LUNCH.replace("days = 7", "days = 21").as_bytes());
+    advance(&api, "05-04T12:00");
+    api.claim("lunch", "kim").expect_status(201);
+
+    for (edit, max) in [("add_limits", 1), ("set_limits", 2)] {
+        let change = json!({edit: [{"per": ["user", "week"], "max": max}]});
+        let warnings =
+            api.post("/v1/campaigns/lunch/change?dry_run=true", &change).json()["preview"]["warnings"].take();
+        assert_eq!(kinds_of(&warnings), ["period_keeps_limit"]);
+        assert_eq!(warnings[0]["at"], "2060-05-10T01:00:00.000Z");
+        api.post("/v1/campaigns/lunch/change", &change).expect_status(200);
+    }
+}

@@ -35,8 +35,8 @@ pub struct CampaignCalendar {
     pub opens_at: Option<Time>,
     /// The end of the claims, by `closes_at`, the last round and `choice_times`. Absent if there is none.
     pub closes_at: Option<Time>,
-    /// Number of rounds that begin before `closes_at` and `valid_until`. Absent without rounds, or if they have
-    /// no end.
+    /// Number of rounds that begin before `closes_at` and `valid_until`. Absent without rounds, or if they
+    /// have no end.
     pub round_count: Option<u32>,
     /// Only if the rounds repeat on several days. The fields below are absent without it.
     pub rounds_per_day: Option<u32>,

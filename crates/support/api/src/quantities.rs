@@ -161,11 +161,14 @@ pub struct ChangeWarning {
     /// `reservations_keep_deadlines`: the reserved units. `stock_holds_back`: the sum of the rows.
     /// `rows_keep_quantities`: the number of those rows.
     pub units: Option<u64>,
+    /// `period_keeps_limit`: the time from which the new limit applies.
+    pub at: Option<Time>,
 }
 
 names! {
     /// `first_round_skipped`: the first round that was still to come would be in the past.
-    /// `round_keeps_quantity`: new limits apply only after the open round or period.
+    /// `round_keeps_quantity`: new limits apply only after the open round.
+    /// `period_keeps_limit`: a new limit per week or another period applies only from the next one on.
     /// `stock_holds_back`: the rows add up to more than the stock.
     /// `rows_keep_quantities`: new limits leave the rows with their own quantity as they are.
     /// `open_overnight`: a day gets 0, but the round of the day before stays open into it.
@@ -173,6 +176,7 @@ names! {
         OpensNow = "opens_now", EndsNow = "ends_now", FirstRoundSkipped = "first_round_skipped",
         RoundKeepsQuantity = "round_keeps_quantity", ReservationsKeepDeadlines = "reservations_keep_deadlines",
         StockHoldsBack = "stock_holds_back", RowsKeepQuantities = "rows_keep_quantities", OpenOvernight = "open_overnight",
+        PeriodKeepsLimit = "period_keeps_limit",
     }
 }
 

@@ -1,7 +1,7 @@
 // The texts of the rows and warnings of a dry run.
 import { count } from './html.js';
 
-/** @typedef {{ units: number, isDaily: boolean }} WarningFacts */
+/** @typedef {{ units: number, isDaily: boolean, time: string }} WarningFacts */
 
 const ko = {
   caption: '바뀌는 수량',
@@ -26,6 +26,7 @@ const ko = {
     first_round_skipped: ({ isDaily }) => `${isDaily ? '첫날은' : '첫 회차는'} 오픈 시각이 이미 지나 건너뜁니다.`,
     round_keeps_quantity: ({ units, isDaily }) =>
       `${isDaily ? '오늘' : '이번 회차'} 수량은 바뀌지 ${units ? `않아 ${count(units)}장이 더 나갈 수 있습니다` : '않습니다'}. 이 수량은 이벤트 화면의 표에서 변경해 주세요.`,
+    period_keeps_limit: ({ time }) => `이번 기간은 이미 시작되어, 새 한도는 ${time}부터 적용됩니다.`,
     reservations_keep_deadlines: ({ units }) => `결제를 기다리는 ${count(units)}장의 결제 기한은 바뀌지 않습니다.`,
     stock_holds_back: ({ units }) =>
       `각 줄의 수량을 더하면 ${count(units)}장이지만, 전체 수량이 이보다 적어 모두 나가지는 않습니다.`,
@@ -57,6 +58,7 @@ const en = {
       `The first ${isDaily ? 'day' : 'round'} is skipped, because its opening time has passed.`,
     round_keeps_quantity: ({ units, isDaily }) =>
       `${isDaily ? 'Today' : 'The current round'} keeps its quantity${units ? `, so ${count(units)} more can be won` : ''}. You can change it in the table of the overview.`,
+    period_keeps_limit: ({ time }) => `The new limit applies from ${time}, because its present period has begun.`,
     reservations_keep_deadlines: ({ units }) =>
       `The time to pay stays the same for ${count(units)} reserved ${units === 1 ? 'coupon' : 'coupons'}.`,
     stock_holds_back: ({ units }) => `The rows add up to ${count(units)}, but the total quantity allows fewer.`,

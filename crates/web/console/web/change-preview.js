@@ -144,5 +144,7 @@ export function ChangeRows(preview, campaign, page) {
 export function warningTexts(preview, campaign) {
   const { warnings } = previewWords();
   const isDaily = countsInDays(campaign);
-  return (preview?.warnings ?? []).map(({ kind, text, units = 0 }) => warnings[kind]?.({ units, isDaily }) ?? text);
+  return (preview?.warnings ?? []).map(
+    ({ kind, text, units = 0, at }) => warnings[kind]?.({ units, isDaily, time: at ? timeWords(at) : '' }) ?? text,
+  );
 }

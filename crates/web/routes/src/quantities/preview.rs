@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use dibs_api::{
+    Time,
     quantities::{ChangePreview, ChangeWarning, QuantityRow, QuantityTable, RowChange, WarningKind},
     results::{ResultsBy, RowKind},
 };
@@ -11,7 +12,8 @@ use dibs_decide::{Campaign, Phase, Record, State};
 use dibs_definition::{is_written_alike, zone_of_rounds};
 use dibs_model::{
     CampaignSpec, Command, Keys, Setting, Timestamp, When,
-    allotment::{Axis, CounterId, Part},
+    allotment::{Axis, CounterId, Limit, Part},
+    limits::STOCK,
 };
 
 use super::{adjusted, table::TableBuilder};
@@ -165,7 +167,12 @@ fn find_warnings(before: &Version, after: &Version, now: Timestamp) -> Vec<Chang
         warnings.push(to_confirm(WarningKind::FirstRoundSkipped, text));
     }
 
-    if let Some(row) = round_that_keeps_limits(before, after, now) {
+    let deferred = deferred_limits(&before.spec, &after.spec, now);
+    let longer = Vec::from_iter(deferred.iter().filter(|(limit, _)| !limit.is_per_round()));
+    warnings.extend(longer.iter().map(|(limit, at)| period_keeps_limit(limit, *at)));
+
+    let is_about_rounds = longer.is_empty() || longer.len() < deferred.len();
+    if is_about_rounds && let Some(row) = round_that_keeps_limits(before, after, now) {
         let left = row.counts.left;
         let at_most = if row.counts.left_is_bound { "at most " } else { "" };
         let text = format!(
@@ -186,6 +193,44 @@ fn find_warnings(before: &Version, after: &Version, now: Timestamp) -> Vec<Chang
         warnings.push(about_units(WarningKind::ReservationsKeepDeadlines, text, reserved));
     }
     warnings
+}
+
+/// The new or changed limits that leave their running period as it is, each with the start of the next one.
+fn deferred_limits<'a>(
+    before: &CampaignSpec,
+    after: &'a CampaignSpec,
+    now: Timestamp,
+) -> Vec<(&'a Limit, Time)> {
+    let round = after.round_at(now);
+    if round == 0 || after.draft || is_written_alike(Setting::Limits, before, after) {
+        return Vec::new();
+    }
+
+    let deferred = after.allotment.limits().iter().enumerate().filter_map(|(index, limit)| {
+        let old = before.allotment.limits().get(index);
+        let is_as_before = |period| match old {
+            Some(old) => old.capacity(period) == limit.capacity(period),
+            // An added limit allows everything in the periods that have begun.
+            None => u64::from(limit.max(period, 0)) == STOCK,
+        };
+        let next = Time::if_ever(after.round_start(limit.next_round(round)?))?;
+        let running = limit.period(round);
+        (is_as_before(running) && !is_as_before(running + 1)).then_some((limit, next))
+    });
+    deferred.collect()
+}
+
+fn period_keeps_limit(limit: &Limit, at: Time) -> ChangeWarning {
+    let keys = limit.per().join(" and ");
+    ChangeWarning {
+        kind: WarningKind::PeriodKeepsLimit,
+        text: format!(
+            "The new limit per {keys} applies only from {at} on, because its present period has begun."
+        ),
+        needs_confirmation: false,
+        units: None,
+        at: Some(at),
+    }
 }
 
 fn rows_keep_quantities(before: &Version, after: &Version) -> Option<ChangeWarning> {
@@ -218,15 +263,16 @@ fn open_overnight(spec: &CampaignSpec, rounds: &[RowChange]) -> Option<ChangeWar
         text: "The round before lasts past midnight, so what it has left can still be won that morning. To prevent it, set midnight_zone in rounds.".into(),
         needs_confirmation: false,
         units: None,
+        at: None,
     })
 }
 
 fn to_confirm(kind: WarningKind, text: &str) -> ChangeWarning {
-    ChangeWarning { kind, text: text.into(), needs_confirmation: true, units: None }
+    ChangeWarning { kind, text: text.into(), needs_confirmation: true, units: None, at: None }
 }
 
 fn about_units(kind: WarningKind, text: String, units: u64) -> ChangeWarning {
-    ChangeWarning { kind, text, needs_confirmation: false, units: Some(units) }
+    ChangeWarning { kind, text, needs_confirmation: false, units: Some(units), at: None }
 }
 
 /// More units for a sold-out round are no opening, but a new round is one.
