@@ -32,11 +32,8 @@ const CLAIM_BYTES: usize = 70;
 /// Lets the issuer write the coupons of a crowd before the next one.
 const REST: Duration = Duration::from_millis(1_500);
 /// The fields of the node's log lines, and their rows in the table.
-const PARTS: [(&str, &str); 3] = [
-    ("append_us=", "… its append"),
-    ("read_us=", "… its read"),
-    ("commit_us=", "… its sync of the data directory"),
-];
+const PARTS: [(&str, &str); 2] =
+    [("round_us=", "… its append and read"), ("commit_us=", "… its sync of the data directory")];
 const WIN: &str = "Dibs, from a claim to its win";
 const PLAIN_WIN: &str = "plain writer, from a claim to its commit";
 const PLAIN_INSERT: &str = "… its `INSERT`";

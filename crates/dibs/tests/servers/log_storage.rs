@@ -34,6 +34,7 @@ async fn the_fake_and_all_servers_keep_one_contract() {
     for (name, mut storage) in storages {
         println!("{name}");
         check_blocks(&mut *storage).await;
+        check_rounds(&mut *storage).await;
         check_head(&mut *storage).await;
         check_places(&mut *storage).await;
         check_members(&mut *storage).await;
@@ -64,6 +65,19 @@ async fn check_blocks(log: &mut dyn LogStorage) {
     assert!([start.now_ms, page.blocks[1].written_ms, page.blocks[2].written_ms, page.now_ms].is_sorted());
     assert!(log.read(1, 3, 9).await.unwrap().blocks[0].content.is_empty());
     assert!(log.read(1, 4, 9).await.unwrap().blocks.is_empty());
+}
+
+async fn check_rounds(log: &mut dyn LogStorage) {
+    let known = log.read(1, 2, 9).await.unwrap().blocks[0].id;
+    let all_bytes = NewBlock::new(1, &Vec::from_iter(0..=u8::MAX));
+    let late = NewBlock { deadline_ms: 0, ..NewBlock::new(1, b"late") };
+    for (block, case) in
+        [(&all_bytes, "a new block"), (&all_bytes, "a repeat"), (&late, "after its deadline")]
+    {
+        let page = log.append_and_read(block, known, 9).await.unwrap();
+        let found = Vec::from_iter(page.blocks.iter().map(|block| (block.id.number, &*block.content)));
+        assert_eq!(found, [(2, &[][..]), (3, b"c"), (4, &all_bytes.content)], "{case}");
+    }
 }
 
 async fn check_head(log: &mut dyn LogStorage) {
@@ -134,5 +148,34 @@ async fn an_append_that_waits_for_a_lock_can_be_listed_and_misses_its_deadline()
         };
         let (is_stored, ()) = tokio::join!(tables.append(&block, Behind(start.blocks[0].id)), holding);
         assert!(!is_stored.unwrap(), "{variable}");
+    }
+}
+
+#[tokio::test]
+async fn the_read_behind_an_append_sees_a_seal_that_came_while_it_waited() {
+    for variable in SERVERS {
+        let (database, mut tables) = create_log(variable).await;
+        let mut rival = Connection::open(&database.url, None).await.unwrap();
+        let streams = database.url.own_table("log_streams").quoted(rival.dialect());
+        rival.begin().await.unwrap();
+        rival.query_texts(&format!("SELECT stream FROM {streams} FOR UPDATE")).await.unwrap();
+        let first = tables.read(1, -1, 0).await.unwrap().blocks[0].id;
+        let block = NewBlock::new(1, b"late");
+
+        let sealing = async {
+            let running = match rival.dialect().is_mysql() {
+                true => "SELECT info FROM information_schema.processlist",
+                false => "SELECT query FROM pg_stat_activity WHERE wait_event_type = 'Lock'",
+            };
+            let mut observer = Connection::open(&database.url, None).await.unwrap();
+            let tag = block.tag.to_string();
+            while !format!("{:?}", observer.query_texts(running).await.unwrap()).contains(&tag) {}
+
+            assert!(Tables::new(&database).change_state(LogState::OPEN, LogState::Moved).await.unwrap());
+            rival.run("ROLLBACK").await.unwrap();
+        };
+        let (page, ()) = tokio::join!(tables.append_and_read(&block, first, 9), sealing);
+        let page = page.unwrap();
+        assert_eq!((page.blocks[1].id.tag, page.state), (block.tag, LogState::Moved), "{variable}");
     }
 }

@@ -1,7 +1,7 @@
 //! The shop's own table of coupons, which the ledger writes in its transaction (docs/decisions/0031).
 //!
 //! In reading order: `source`, `key` and `settings` are what the shop has configured, `layout`
-//! checks them against the database, `column` converts values, `life` tries them all, `rows` writes coupons,
+//! checks them against the database, `column` converts values, `life` tries them all, `query` finds the rows of coupons, `rows` writes them,
 //! `written` remembers that, `identity` and `reuse` recognise their rows, `usage` reads and withdraws a use,
 //! and `comparison` tells what the rows say. `count` counts them, and `missing` inserts lost ones. They only
 //! build statements, so all databases share them.
@@ -20,6 +20,7 @@ mod life;
 mod listed;
 mod missing;
 mod placement;
+mod query;
 mod reading;
 mod reuse;
 mod rows;
@@ -31,12 +32,14 @@ mod unique;
 mod usage;
 mod written;
 
+pub(crate) use comparison::Comparing;
 pub use comparison::TableComparison;
 pub use count::{CouponRows, KeyRows, OwnRows};
 pub use foreign_keys::ReferenceProblem;
 pub(crate) use foreign_keys::foreign_key_query;
 pub use key::{CampaignKeys, TableKey};
 pub(crate) use layout::{TableLayout, catalog_query};
+pub(crate) use life::constraints_query;
 pub use missing::Insertion;
 pub(crate) use missing::read_undecided;
 pub use reading::{Reading, RowState};

@@ -5,8 +5,11 @@
 
 mod coupon_table;
 mod fault;
+mod inspection;
 mod migrate;
+mod table_reads;
 mod tables;
+mod transaction;
 mod write;
 
 use std::{
@@ -43,6 +46,7 @@ use crate::{
 use migrate::Migration;
 pub use migrate::{TABLES, clearing_statements, migration_statements};
 use tables::{CAMPAIGNS, Columns, IDENTITY, OUTBOX, WAITING, bound, quoted, select_coupons};
+use transaction::Transaction;
 
 /// Time limit of a call. Only a lost connection takes that long.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -126,7 +130,13 @@ impl RemoteLedger {
         limit: Duration,
     ) -> LedgerFuture<'_, Metered<Vec<Vec<TextRow>>>> {
         let core = self.core.clone();
-        self.run(Box::pin(async move { core.query_as_shop(&queries, limit).await }))
+        self.run(Box::pin(async move { core.query_as_shop(queries, limit).await }))
+    }
+
+    /// Like [`RemoteLedger::query_as_shop`] for one small query, in one round trip.
+    pub(crate) fn ask_as_shop(&self, query: String) -> LedgerFuture<'_, Vec<TextRow>> {
+        let core = self.core.clone();
+        self.run(Box::pin(async move { core.ask_as_shop(query).await }))
     }
 
     /// See [`crate::AnyLedger::read_rows`].
@@ -272,6 +282,10 @@ impl Core {
         Ok(self.pool.get().await?)
     }
 
+    async fn begin(&self) -> Result<Transaction, LedgerError> {
+        self.session().await.map(Transaction::begin)
+    }
+
     async fn query(&self, sql: &Sql<'_>) -> Result<Vec<Vec<Value<'static>>>, LedgerError> {
         let mut session = self.session().await?;
         let rows = session.query(sql).await?;
@@ -379,7 +393,8 @@ impl Ledger for RemoteLedger {
     }
 
     fn compare_table(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, TableComparison> {
-        Box::pin(async move { self.read_rows(coupons).await?.result })
+        let core = self.core.clone();
+        self.run(Box::pin(async move { core.compare_table(coupons).await }))
     }
 
     fn withdraw(&self, coupons: Vec<Coupon>) -> LedgerFuture<'_, Vec<Withdrawal>> {

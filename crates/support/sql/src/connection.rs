@@ -13,11 +13,12 @@ use crate::{
     mysql::{MysqlOptions, MysqlSession},
     password::Password,
     postgres::{PostgresOptions, PostgresSession},
+    script::ScriptResult,
     session::{self, Application},
     sqlite::SqliteFile,
     statement::Sql,
     url::DatabaseUrl,
-    value::{TextRow, Value},
+    value::{Rows, TextRow, Value, into_texts},
 };
 
 /// How to connect to a database. All parameters of the URL are valid.
@@ -164,10 +165,7 @@ impl Connection {
     ///
     /// If the database rejects the statement, or the connection is lost. This is the same for all methods
     /// below.
-    pub fn query<'a>(
-        &'a mut self,
-        sql: &'a Sql<'a>,
-    ) -> BoxFuture<'a, Result<Vec<Vec<Value<'static>>>, SqlError>> {
+    pub fn query<'a>(&'a mut self, sql: &'a Sql<'a>) -> BoxFuture<'a, Result<Rows, SqlError>> {
         Box::pin(async move {
             let text = sql.render(self.dialect);
             match &mut self.inner {
@@ -226,7 +224,7 @@ impl Connection {
                 Inner::Mysql(session) => session.query_text(sql).await?,
                 Inner::Sqlite(file) => file.query(sql, &[])?,
             };
-            Ok(rows.into_iter().map(|row| row.into_iter().map(Value::into_text).collect()).collect())
+            Ok(into_texts(rows))
         })
     }
 
@@ -245,6 +243,23 @@ impl Connection {
         })
     }
 
+    /// Runs statements in their order, in one round trip, until one fails. Each string is one statement.
+    ///
+    /// Outside a transaction, PostgreSQL commits them together, and MySQL one by one.
+    pub fn run_script<'a>(&'a mut self, statements: &'a [String]) -> BoxFuture<'a, ScriptResult> {
+        Box::pin(async move {
+            let mut results = Vec::with_capacity(statements.len());
+            let outcome = match &mut self.inner {
+                Inner::Postgres(session) => session.run_script(statements, &mut results).await,
+                Inner::Mysql(session) => session.run_script(statements, &mut results).await,
+                Inner::Sqlite(file) => {
+                    statements.iter().try_for_each(|sql| file.query(sql, &[]).map(|rows| results.push(rows)))
+                }
+            };
+            ScriptResult { results, error: outcome.err() }
+        })
+    }
+
     /// Starts a transaction with the limits of `session`. Finish it with `run("COMMIT")` or
     /// `run("ROLLBACK")`.
     ///
@@ -252,44 +267,29 @@ impl Connection {
     ///
     /// See [`Connection::query`].
     pub fn begin(&mut self) -> BoxFuture<'_, Result<(), SqlError>> {
-        Box::pin(async move { self.run(&session::begin(self.dialect)).await })
+        Box::pin(async move { self.run_script(&self.dialect.begin()).await.complete().map(drop) })
     }
 
-    /// Lets the rest of a transaction run as that of an application would, so that defaults and triggers see
-    /// its time. It waits at most 1 s for a lock. Call [`Connection::stop_acting`] before the
-    /// connection is used again.
+    /// The statements that let the rest of a transaction run as that of an application would, so that
+    /// defaults and triggers see its time. It then waits at most 1 s for a lock. Run
+    /// [`Connection::own_settings`] before the connection is used again.
     ///
     /// PostgreSQL's JDBC driver gives a session the `zone` of its application. MySQL's drivers keep the zone
     /// of the server.
-    ///
-    /// # Errors
-    ///
-    /// See [`Connection::query`].
-    pub fn act_as_application<'a>(
-        &'a mut self,
-        application: Application<'a>,
-    ) -> BoxFuture<'a, Result<(), SqlError>> {
-        Box::pin(async move {
-            match &mut self.inner {
-                Inner::Postgres(session) => session.run(&application.postgres_settings()).await,
-                Inner::Mysql(session) => session.act_as_application(application).await,
-                Inner::Sqlite(_) => Ok(()),
-            }
-        })
+    pub fn settings_of(&self, application: Application<'_>) -> Vec<String> {
+        match &self.inner {
+            Inner::Postgres(_) => application.postgres_settings(),
+            Inner::Mysql(session) => vec![session.settings_of(application)],
+            Inner::Sqlite(_) => Vec::new(),
+        }
     }
 
-    /// Ends [`Connection::act_as_application`]. In PostgreSQL, the end of the transaction does that.
-    ///
-    /// # Errors
-    ///
-    /// See [`Connection::query`].
-    pub fn stop_acting(&mut self) -> BoxFuture<'_, Result<(), SqlError>> {
-        Box::pin(async move {
-            match &mut self.inner {
-                Inner::Mysql(session) => session.stop_acting().await,
-                Inner::Postgres(_) | Inner::Sqlite(_) => Ok(()),
-            }
-        })
+    /// The statement that undoes [`Connection::settings_of`]. In PostgreSQL, the end of the transaction does.
+    pub fn own_settings(&self) -> Option<String> {
+        match &self.inner {
+            Inner::Mysql(session) => Some(session.own_settings()),
+            Inner::Postgres(_) | Inner::Sqlite(_) => None,
+        }
     }
 
     /// Runs statements without parameters in one transaction. If one fails, nothing is changed.

@@ -26,8 +26,7 @@ impl Dialect {
         format!("{quote}{}{quote}", name.replace(quote, &quote.repeat(2)))
     }
 
-    /// Quotes a string. Use a parameter instead, except in statements that people read or that cannot have
-    /// parameters.
+    /// Quotes a string. Use a parameter instead, except in scripts, and in statements that people read.
     pub fn quote_text(self, text: &str) -> String {
         let quoted = text.replace('\'', "''");
         match self {

@@ -1,6 +1,6 @@
 //! Writing many rows with few statements.
 
-use crate::dialect::Dialect;
+use crate::{dialect::Dialect, value::Value};
 
 /// Type of the values in a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,12 +63,22 @@ impl Insert<'_> {
 
     /// Inserts a number of rows. Each value is a `?`.
     pub(crate) fn with_placeholders(&self, dialect: Dialect, rows: usize) -> String {
-        let row = format!("({})", vec!["?"; self.columns.len()].join(", "));
+        self.statement(dialect, &vec![vec!["?"; self.columns.len()].join(", "); rows])
+    }
+
+    /// The statement for a [script](crate::Connection::run_script). `values` are the rows, one after the other.
+    pub fn with_literals(&self, dialect: Dialect, values: &[Value<'_>]) -> String {
+        let list =
+            |row: &[Value<'_>]| Vec::from_iter(row.iter().map(|value| value.literal(dialect))).join(", ");
+        self.statement(dialect, &Vec::from_iter(values.chunks(self.columns.len()).map(list)))
+    }
+
+    fn statement(&self, dialect: Dialect, rows: &[String]) -> String {
         format!(
-            "INSERT INTO {} ({}) VALUES {}{}",
+            "INSERT INTO {} ({}) VALUES ({}){}",
             self.table,
             self.names(dialect).join(", "),
-            vec![row; rows].join(", "),
+            rows.join("), ("),
             self.replacement(dialect)
         )
     }

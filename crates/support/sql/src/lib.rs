@@ -5,7 +5,7 @@
 //! - [`DatabaseUrl`]: where a database is, and how the connection is protected (`tls`).
 //! - [`Connection`]: runs statements. There is one type for all databases. [`Pool`] limits the connections of
 //!   a process. `session` has the limits and settings of all sessions.
-//! - [`Sql`]: a statement with its parameters. Values are never part of its text.
+//! - [`Sql`]: a statement with its parameters. `script` sends several statements in one round trip.
 //! - [`Dialect`]: what differs between the databases. It is the only place that quotes names and strings.
 //! - [`Table`] and [`Column`]: the database tells the exact type of each column.
 //! - [`SqlError`]: sorted by what the caller should do.
@@ -26,6 +26,7 @@ mod postgres;
 mod postgres_tls;
 mod primary;
 mod rules;
+mod script;
 mod session;
 mod sqlite;
 mod statement;
@@ -43,9 +44,10 @@ pub use insert::{IfExists, Insert, Type};
 pub use password::Password;
 pub use pool::{Pool, Pooled};
 pub use rules::ColumnRules;
+pub use script::ScriptResult;
 pub use session::Application;
 pub use sqlite::sqlite_error;
 pub use statement::Sql;
 pub use table::Table;
 pub use url::{Address, DatabaseUrl, split_parameters, without_password};
-pub use value::{TextRow, Value};
+pub use value::{Rows, TextRow, Value, into_texts};

@@ -18,13 +18,13 @@ use crate::{
     session::{self, Application},
     tls::{Tls, TlsMode, certificate_problem, has_other_name},
     url::Address,
-    value::Value,
+    value::{Rows, Value},
 };
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Numbers of rows in one INSERT. With few different statements, the server prepares each one only once.
 const ROWS_PER_INSERT: [usize; 4] = [512, 64, 8, 1];
-/// Bytes of a packet beside the values of its parameters, at most.
+/// Bytes of a packet beside its statements or the values of its parameters, at most.
 const PACKET_OVERHEAD: usize = 1_024;
 
 /// How to connect to a MySQL or MariaDB server.
@@ -112,6 +112,8 @@ pub(crate) struct MysqlSession {
     usual_limit: Duration,
     /// The server closes the connection for a larger packet.
     max_allowed_packet: usize,
+    /// Whether one message may have several statements. A proxy can forbid that.
+    takes_scripts: bool,
     dialect: Dialect,
     closed: bool,
 }
@@ -140,27 +142,42 @@ impl MysqlSession {
             usual_zone: String::new(),
             usual_limit: Duration::ZERO,
             max_allowed_packet: usize::MAX,
+            takes_scripts: true,
             dialect: Dialect::Mysql,
             closed: false,
         };
 
-        // Ask for the session's time zone before the setup replaces it.
+        session.set_up().await?;
+        Ok(session)
+    }
+
+    /// Reads what the server has given the session, and then replaces its settings.
+    async fn set_up(&mut self) -> Result<(), SqlError> {
         let about = "SELECT CURRENT_USER(), @@session.time_zone, VERSION(), @@max_allowed_packet LIMIT 1";
-        let about = session.query_text(about).await?.concat();
-        for statement in session::mysql_setup() {
-            session.run(&statement).await?;
+        let about = self.query_text(about).await?.concat();
+        let mut about = about.into_iter().map(|value| value.into_text().unwrap_or_default());
+        self.account = about.next().unwrap_or_default();
+        self.usual_zone = about.next().unwrap_or_default();
+        if about.next().is_some_and(|version| version.contains("MariaDB")) {
+            self.dialect = Dialect::MariaDb;
+        }
+        self.max_allowed_packet = about.next().and_then(|bytes| bytes.parse().ok()).unwrap_or(usize::MAX);
+
+        let mut setup = Vec::from(session::mysql_setup());
+        setup.push(session::mysql_query_limit(self.dialect).to_owned());
+        let mut results = Vec::new();
+        if let Err(error) = self.run_script(&setup, &mut results).await {
+            if self.closed {
+                return Err(error);
+            }
+            // Any other cause fails again.
+            self.takes_scripts = false;
+            self.run_script(&setup, &mut results).await?;
         }
 
-        let mut about = about.into_iter().map(|value| value.into_text().unwrap_or_default());
-        session.account = about.next().unwrap_or_default();
-        session.usual_zone = about.next().unwrap_or_default();
-        if about.next().is_some_and(|version| version.contains("MariaDB")) {
-            session.dialect = Dialect::MariaDb;
-        }
-        session.max_allowed_packet = about.next().and_then(|bytes| bytes.parse().ok()).unwrap_or(usize::MAX);
-        let limit_ms = session.query_number(session::mysql_query_limit(session.dialect)).await?;
-        session.usual_limit = Duration::from_millis(limit_ms.unwrap_or(0).unsigned_abs());
-        Ok(session)
+        let limit = results.pop().and_then(|rows| rows.concat().pop()?.into_text()?.parse::<u64>().ok());
+        self.usual_limit = Duration::from_millis(limit.unwrap_or(0));
+        Ok(())
     }
 
     /// Connects, and tries once more with less TLS if the URL's mode allows that.
@@ -182,41 +199,17 @@ impl MysqlSession {
         }
     }
 
-    /// Gives the session the offset that its usual zone has now. In the zone itself, one hour of a year would
-    /// be ambiguous.
-    pub(crate) async fn act_as_application(&mut self, application: Application<'_>) -> Result<(), SqlError> {
-        let zone = self.dialect.quote_text(&self.usual_zone);
-        let sql = format!(
-            "SELECT TIMESTAMPDIFF(MINUTE, UTC_TIMESTAMP(), CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', {zone}))"
-        );
-        let minutes = self.query_number(&sql).await?.ok_or_else(|| {
-            SqlError::Broken(format!("the server cannot convert times to its zone {zone}").into())
-        })?;
-        let offset = format!(
-            "{}{:02}:{:02}",
-            if minutes < 0 { '-' } else { '+' },
-            minutes.abs() / 60,
-            minutes.abs() % 60
-        );
-        self.run(&application.mysql_settings(self.dialect, &offset, self.usual_limit)).await
+    pub(crate) fn settings_of(&self, application: Application<'_>) -> String {
+        application.mysql_settings(self.dialect, &self.usual_zone, self.usual_limit)
     }
 
-    pub(crate) async fn stop_acting(&mut self) -> Result<(), SqlError> {
-        self.run(&session::mysql_own_settings(self.dialect, self.usual_limit)).await
-    }
-
-    async fn query_number(&mut self, sql: &str) -> Result<Option<i64>, SqlError> {
-        Ok(self.query_text(sql).await?.concat().pop().and_then(|value| value.into_text()?.parse().ok()))
+    pub(crate) fn own_settings(&self) -> String {
+        session::mysql_own_settings(self.dialect, self.usual_limit)
     }
 
     /// Rejects a write before it is sent. The server would close the connection, and leave the outcome open.
-    fn check_size(&self, params: &[Value<'_>]) -> Result<(), SqlError> {
-        let size = |value: &Value<'_>| match value {
-            Value::Text(text) => text.len(),
-            Value::Bytes(bytes) => bytes.len(),
-            Value::Null | Value::Int(_) | Value::Time(_) => 0,
-        };
-        let bytes = PACKET_OVERHEAD + params.iter().map(size).sum::<usize>();
+    fn check_size(&self, bytes: usize) -> Result<(), SqlError> {
+        let bytes = PACKET_OVERHEAD + bytes;
         let limit = self.max_allowed_packet;
         if bytes <= limit {
             return Ok(());
@@ -244,22 +237,39 @@ impl MysqlSession {
     }
 
     /// Runs a statement that the server need not prepare. It returns all values as strings.
-    pub(crate) async fn query_text(&mut self, sql: &str) -> Result<Vec<Vec<Value<'static>>>, SqlError> {
+    pub(crate) async fn query_text(&mut self, sql: &str) -> Result<Rows, SqlError> {
         let rows: Result<Vec<Row>, _> = self.conn.query(sql).await;
         rows.map_err(|e| self.error(e))?.into_iter().map(read_row).collect()
     }
 
-    pub(crate) async fn query(
+    /// Adds the rows of each statement to `results`. A script that does not fit into one message takes one for
+    /// each statement.
+    pub(crate) async fn run_script(
         &mut self,
-        sql: &str,
-        params: &[Value<'_>],
-    ) -> Result<Vec<Vec<Value<'static>>>, SqlError> {
+        statements: &[String],
+        results: &mut Vec<Rows>,
+    ) -> Result<(), SqlError> {
+        let bytes = |statements: &[String]| statements.iter().map(|sql| sql.len() + 1).sum();
+        let fits = self.takes_scripts && self.check_size(bytes(statements)).is_ok();
+        for part in statements.chunks(if fits { statements.len().max(1) } else { 1 }) {
+            self.check_size(bytes(part))?;
+            let mut sets = Vec::new();
+            let outcome = query_sets(&mut self.conn, part, &mut sets).await;
+            for rows in sets {
+                results.push(rows.into_iter().map(read_row).collect::<Result<_, _>>()?);
+            }
+            outcome.map_err(|e| self.error(e))?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn query(&mut self, sql: &str, params: &[Value<'_>]) -> Result<Rows, SqlError> {
         let rows: Result<Vec<Row>, _> = self.conn.exec(sql, to_params(params)).await;
         rows.map_err(|e| self.error(e))?.into_iter().map(read_row).collect()
     }
 
     pub(crate) async fn execute(&mut self, sql: &str, params: &[Value<'_>]) -> Result<u64, SqlError> {
-        self.check_size(params)?;
+        self.check_size(params.iter().map(size_of_value).sum())?;
         let done = self.conn.exec_drop(sql, to_params(params)).await;
         done.map_err(|e| self.error(e))?;
         Ok(self.conn.affected_rows())
@@ -277,6 +287,24 @@ impl MysqlSession {
             }
         }
         Ok(())
+    }
+}
+
+/// Sends statements in one message, and adds the result of each to `sets`.
+async fn query_sets(conn: &mut Conn, statements: &[String], sets: &mut Vec<Vec<Row>>) -> Result<(), Error> {
+    let mut response = conn.query_iter(statements.join(";")).await?;
+    // The driver's `is_empty` would hide the error of a later statement.
+    for _ in statements {
+        sets.push(response.collect().await?);
+    }
+    Ok(())
+}
+
+fn size_of_value(value: &Value<'_>) -> usize {
+    match value {
+        Value::Text(text) => text.len(),
+        Value::Bytes(bytes) => bytes.len(),
+        Value::Null | Value::Int(_) | Value::Time(_) => 0,
     }
 }
 

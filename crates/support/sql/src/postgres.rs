@@ -1,9 +1,10 @@
 //! Connections to PostgreSQL 15 or later.
 
-use std::{error::Error as _, sync::Arc, time::Duration};
+use std::{error::Error as _, mem, pin::pin, sync::Arc, time::Duration};
 
+use futures_util::TryStreamExt;
 use tokio_postgres::{
-    Client, Config, Row,
+    Client, Config, Row, SimpleQueryMessage,
     config::SslMode,
     error::SqlState,
     types::{FromSql, IsNull, ToSql, Type as PgType, private::BytesMut, to_sql_checked},
@@ -17,7 +18,7 @@ use crate::{
     postgres_tls::PostgresTls,
     tls,
     url::Address,
-    value::Value,
+    value::{Rows, Value},
 };
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -107,11 +108,34 @@ impl PostgresSession {
         self.client.batch_execute(sql).await.map_err(|e| self.error(e))
     }
 
-    pub(crate) async fn query(
+    /// Adds the rows of each statement to `results`.
+    pub(crate) async fn run_script(
         &self,
-        sql: &str,
-        params: &[Value<'_>],
-    ) -> Result<Vec<Vec<Value<'static>>>, SqlError> {
+        statements: &[String],
+        results: &mut Vec<Rows>,
+    ) -> Result<(), SqlError> {
+        let script = statements.join(";");
+        // The protocol ends a statement at this character. As a parameter, the server rejects it too.
+        if script.contains('\0') {
+            return Err(SqlError::Refused("PostgreSQL cannot store the character 0x00".into()));
+        }
+
+        let mut messages = pin!(self.client.simple_query_raw(&script).await.map_err(|e| self.error(e))?);
+        let mut rows = Vec::new();
+        while let Some(message) = messages.try_next().await.map_err(|e| self.error(e))? {
+            match message {
+                SimpleQueryMessage::Row(row) => {
+                    let value = |index| row.get(index).map_or(Value::Null, |text| text.to_owned().into());
+                    rows.push((0..row.len()).map(value).collect());
+                }
+                SimpleQueryMessage::CommandComplete(_) => results.push(mem::take(&mut rows)),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn query(&self, sql: &str, params: &[Value<'_>]) -> Result<Rows, SqlError> {
         let rows = self.client.query_typed(sql, &typed(params)).await.map_err(|e| self.error(e))?;
         rows.iter().map(read_row).collect::<Result<_, _>>().map_err(|e| self.error(e))
     }

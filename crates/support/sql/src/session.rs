@@ -24,6 +24,9 @@ const SUSPENDED_RELAY_SECONDS: u32 = 5;
 /// How long a MySQL session outside a pool may be idle. It waits while another database scans a large table.
 const IDLE_SECONDS: u32 = 8 * 3_600;
 
+/// The zone of Dibs' own sessions in MySQL.
+const UTC: &str = "'+00:00'";
+
 /// What the sessions of another application have set.
 #[derive(Clone, Copy)]
 pub struct Application<'a> {
@@ -49,7 +52,7 @@ pub(crate) fn mysql_setup() -> [String; 3] {
             "SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', autocommit = 1, sql_safe_updates = 0, \
              sql_select_limit = {}, sql_big_selects = 1, wait_timeout = {SUSPENDED_SECONDS}, {}",
             u64::MAX,
-            mysql_times("+00:00", LOCK_SECONDS)
+            mysql_times(UTC, LOCK_SECONDS)
         ),
         "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED".to_owned(),
     ]
@@ -57,9 +60,9 @@ pub(crate) fn mysql_setup() -> [String; 3] {
 
 /// InnoDB's timeout covers only rows. `ALTER TABLE` and `LOCK TABLES` hold a metadata lock, for which MySQL
 /// waits a year by default, and MariaDB a day.
-fn mysql_times(offset: &str, lock_seconds: u32) -> String {
+fn mysql_times(zone: &str, lock_seconds: u32) -> String {
     format!(
-        "time_zone = '{offset}', innodb_lock_wait_timeout = {lock_seconds}, lock_wait_timeout = {lock_seconds}"
+        "time_zone = {zone}, innodb_lock_wait_timeout = {lock_seconds}, lock_wait_timeout = {lock_seconds}"
     )
 }
 
@@ -80,30 +83,27 @@ fn assign_query_limit(dialect: Dialect, limit: Duration) -> String {
 
 /// Undoes [`Application::mysql_settings`]. `usual_limit` is the result of [`mysql_query_limit`].
 pub(crate) fn mysql_own_settings(dialect: Dialect, usual_limit: Duration) -> String {
-    format!(
-        "SET SESSION {}, {}",
-        mysql_times("+00:00", LOCK_SECONDS),
-        assign_query_limit(dialect, usual_limit)
-    )
+    format!("SET SESSION {}, {}", mysql_times(UTC, LOCK_SECONDS), assign_query_limit(dialect, usual_limit))
 }
 
 pub(crate) fn mysql_long_idle() -> String {
     format!("SET SESSION wait_timeout = {IDLE_SECONDS}")
 }
 
-/// Starts a transaction of Dibs.
-pub(crate) fn begin(dialect: Dialect) -> String {
-    match dialect {
-        Dialect::Postgres => format!(
-            "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '{LOCK_SECONDS}s'; \
-             SET LOCAL idle_in_transaction_session_timeout = '{SUSPENDED_SECONDS}s'"
-        ),
-        Dialect::Mysql | Dialect::MariaDb => "START TRANSACTION".to_owned(),
-        Dialect::Sqlite => "BEGIN IMMEDIATE".to_owned(),
-    }
-}
-
 impl Dialect {
+    /// The statements that start a transaction of Dibs.
+    pub fn begin(self) -> Vec<String> {
+        match self {
+            Dialect::Postgres => vec![
+                "BEGIN ISOLATION LEVEL READ COMMITTED".to_owned(),
+                format!("SET LOCAL lock_timeout = '{LOCK_SECONDS}s'"),
+                format!("SET LOCAL idle_in_transaction_session_timeout = '{SUSPENDED_SECONDS}s'"),
+            ],
+            Dialect::Mysql | Dialect::MariaDb => vec!["START TRANSACTION".to_owned()],
+            Dialect::Sqlite => vec!["BEGIN IMMEDIATE".to_owned()],
+        }
+    }
+
     /// A condition that is always true, and gives a write outside a transaction its settings.
     ///
     /// Its commit waits for synchronous replicas, whatever the server's default. MySQL has that setting only
@@ -136,31 +136,39 @@ impl Dialect {
 }
 
 impl Application<'_> {
-    /// `offset` is that of the server's zone, and `usual_limit` the result of [`mysql_query_limit`].
-    pub(crate) fn mysql_settings(self, dialect: Dialect, offset: &str, usual_limit: Duration) -> String {
+    /// Gives the session the offset that its `usual_zone` has now. In the zone itself, one hour of a year
+    /// would be ambiguous. `usual_limit` is the result of [`mysql_query_limit`].
+    pub(crate) fn mysql_settings(self, dialect: Dialect, usual_zone: &str, usual_limit: Duration) -> String {
+        let now = format!("CONVERT_TZ(UTC_TIMESTAMP(), {UTC}, {})", dialect.quote_text(usual_zone));
+        let offset = format!(
+            "CONCAT(IF({now} < UTC_TIMESTAMP(), '', '+'), TIME_FORMAT(TIMEDIFF({now}, UTC_TIMESTAMP()), '%H:%i'))"
+        );
         let limit = if usual_limit.is_zero() { self.query_limit } else { usual_limit.min(self.query_limit) };
-        let times = mysql_times(offset, APPLICATION_LOCK_SECONDS);
+        let times = mysql_times(&offset, APPLICATION_LOCK_SECONDS);
         format!("SET SESSION {times}, {}", assign_query_limit(dialect, limit))
     }
 
     /// Statements whose effect ends with the transaction.
-    pub(crate) fn postgres_settings(self) -> String {
+    pub(crate) fn postgres_settings(self) -> Vec<String> {
         let text = |text: &str| Dialect::Postgres.quote_text(text);
         let limit = format!("'{}ms'", self.query_limit.as_millis());
-        let mut statements = format!(
-            "SET LOCAL lock_timeout = '{APPLICATION_LOCK_SECONDS}s'; SELECT set_config('statement_timeout', {limit}, true) \
-             WHERE current_setting('statement_timeout')::interval NOT BETWEEN '1ms' AND {limit}"
-        );
+        let mut statements = vec![
+            format!("SET LOCAL lock_timeout = '{APPLICATION_LOCK_SECONDS}s'"),
+            format!(
+                "SELECT set_config('statement_timeout', {limit}, true) \
+                 WHERE current_setting('statement_timeout')::interval NOT BETWEEN '1ms' AND {limit}"
+            ),
+        ];
 
         if let Some(name) = self.zone.and_then(TimeZone::iana_name) {
-            statements.extend(["; SET LOCAL TIME ZONE ", &text(name)]);
+            statements.push(format!("SET LOCAL TIME ZONE {}", text(name)));
         }
         if self.first_schema.or(self.last_schema).is_some() {
             let [first, last] = [self.first_schema, self.last_schema]
                 .map(|name| name.map_or("NULL".into(), |name| text(&Dialect::Postgres.quote(name))));
             let path =
                 format!("concat_ws(', ', {first}, nullif(current_setting('search_path'), ''), {last})");
-            statements.extend(["; SELECT set_config('search_path', ", &path, ", true)"]);
+            statements.push(format!("SELECT set_config('search_path', {path}, true)"));
         }
         statements
     }

@@ -1,13 +1,11 @@
 //! Statements with parameters.
 
-use std::fmt::Write;
-
 use crate::{dialect::Dialect, value::Value};
 
 /// A statement, or a part of one, with its parameters.
 ///
 /// Text and parameters are separate until the connection sends them. So no character has a special meaning in
-/// the text, and no value can become a part of it. Quote names with [`Dialect::quote`].
+/// the text, and no value needs quotes. Quote names with [`Dialect::quote`].
 ///
 /// ```
 /// # use dibs_sql::Sql;
@@ -71,15 +69,25 @@ impl<'a> Sql<'a> {
 
     /// The text with a placeholder for each parameter.
     pub(crate) fn render(&self, dialect: Dialect) -> String {
+        self.fill(|number, _| match dialect {
+            Dialect::Postgres => format!("${number}"),
+            Dialect::Mysql | Dialect::MariaDb | Dialect::Sqlite => "?".to_owned(),
+        })
+    }
+
+    /// The text with the value of each parameter, for a [script](crate::Connection::run_script).
+    pub fn with_literals(&self, dialect: Dialect) -> String {
+        self.fill(|_, value| value.literal(dialect))
+    }
+
+    /// `text_of` gets each parameter with its number, from 1.
+    fn fill(&self, text_of: impl Fn(usize, &Value<'a>) -> String) -> String {
         let mut sql = String::with_capacity(self.text.len() + 4 * self.places.len());
         let mut end = 0;
-        for (number, place) in (1..).zip(&self.places) {
+        for (number, (place, value)) in (1..).zip(self.places.iter().zip(&self.values)) {
             sql.push_str(&self.text[end..*place]);
+            sql.push_str(&text_of(number, value));
             end = *place;
-            match dialect {
-                Dialect::Postgres => write!(sql, "${number}").expect("a String takes every text"),
-                Dialect::Mysql | Dialect::MariaDb | Dialect::Sqlite => sql.push('?'),
-            }
         }
         sql.push_str(&self.text[end..]);
         sql

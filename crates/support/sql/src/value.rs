@@ -2,6 +2,10 @@
 
 use std::borrow::Cow;
 
+use data_encoding::{BASE64, HEXLOWER};
+
+use crate::dialect::Dialect;
+
 /// A value of a row, or a parameter of a statement.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value<'a> {
@@ -20,7 +24,40 @@ pub enum Value<'a> {
 /// A row, with each column as text. `None` is NULL.
 pub type TextRow = Vec<Option<String>>;
 
+/// The result of a query.
+pub type Rows = Vec<Vec<Value<'static>>>;
+
+/// Converts all values of a result to strings.
+pub fn into_texts(rows: Rows) -> Vec<TextRow> {
+    rows.into_iter().map(|row| row.into_iter().map(Value::into_text).collect()).collect()
+}
+
 impl Value<'_> {
+    /// The value in the text of a statement.
+    pub(crate) fn literal(&self, dialect: Dialect) -> String {
+        match (self, dialect) {
+            (Value::Null, _) => "NULL".to_owned(),
+            (Value::Int(number), _) => number.to_string(),
+            (Value::Text(text), _) => dialect.quote_text(text),
+            (Value::Bytes(bytes), Dialect::Postgres) => {
+                format!("decode('{}', 'base64')", BASE64.encode(bytes))
+            }
+            (Value::Bytes(bytes), _) => format!("X'{}'", HEXLOWER.encode(bytes)),
+            (Value::Time(time), Dialect::Postgres) => format!("'{time}'"),
+            (Value::Time(time), Dialect::Sqlite) => time.as_millisecond().to_string(),
+            (Value::Time(time), _) => time.strftime("'%Y-%m-%d %H:%M:%S%.6f'").to_string(),
+        }
+    }
+
+    /// The value as a whole number, also in the result of a script.
+    pub fn as_int(&self) -> Option<i64> {
+        match self {
+            Value::Int(number) => Some(*number),
+            Value::Text(text) => text.parse().ok(),
+            Value::Null | Value::Bytes(_) | Value::Time(_) => None,
+        }
+    }
+
     /// The value as a string. `None` is NULL.
     pub fn into_text(self) -> Option<String> {
         match self {

@@ -186,3 +186,30 @@ async fn a_pool_lends_no_connection_to_a_read_only_server_even_to_root() {
     assert_eq!((error, can_read), (Ok(SqlError::read_only()), true));
     pool.get().await.unwrap();
 }
+
+#[tokio::test]
+async fn a_script_keeps_its_values_and_stops_at_the_statement_that_fails() {
+    for name in ["DIBS_TEST_POSTGRES", "DIBS_TEST_PGBOUNCER", "DIBS_TEST_MARIADB", "DIBS_TEST_MYSQL"] {
+        let mut db = connect(&variable(name), "sslmode=disable").await.unwrap();
+        let table = format!("script{}", fastrand::u32(..));
+        let text = if db.dialect().is_mysql() { "text CHARACTER SET utf8mb4" } else { "text" };
+        db.run(&format!("CREATE TABLE {table} (id bigint PRIMARY KEY, name {text})")).await.unwrap();
+
+        let odd = "\\'; DELETE FROM x; -- 김철수 🙂 \\";
+        let insert =
+            Sql::new(format!("INSERT INTO {table} VALUES (")).param(-1).text(", ").param(odd).text(")");
+        let insert = insert.with_literals(db.dialect());
+        let select = format!("SELECT id, name, NULL FROM {table}");
+        let mut script = db.dialect().begin();
+        let begun = script.len();
+        script.extend([&select, &insert, &select, &insert, "COMMIT"].map(str::to_owned));
+
+        let ran = db.run_script(&script).await;
+        assert!(matches!(ran.error, Some(SqlError::Duplicate(_))), "{name}: {:?}", ran.error);
+        let row = vec!["-1".into(), odd.into(), Value::Null];
+        assert_eq!(ran.results[begun..], [vec![], vec![], vec![row]], "{name}");
+
+        let after = db.run_script(&["ROLLBACK".to_owned(), select]).await.complete().unwrap();
+        assert!(after.concat().is_empty(), "{name}");
+    }
+}

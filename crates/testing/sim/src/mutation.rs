@@ -20,6 +20,8 @@ pub enum Mutation {
     WritesUnchecked,
     /// Running nodes do not see a seal.
     SealIgnored,
+    /// The read that is sent with an append sees the state of the log from before that append.
+    ReadPrecedesCommit,
     /// The seal of a node is not stored, so only that node knows of lost commits.
     LossKeptOnNode,
     /// A block is appended after its deadline.

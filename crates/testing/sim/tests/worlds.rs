@@ -117,6 +117,7 @@ fn each_broken_promise_of_nodes_on_a_database_is_found_out() {
     for (mutation, violation) in [
         (Mutation::WritesUnchecked, "is ready, and cannot write"),
         (Mutation::SealIgnored, "after the seal"),
+        (Mutation::ReadPrecedesCommit, "after the seal"),
         (Mutation::LossKeptOnNode, "has seen a loss"),
         (Mutation::DeadlineIgnored, "expired in an outage"),
         (Mutation::DeadNodesForgotten, "expired in an outage"),

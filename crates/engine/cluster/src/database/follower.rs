@@ -1,8 +1,8 @@
 //! The loop of a node: appends the collected commands as one block (a row of the log), and reads the blocks
 //! of all nodes into the local replica.
 //!
-//! A round has at most one append and one read, however large the crowd is. Only the read tells whether an
-//! append has succeeded. So a lost response needs no special handling.
+//! A round has at most one append and one read, however large the crowd is, and they share one round trip.
+//! Only the read tells whether an append has succeeded. So a lost response needs no special handling.
 //!
 //! No command lands between an outage and its `outage` record. A block has a deadline, and after that it
 //! begins with this record.
@@ -27,7 +27,7 @@ use super::{
     budget::StatementBudget,
     copy::{LocalCopy, save_position},
     repair::Repair,
-    storage::{Block, Head, LogStorage, NewBlock, Page, Placement, random_id},
+    storage::{Block, Head, LogStorage, NewBlock, Page, random_id},
     vitals::{SharedVitals, outage_batch},
 };
 use crate::{
@@ -38,7 +38,7 @@ use crate::{
 /// Time between two reads while the log does not change. With the lease, an idle node stays below 5
 /// statements a second.
 const IDLE_POLL: Duration = Duration::from_millis(400);
-/// Time between two reads during [`BUSY_TIME`] after a block.
+/// Time between two reads during [`BUSY_TIME`] after a block, if other nodes may write the next one.
 const BUSY_POLL: Duration = Duration::from_millis(50);
 const BUSY_TIME: Duration = Duration::from_secs(1);
 /// Delay before a failed round is repeated.
@@ -216,7 +216,9 @@ impl Follower {
             return;
         }
 
-        let is_busy = waits_for_lease || self.changed_at.elapsed() < BUSY_TIME;
+        // A claim that arrives during a poll waits for its round trip, so a lone node saves them.
+        let is_alone = self.vitals.lock().tenure.is_alone();
+        let is_busy = waits_for_lease || !is_alone && self.changed_at.elapsed() < BUSY_TIME;
         let poll = if is_busy { BUSY_POLL } else { IDLE_POLL };
         tokio::select! {
             biased;
@@ -345,28 +347,21 @@ impl Follower {
         // Append only after a read has reached the end of the log. Until then, an earlier attempt to append
         // this block may still turn up. `reach_end` sets the flag again.
         self.is_at_end = false;
-        if will_append
-            && let Some(in_flight) = &self.in_flight
-            && let Some(last) = self.copy.position.last()
-        {
-            let block = self.encode(in_flight);
-            match self.storage.append(&block, Placement::Behind(last)).await {
-                Err(ClusterError::Database(
-                    error @ SqlError::Transient { cause: TransientCause::TooLarge, .. },
-                )) => self.reject_largest_write(&error),
-                appended => drop(appended?),
+        let block = self.in_flight.as_ref().filter(|_| will_append).map(|own| self.encode(own));
+        let page = match self.fetch_unless_sealed(block.as_ref()).await {
+            Err(ClusterError::Database(
+                error @ SqlError::Transient { cause: TransientCause::TooLarge, .. },
+            )) if will_append => {
+                self.reject_largest_write(&error);
+                self.fetch_unless_sealed(None).await?
             }
-        }
-
-        let appended = Instant::now();
-        let page = self.fetch_unless_sealed().await?;
+            page => page?,
+        };
         if will_append {
             // `cargo xtask bench round` reads this line.
-            tracing::trace!(
-                append_us = (appended - began).as_micros(),
-                read_us = appended.elapsed().as_micros()
-            );
+            tracing::trace!(round_us = began.elapsed().as_micros());
         }
+
         self.now_ms = page.now_ms;
         if !self.copy.has_all_before(&self.copy.position) {
             return Err(ClusterError::copy("the data directory has not taken some records. Check its disk"));
@@ -430,9 +425,10 @@ impl Follower {
         Ok(())
     }
 
-    /// Reads the next blocks. If the database has lost commits, takes one step of their repair instead.
-    async fn fetch_unless_sealed(&mut self) -> Result<Page, ClusterError> {
-        match self.copy.position.fetch(&mut *self.storage).await {
+    /// Appends a block, and reads the next ones. If the database has lost commits, takes one step of their
+    /// repair instead.
+    async fn fetch_unless_sealed(&mut self, block: Option<&NewBlock>) -> Result<Page, ClusterError> {
+        match self.copy.position.append_and_fetch(&mut *self.storage, block).await {
             Ok(page) => {
                 let open = page.state.ensure_open();
                 if open.is_err() {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     block::{Content, Layout, PartitionIndex, decode},
-    storage::{Block, BlockId, LogStorage, Page},
+    storage::{Block, BlockId, LogStorage, NewBlock, Page},
 };
 use crate::ClusterError;
 
@@ -56,8 +56,21 @@ impl Position {
     /// [`ClusterError::LostCommits`] if the database no longer has the last block.
     /// [`ClusterError::OtherErasure`] if an erasure has deleted it.
     pub(super) async fn fetch(&self, storage: &mut dyn LogStorage) -> Result<Page, ClusterError> {
+        self.append_and_fetch(storage, None).await
+    }
+
+    /// Like [`Position::fetch`], after an attempt to append a block at the end. Only its tag in this page or a
+    /// later one tells that it is stored.
+    pub(super) async fn append_and_fetch(
+        &self,
+        storage: &mut dyn LogStorage,
+        block: Option<&NewBlock>,
+    ) -> Result<Page, ClusterError> {
         let after = self.last().map_or(-1, |id| id.number);
-        let mut page = storage.read(self.stream, after, after + PAGE_BLOCKS).await?;
+        let mut page = match block.zip(self.last()) {
+            Some((block, known)) => storage.append_and_read(block, known, after + PAGE_BLOCKS).await?,
+            None => storage.read(self.stream, after, after + PAGE_BLOCKS).await?,
+        };
 
         // The page begins with the last block that was read, which proves that the database still has it.
         let first = page.blocks.first().map(|block| (block.id, block.written_ms));

@@ -42,8 +42,7 @@ impl Database {
 
 pub(super) type Row = Vec<Value<'static>>;
 
-/// Runs statements in autocommit mode. So no lock outlives a round trip, and a suspended node blocks no other
-/// one.
+/// Commits each write within its round trip. So a suspended node keeps no lock, and blocks no other one.
 pub(super) struct Session {
     url: DatabaseUrl,
     password: Option<Password>,
@@ -117,6 +116,17 @@ impl Session {
         Ok(changed)
     }
 
+    /// See [`Connection::commit_and_query`].
+    pub(super) async fn commit_and_query(
+        &mut self,
+        write: &Sql<'_>,
+        query: &Sql<'_>,
+    ) -> Result<Vec<Row>, SqlError> {
+        let rows = self.with_connection(async |db| db.commit_and_query(write, query).await).await?;
+        self.limit = SHORTEST_LIMIT;
+        Ok(rows)
+    }
+
     pub(super) async fn run(&mut self, sql: &str) -> Result<(), SqlError> {
         self.with_connection(async |db| db.run(sql).await).await
     }
@@ -163,16 +173,15 @@ fn unavailable(detail: String) -> SqlError {
     SqlError::Transient { cause: TransientCause::Io, detail: detail.into() }
 }
 
+pub(super) fn other_columns() -> SqlError {
+    SqlError::Broken("a table of the log has other columns than Dibs has created".into())
+}
+
 /// The first columns of a row, as numbers.
 pub(super) fn numbers<const N: usize>(row: &[Value<'_>]) -> Result<[i64; N], SqlError> {
     let mut numbers = [0; N];
     for (index, number) in numbers.iter_mut().enumerate() {
-        let Some(Value::Int(value)) = row.get(index) else {
-            return Err(SqlError::Broken(
-                "a table of the log has other columns than Dibs has created".into(),
-            ));
-        };
-        *number = *value;
+        *number = row.get(index).and_then(Value::as_int).ok_or_else(other_columns)?;
     }
     Ok(numbers)
 }

@@ -13,12 +13,12 @@ use crate::ClusterError;
 /// Time without a renewal after which a node counts as dead.
 pub const LEASE_MS: i64 = 4_000;
 
-/// The result of one statement.
+/// The result of one call.
 pub type StorageFuture<'a, T> = BoxFuture<'a, Result<T, ClusterError>>;
 
 /// One connection to the database of a log.
 ///
-/// Each call is atomic, and has a time limit. After [`ClusterError::Database`], a write may have happened, or
+/// Each statement is atomic, and each call has a time limit. After [`ClusterError::Database`], a write may have happened, or
 /// may happen later.
 pub trait LogStorage: Send {
     /// Describes the log. `None` if the database has none.
@@ -30,6 +30,16 @@ pub trait LogStorage: Send {
     /// Reads the blocks `after..=last`, without the content of `after`. Fails on a read-only server, which
     /// may be a former primary.
     fn read(&mut self, stream: i64, after: i64, last: i64) -> StorageFuture<'_, Page>;
+
+    /// Appends a block [`Placement::Behind`] a known one, and then reads the blocks `known..=last`, in one
+    /// round trip. These are two statements: the read's snapshot begins after the append has committed or was
+    /// rejected. An earlier one could miss a seal that precedes the block.
+    fn append_and_read<'a>(
+        &'a mut self,
+        block: &'a NewBlock,
+        known: BlockId,
+        last: i64,
+    ) -> StorageFuture<'a, Page>;
 
     /// Creates a stream with its empty first block, unless it exists.
     fn ensure_stream(&mut self, stream: i64) -> StorageFuture<'_, ()>;

@@ -89,9 +89,15 @@ impl Tenure {
     /// An offset below which a partition has every record that another node has acknowledged. `None` unless
     /// this node runs alone.
     pub(super) fn end_if_alone(&self, index: PartitionIndex) -> Option<Offset> {
-        let alone = self.alone.as_ref()?;
-        let end = alone.ends[index];
-        (Instant::now() < alone.until).then_some(end)
+        self.solitude().map(|alone| alone.ends[index])
+    }
+
+    pub(super) fn is_alone(&self) -> bool {
+        self.solitude().is_some()
+    }
+
+    fn solitude(&self) -> Option<&Solitude> {
+        self.alone.as_ref().filter(|alone| Instant::now() < alone.until)
     }
 
     fn is_fresh_at(&self, time: Instant) -> bool {

@@ -62,8 +62,7 @@ impl AnyLedger {
                 return Ok(None);
             };
             let query = catalog_query(settings, layout.dialect());
-            let catalog = self.query_as_shop(vec![query], QUERY_LIMIT).await?.result?;
-            Ok(layout.missing_index(catalog.concat()))
+            Ok(layout.check_indexes(self.ask_as_shop(query).await?))
         })
     }
 
@@ -74,8 +73,7 @@ impl AnyLedger {
                 return Ok(Vec::new());
             };
             let query = unique_query(settings, layout.dialect());
-            let rows = self.query_as_shop(vec![query], QUERY_LIMIT).await?.result?;
-            Ok(read_unique_keys(settings, &rows.concat()))
+            Ok(read_unique_keys(settings, &self.ask_as_shop(query).await?))
         })
     }
 
@@ -86,13 +84,13 @@ impl AnyLedger {
                 return Ok(Vec::new());
             };
             let query = foreign_key_query(settings, layout.dialect());
-            let keys = self.query_as_shop(vec![query], QUERY_LIMIT).await?.result?;
+            let keys = self.ask_as_shop(query).await?;
 
             let mut problems = Vec::new();
             // Each has its own transaction, so that a denied one does not hide the others.
-            for reference in layout.references(&keys.concat(), &coupon) {
-                match self.query_as_shop(vec![reference.query.clone()], QUERY_LIMIT).await?.result {
-                    Ok(parents) if parents[0].is_empty() => problems.push(reference.not_found()),
+            for reference in layout.references(&keys, &coupon) {
+                match self.ask_as_shop(reference.query.clone()).await {
+                    Ok(parents) if parents.is_empty() => problems.push(reference.not_found()),
                     Ok(_) => {}
                     Err(LedgerError::Transient { cause: TransientCause::Denied, .. }) => {
                         problems.push(reference.denied());
@@ -171,6 +169,16 @@ impl AnyLedger {
         match &self.0 {
             Inner::Sqlite(ledger) => ledger.query_texts(queries),
             Inner::Remote(ledger) => ledger.query_as_shop(queries, limit),
+        }
+    }
+
+    /// Runs a small query, whose cost nobody counts.
+    fn ask_as_shop(&self, query: String) -> LedgerFuture<'_, Vec<TextRow>> {
+        match &self.0 {
+            Inner::Sqlite(ledger) => {
+                Box::pin(async move { Ok(ledger.query_texts(vec![query]).await?.result?.concat()) })
+            }
+            Inner::Remote(ledger) => ledger.ask_as_shop(query),
         }
     }
 

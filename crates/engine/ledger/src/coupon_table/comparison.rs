@@ -41,6 +41,7 @@ pub struct TableComparison {
 
 /// Compares coupons. The caller sets the placements of each [`Lookup`], and passes the result of its query to
 /// [`Comparing::add`].
+#[derive(Default)]
 pub(crate) struct Comparing {
     /// The index of each coupon of the lookups among all coupons.
     positions: std::vec::IntoIter<usize>,

@@ -6,7 +6,7 @@ use dibs_sql::{Dialect, Table, TextRow};
 
 use super::{
     column::{DataFields, data_fields_of},
-    layout::TableLayout,
+    layout::{TableLayout, is_true, mysql_table_condition},
     settings::CouponTable,
     source::Source,
 };
@@ -62,8 +62,7 @@ pub(crate) fn foreign_key_query(settings: &CouponTable, dialect: Dialect) -> Str
             dialect.quote_text(&table.quoted(dialect))
         ),
         Dialect::Mysql | Dialect::MariaDb => {
-            let schema = table.schema.as_deref().map_or("DATABASE()".into(), |name| dialect.quote_text(name));
-            let of_table = format!("table_schema = {schema} AND table_name = {name}");
+            let of_table = mysql_table_condition(settings, dialect);
             format!(
                 "SELECT constraint_name, column_name, column_name IN (SELECT column_name FROM information_schema.columns \
                  WHERE {of_table} AND is_nullable = 'YES'), referenced_table_schema, referenced_table_name, \
@@ -84,7 +83,7 @@ impl<'a> KeyColumn<'a> {
     fn new(row: &'a TextRow) -> Option<KeyColumn<'a>> {
         Some(KeyColumn {
             name: row[1].as_deref()?,
-            is_nullable: row[2].as_deref() == Some("1"),
+            is_nullable: is_true(&row[2]),
             parent_column: row[5].as_deref()?,
         })
     }
@@ -133,7 +132,7 @@ impl TableLayout {
             parent,
             columns,
             absence: format!("{} has no row with {}", table.name, values.join(" and ")),
-            may_be_hidden: key[0][6].as_deref() == Some("1"),
+            may_be_hidden: is_true(&key[0][6]),
         })
     }
 }

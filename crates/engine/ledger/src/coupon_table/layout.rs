@@ -1,5 +1,7 @@
 //! Checks the settings against what the database tells about the table.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use dibs_sql::{Dialect, SqlError, TextRow, TransientCause};
 use jiff::tz::TimeZone;
 
@@ -13,6 +15,9 @@ use crate::error::{LedgerError, OpenError};
 
 pub(super) const NO_TABLE: &str =
     "the ledger's database has no such table, or the user of Dibs may not see it";
+
+/// Continues a condition on `information_schema.statistics`. Each server skips the comment of the other.
+const IS_USABLE_INDEX: &str = "/*!80000 AND is_visible = 'YES' */ /*M!100600 AND ignored = 'NO' */";
 
 /// A coupon table whose settings fit the database.
 #[derive(Debug)]
@@ -40,6 +45,8 @@ pub(crate) struct TableLayout {
     pub(super) has_uses_of_its_own: bool,
     /// See [`CouponTable::has_unmapped_use`].
     pub(super) has_unmapped_use: bool,
+    /// Whether an index began with all columns of the key when the catalogue was last read.
+    pub(super) has_key_index: AtomicBool,
 }
 
 /// A row of the [`catalog_query`].
@@ -56,12 +63,15 @@ struct CatalogColumn {
     /// Whether it alone is the primary key, Dibs may read it, and the database does not reuse its values.
     is_id: bool,
     is_auto_updated: bool,
+    /// See [`key_index_condition`]. It is the same in each row.
+    has_key_index: bool,
 }
 
 /// Selects what [`TableLayout::new`] needs to know about each column.
 pub(crate) fn catalog_query(settings: &CouponTable, dialect: Dialect) -> String {
     let table = &settings.table;
     let name = dialect.quote_text(&table.name);
+    let has_key_index = key_index_condition(settings, dialect);
 
     // Each query selects the fields of `CatalogColumn`, in their order.
     match dialect {
@@ -73,23 +83,22 @@ pub(crate) fn catalog_query(settings: &CouponTable, dialect: Dialect) -> String 
              serial, current_user) FROM pg_get_serial_sequence(attrelid::regclass::text, attname) AS serial \
              WHERE attidentity = '' AND NOT has_sequence_privilege(serial, 'USAGE, UPDATE')), attgenerated <> '' OR attidentity = 'a', \
              EXISTS (SELECT 1 FROM pg_index WHERE indrelid = attrelid AND indisprimary AND indnatts = 1 AND indkey[0] = attnum) \
-             AND has_column_privilege(attrelid, attnum, 'SELECT'), false \
+             AND has_column_privilege(attrelid, attnum, 'SELECT'), false, {has_key_index} \
              FROM pg_attribute JOIN pg_type ON pg_type.oid = atttypid \
              WHERE attnum > 0 AND NOT attisdropped AND attrelid = to_regclass({}) ORDER BY attnum",
             dialect.quote_text(&table.quoted(dialect))
         ),
         Dialect::Mysql | Dialect::MariaDb => {
-            let schema = table.schema.as_deref().map_or("DATABASE()".into(), |name| dialect.quote_text(name));
-            let of_table = format!("table_schema = {schema} AND table_name = {name}");
+            let of_table = mysql_table_condition(settings, dialect);
             format!(
                 "SELECT column_name, column_type, is_nullable = 'YES', column_default IS NOT NULL OR extra <> '', \
                  column_name IN (SELECT column_name FROM information_schema.statistics WHERE {of_table} AND seq_in_index = 1 \
-                 /*!80000 AND is_visible = 'YES' */ /*M!100600 AND ignored = 'NO' */), \
+                 {IS_USABLE_INDEX}), \
                  (SELECT CONCAT('its engine ', engine, ' has no transactions') FROM information_schema.tables \
                  JOIN information_schema.engines USING (engine) WHERE {of_table} AND transactions = 'NO'), \
                  coalesce(generation_expression, '') <> '', \
                  column_key = 'PRI' AND privileges LIKE '%select%' AND (SELECT count(*) FROM information_schema.statistics \
-                 WHERE {of_table} AND index_name = 'PRIMARY') = 1, extra LIKE '%on update%' \
+                 WHERE {of_table} AND index_name = 'PRIMARY') = 1, extra LIKE '%on update%', {has_key_index} \
                  FROM information_schema.columns WHERE {of_table} ORDER BY ordinal_position"
             )
         }
@@ -97,15 +106,50 @@ pub(crate) fn catalog_query(settings: &CouponTable, dialect: Dialect) -> String 
             "SELECT name, lower(type), NOT `notnull`, dflt_value IS NOT NULL OR pk > 0, pk = 1 OR name IN \
              (SELECT i.name FROM pragma_index_list({name}) AS l, pragma_index_info(l.name) AS i WHERE i.seqno = 0 AND NOT l.partial), NULL, 0, \
              pk = 1 AND (SELECT max(pk) FROM pragma_table_info({name})) = 1 AND (lower(type) <> 'integer' OR \
-             (SELECT sql FROM sqlite_schema WHERE name = {name} COLLATE NOCASE) LIKE '%autoincrement%'), 0 \
+             (SELECT sql FROM sqlite_schema WHERE name = {name} COLLATE NOCASE) LIKE '%autoincrement%'), 0, {has_key_index} \
              FROM pragma_table_info({name})"
         ),
     }
 }
 
+/// Selects the rows about the table in `information_schema`.
+pub(super) fn mysql_table_condition(settings: &CouponTable, dialect: Dialect) -> String {
+    let table = &settings.table;
+    let schema = table.schema.as_deref().map_or("DATABASE()".into(), |name| dialect.quote_text(name));
+    format!("table_schema = {schema} AND table_name = {}", dialect.quote_text(&table.name))
+}
+
+/// The condition that an index begins with all columns of the key, in any order. SQLite finds its way without
+/// that knowledge.
+fn key_index_condition(settings: &CouponTable, dialect: Dialect) -> String {
+    let length = settings.key.len();
+    let names =
+        settings.columns[..length].iter().map(|(name, _)| format!("lower({})", dialect.quote_text(name)));
+    let names = Vec::from_iter(names).join(", ");
+    match dialect {
+        Dialect::Postgres => format!(
+            "EXISTS (SELECT 1 FROM pg_index JOIN pg_class ON pg_class.oid = indexrelid JOIN pg_am ON pg_am.oid = relam \
+             WHERE indrelid = pg_attribute.attrelid AND amname = 'btree' AND indisvalid AND indpred IS NULL \
+             AND indnkeyatts >= {length} AND (SELECT count(*) FROM pg_attribute AS part WHERE part.attrelid = indrelid \
+             AND part.attnum = ANY ((indkey::int2[])[0:{length} - 1]) AND lower(part.attname) IN ({names})) = {length})"
+        ),
+        Dialect::Mysql | Dialect::MariaDb => format!(
+            "EXISTS (SELECT 1 FROM information_schema.statistics WHERE {} {IS_USABLE_INDEX} AND seq_in_index <= {length} \
+             AND lower(column_name) IN ({names}) GROUP BY index_name HAVING count(*) = {length})",
+            mysql_table_condition(settings, dialect)
+        ),
+        Dialect::Sqlite => "0".to_owned(),
+    }
+}
+
+/// Reads a truth value of the catalogue. PostgreSQL has letters for them.
+pub(super) fn is_true(value: &Option<String>) -> bool {
+    matches!(value.as_deref(), Some("1" | "t"))
+}
+
 impl CatalogColumn {
     fn new(row: TextRow) -> CatalogColumn {
-        let is_true = |index: usize| row[index].as_deref() == Some("1");
+        let is_true = |index: usize| is_true(&row[index]);
         CatalogColumn {
             name: row[0].clone().unwrap_or_default(),
             kind: row[1].clone().unwrap_or_default(),
@@ -116,6 +160,7 @@ impl CatalogColumn {
             is_generated: is_true(6),
             is_id: is_true(7),
             is_auto_updated: is_true(8),
+            has_key_index: is_true(9),
         }
     }
 
@@ -307,16 +352,20 @@ impl TableLayout {
             skips_without_data: settings.skip_without_data,
             has_uses_of_its_own: settings.checkout == Checkout::Shop,
             has_unmapped_use: settings.has_unmapped_use(),
+            has_key_index: found.iter().any(|column| column.has_key_index).into(),
             columns,
             key: settings.key.clone(),
             fingerprint: settings.fingerprint,
         })
     }
 
-    /// The statement that creates the index for a count, unless the table has one. `catalog` is the result of
-    /// the [`catalog_query`].
-    pub(crate) fn missing_index(&self, catalog: Vec<TextRow>) -> Option<String> {
-        let mut indexed = catalog.into_iter().map(CatalogColumn::new).filter(|column| column.starts_index);
+    /// Notes which indexes the table has now. Returns the statement that creates the one for a count, if that
+    /// is missing. `catalog` is the result of the [`catalog_query`].
+    pub(crate) fn check_indexes(&self, catalog: Vec<TextRow>) -> Option<String> {
+        let catalog = Vec::from_iter(catalog.into_iter().map(CatalogColumn::new));
+        self.has_key_index.store(catalog.iter().any(|column| column.has_key_index), Ordering::Relaxed);
+
+        let mut indexed = catalog.iter().filter(|column| column.starts_index);
         if indexed.any(|found| self.campaign_columns().any(|column| column.name == found.name)) {
             return None;
         }

@@ -166,6 +166,22 @@ impl CouponTable {
     }
 }
 
+/// Selects strings that contain the table's `CHECK` constraints, in their last column.
+pub(crate) fn constraints_query(settings: &CouponTable, dialect: Dialect) -> String {
+    let quoted = settings.table.quoted(dialect);
+    match dialect {
+        Dialect::Postgres => format!(
+            "SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE contype = 'c' AND conrelid = to_regclass({})",
+            dialect.quote_text(&quoted)
+        ),
+        Dialect::Mysql | Dialect::MariaDb => format!("SHOW CREATE TABLE {quoted}"),
+        Dialect::Sqlite => format!(
+            "SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = {} COLLATE NOCASE",
+            dialect.quote_text(&settings.table.name)
+        ),
+    }
+}
+
 impl TableLayout {
     /// Logs what an inspection has found. The problem itself can quote a code, so it is left out.
     pub(crate) fn log_inspection(&self, coupon: Option<&Coupon>, fits: bool) {
@@ -218,26 +234,10 @@ impl TableLayout {
         is_needed.then(|| Err(format!("the campaign has no value for the column {}", column.name)))
     }
 
-    /// Selects strings that contain the table's `CHECK` constraints, in their last column.
-    pub(crate) fn constraints_query(&self) -> String {
-        let dialect = self.dialect();
-        match dialect {
-            Dialect::Postgres => format!(
-                "SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE contype = 'c' AND conrelid = to_regclass({})",
-                dialect.quote_text(&self.quoted)
-            ),
-            Dialect::Mysql | Dialect::MariaDb => format!("SHOW CREATE TABLE {}", self.quoted),
-            Dialect::Sqlite => format!(
-                "SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = {} COLLATE NOCASE",
-                dialect.quote_text(&self.name)
-            ),
-        }
-    }
-
     /// Builds the queries that test the table without writing to it. Each returns a row if a sequence is
     /// unusable, or if a `CHECK` constraint rejects a state of a coupon.
     ///
-    /// `constraints` is the result of the [`TableLayout::constraints_query`]. `coupon` supplies the values of
+    /// `constraints` is the result of the [`constraints_query`]. `coupon` supplies the values of
     /// one campaign.
     pub(crate) fn questions(&self, constraints: &[TextRow], coupon: Option<&Coupon>) -> Vec<Question> {
         let clauses: Vec<&str> =

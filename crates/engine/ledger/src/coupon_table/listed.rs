@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dibs_model::Rank;
 use dibs_sql::{Dialect, TextRow};
 
 use crate::rows::Coupon;
@@ -17,8 +18,8 @@ impl From<Vec<TextRow>> for Listed {
 }
 
 impl Listed {
-    /// Selects those of the coupons that a table lists. `more` are further columns, each after a comma. There
-    /// is at least one coupon.
+    /// Selects those of the coupons that a table lists, and perhaps some others. `more` are further columns,
+    /// each after a comma. There is at least one coupon.
     pub(super) fn query<'c>(
         dialect: Dialect,
         table: &str,
@@ -26,12 +27,12 @@ impl Listed {
         more: &str,
         coupons: impl IntoIterator<Item = &'c Coupon>,
     ) -> String {
-        let mut ranks: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        let mut ranks: BTreeMap<&str, BTreeSet<Rank>> = BTreeMap::new();
         for coupon in coupons {
-            ranks.entry(&coupon.campaign).or_default().push(coupon.rank.to_string());
+            ranks.entry(&coupon.campaign).or_default().insert(coupon.rank);
         }
-        let of_campaign = |(id, ranks): (&str, Vec<String>)| {
-            format!("campaign_id = {} AND rank_no IN ({})", dialect.quote_text(id), ranks.join(", "))
+        let of_campaign = |(id, ranks): (&str, BTreeSet<Rank>)| {
+            format!("campaign_id = {} AND {}", dialect.quote_text(id), including(&ranks))
         };
         let listed = Vec::from_iter(ranks.into_iter().map(of_campaign)).join(" OR ");
         let text = if dialect.is_mysql() { "CHAR" } else { "TEXT" };
@@ -58,5 +59,16 @@ impl Listed {
         (!values.is_empty()).then(|| {
             format!("INSERT INTO {table} (campaign_id, rank_no, claimed_ms) VALUES {}", values.join(", "))
         })
+    }
+}
+
+/// A condition that includes these ranks. Neighbours become a range, because PostgreSQL would rather read all
+/// rows of a campaign than search for each of many ranks.
+fn including(ranks: &BTreeSet<Rank>) -> String {
+    match ranks.first().zip(ranks.last()) {
+        Some((first, last)) if ((last - first) as usize) < 2 * ranks.len() => {
+            format!("rank_no BETWEEN {first} AND {last}")
+        }
+        _ => format!("rank_no IN ({})", Vec::from_iter(ranks.iter().map(ToString::to_string)).join(", ")),
     }
 }

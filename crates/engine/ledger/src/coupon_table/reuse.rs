@@ -21,7 +21,7 @@ pub(crate) const WINS: [&str; 2] = ["coupons", super::PLACED];
 
 impl TableLayout {
     /// Whether the rows of two wins in different campaigns can have the same key, and look the same.
-    fn can_confuse_wins(&self) -> bool {
+    pub(crate) fn can_confuse_wins(&self) -> bool {
         let identifies_win = |source: &Source, kind| {
             matches!(source, Source::Campaign | Source::Code | Source::NewId)
                 || *source == Source::ClaimedAt && kind != Kind::Date

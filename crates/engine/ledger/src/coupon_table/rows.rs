@@ -378,12 +378,6 @@ impl TableLayout {
         changed
     }
 
-    /// The beginning of a query for rows.
-    pub(super) fn select(&self) -> String {
-        let selected: Vec<String> = self.columns.iter().chain(&self.id).map(Column::selected).collect();
-        format!("SELECT {} FROM {}", selected.join(", "), self.quoted)
-    }
-
     /// The statements that insert rows.
     fn inserts(&self, rows: &[&[ColumnValue]]) -> Vec<String> {
         if rows.is_empty() {
@@ -425,12 +419,6 @@ fn describe_missing_value(column: &Column) -> String {
 impl<'a> Lookup<'a> {
     pub(super) fn new(layout: &'a TableLayout, rows: Vec<(Update, Vec<ColumnValue>)>) -> Lookup<'a> {
         Lookup { layout, rows, without_row: Vec::new() }
-    }
-
-    /// Selects the rows of these coupons, and perhaps some others.
-    pub(crate) fn query(&self) -> String {
-        let rows: Vec<&[ColumnValue]> = self.rows.iter().map(|(_, expected)| &expected[..]).collect();
-        format!("{} WHERE {}", self.layout.select(), self.any_key_of(&rows))
     }
 
     /// Builds the statements that insert the missing rows and update the others. `found` is the result of the
@@ -576,22 +564,5 @@ impl<'a> Lookup<'a> {
             }
             _ => key,
         }
-    }
-
-    /// The condition for exactly one key.
-    pub(super) fn key_of(&self, row: &[ColumnValue]) -> String {
-        let key = self.layout.columns[..self.layout.key.len()].iter().zip(row);
-        key.map(|(column, value)| column.equals(value.as_deref())).collect::<Vec<_>>().join(" AND ")
-    }
-
-    /// A condition that includes these keys, and that any index on a column of the key can serve.
-    fn any_key_of(&self, rows: &[&[ColumnValue]]) -> String {
-        let mut conditions = Vec::new();
-        for (index, column) in self.layout.columns[..self.layout.key.len()].iter().enumerate() {
-            let values: BTreeSet<String> =
-                rows.iter().map(|row| column.literal(row[index].as_deref())).collect();
-            conditions.push(format!("{} IN ({})", column.quoted(), Vec::from_iter(values).join(", ")));
-        }
-        conditions.join(" AND ")
     }
 }

@@ -325,8 +325,7 @@ impl<'a> Withdrawing<'a> {
             layout.placed_query(placed, self.coupons),
         ];
 
-        let keys = self.lookup.rows.iter().map(|(_, expected)| format!("({})", self.lookup.key_of(expected)));
-        let keys = Vec::from_iter(keys.chain(["1 = 0".to_owned()])).join(" OR ");
+        let keys = self.lookup.exact_keys();
         let lock = if dialect == Dialect::Sqlite { "" } else { " FOR UPDATE" };
         (lists, format!("{} WHERE {keys}{lock}", layout.select()))
     }

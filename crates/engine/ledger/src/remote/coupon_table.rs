@@ -1,107 +1,53 @@
-//! Runs the statements for the shop's coupon table.
+//! Writes the shop's coupon table.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use dibs_sql::{Application, Connection, Dialect, Pooled, SqlError, TextRow};
+use dibs_sql::{Application, Dialect, SqlError, TextRow};
 
-use super::{Core, QUERY_LIMIT, fault::Fault, migrate::TABLES, tables::quoted};
+use super::{
+    Core, QUERY_LIMIT,
+    fault::{Fault, Suspect},
+    migrate::TABLES,
+    tables::quoted,
+    transaction::Transaction,
+};
 use crate::{
     coupon_table::{
-        CouponTable, Insertion, Judged, LISTS, Lookup, PLACED, ROWS_PER_STATEMENT, TableComparison,
-        TableLayout, Updates, WINS, Withdrawal, catalog_query,
+        Insertion, Judged, LISTS, Lookup, PLACED, ROWS_PER_STATEMENT, TableLayout, Updates, WINS, Withdrawal,
     },
     diagnostics,
-    error::{LedgerError, OpenError, Poison},
-    metered::Metered,
+    error::{LedgerError, Poison},
     rows::Coupon,
 };
 
+/// Failed waits for a lock after which the other coupons of a call are postponed.
+const LOCK_WAITS: u32 = 4;
+
 impl Core {
-    /// Lets a session in a transaction behave like one of the shop's own driver.
-    async fn act_as_shop(&self, db: &mut Connection, query_limit: Duration) -> Result<(), SqlError> {
+    /// What a session of the shop's own driver has set.
+    pub(super) fn shop(&self, query_limit: Duration) -> Application<'_> {
         let settings = self.settings.as_ref().expect("only called with a coupon table");
         // That schema has the tables of Dibs, which would hide the shop's table.
         let is_hidden = settings.table.schema.is_none() && TABLES.contains(&&*settings.table.name);
         let first_schema = if is_hidden { None } else { self.url.current_schema() };
-        let application = Application {
+        Application {
             zone: settings.zone.as_ref(),
             first_schema,
             last_schema: settings.table.schema.as_deref(),
             query_limit,
-        };
-        db.act_as_application(application).await
-    }
-
-    async fn begin_as_shop(&self, db: &mut Connection) -> Result<(), SqlError> {
-        db.begin().await?;
-        self.act_as_shop(db, QUERY_LIMIT).await
-    }
-
-    /// Checks the settings against the table, as [`CouponTable::admit`] describes. After an error, close the
-    /// connection.
-    pub(super) async fn open_table(
-        &self,
-        db: &mut Connection,
-        settings: &CouponTable,
-    ) -> Result<TableLayout, OpenError> {
-        let known = db.query_texts(&settings.known_query(&quoted(&self.url, "progress"))).await;
-        let is_known = !known.map_err(|error| self.open_error(error.into()))?.is_empty();
-        settings.admit(self.inspect(db, settings, None).await, is_known, self.url.to_string().into())
-    }
-
-    /// See [`crate::AnyLedger::inspect_table`].
-    pub(super) async fn inspect_table(&self, coupon: &Coupon) -> Result<bool, OpenError> {
-        let settings = self.settings.as_ref().expect("only called with a coupon table");
-        let mut session = self.session().await.map_err(|error| self.open_error(error))?;
-        let (_, problem) = self.inspect(&mut session, settings, Some(coupon)).await?;
-        session.release();
-        problem.map_or(Ok(true), |problem| Err(settings.misfit(problem)))
-    }
-
-    /// Reads the table's layout, and tests without writing whether the table accepts each state of a coupon.
-    /// `coupon` adds the values of one campaign to the test.
-    ///
-    /// Returns the layout, and the first problem that the test has found.
-    async fn inspect(
-        &self,
-        db: &mut Connection,
-        settings: &CouponTable,
-        coupon: Option<&Coupon>,
-    ) -> Result<(TableLayout, Option<String>), OpenError> {
-        let failed = |error: SqlError| self.open_error(error.into());
-
-        // The probes are statements that affect no row. They are rolled back all the same, because they still
-        // fire statement-level triggers.
-        self.begin_as_shop(db).await.map_err(failed)?;
-        let catalog = db.query_texts(&catalog_query(settings, db.dialect())).await.map_err(failed)?;
-        let layout = TableLayout::new(settings, db.dialect(), catalog)?;
-        for (probe, column) in layout.probes() {
-            db.run(&probe)
-                .await
-                .map_err(|error| layout.probe_error(self.url.to_string().into(), column, error))?;
         }
+    }
 
-        // A question is a query that returns a row if the table has a problem. It may fail, and the savepoint
-        // keeps the transaction usable after that.
-        let mut problem = layout.overflow(coupon);
-        db.run("SAVEPOINT question").await.map_err(failed)?;
-        // MySQL shows a table only to a user with a privilege on all of it.
-        let constraints = ask(db, &layout.constraints_query()).await.map_err(failed)?;
-        for question in layout.questions(&constraints, coupon) {
-            if problem.is_none() && !ask(db, &question.query).await.map_err(failed)?.is_empty() {
-                problem = Some(question.problem);
-            }
-        }
-
-        roll_back(db).await.map_err(failed)?;
-        layout.log_inspection(coupon, problem.is_none());
-        Ok((layout, problem))
+    pub(super) async fn begin_as_shop(&self, query_limit: Duration) -> Result<Transaction, LedgerError> {
+        let mut transaction = self.begin().await?;
+        transaction.act_as(self.shop(query_limit));
+        Ok(transaction)
     }
 
     /// Writes updates in an open transaction.
     pub(super) async fn write_table(
         &self,
-        db: &mut Connection,
+        transaction: &mut Transaction,
         layout: &TableLayout,
         updates: Updates,
     ) -> Result<(), Fault> {
@@ -110,39 +56,52 @@ impl Core {
             return Ok(());
         }
 
-        self.act_as_shop(db, QUERY_LIMIT).await?;
-        let written = self.write_lookups(db, lookups).await;
-        // The connection of any other fault is closed.
-        if matches!(written, Ok(()) | Err(Fault::Row(_))) {
-            db.stop_acting().await?;
+        transaction.act_as(self.shop(QUERY_LIMIT));
+        for mut lookup in lookups {
+            let found = self.find_rows(transaction, &mut lookup).await?;
+            lookup.keep_writable(&found);
+            self.write_and_record(transaction, &lookup, found).await?;
         }
-        written
+        transaction.stop_acting();
+        Ok(())
     }
 
-    async fn write_lookups(&self, db: &mut Connection, lookups: Vec<Lookup<'_>>) -> Result<(), Fault> {
-        let placed_table = quoted(&self.url, PLACED);
-        for mut lookup in lookups {
-            let found = db.query_texts(&lookup.query()).await.map_err(Fault::of_table)?;
-            let placed = db.query_texts(&lookup.placed_query(&placed_table)).await?;
-            self.place(db, &mut lookup, &placed).await?;
-            lookup.keep_writable(&found);
-            write_and_record(db, &lookup, found, &placed_table).await?;
-        }
+    /// Returns the rows of a lookup, and sets its placements.
+    async fn find_rows(
+        &self,
+        transaction: &mut Transaction,
+        lookup: &mut Lookup<'_>,
+    ) -> Result<Vec<TextRow>, Fault> {
+        let found = transaction.push(Suspect::Table, lookup.query());
+        let placed = transaction.query(Suspect::Row, lookup.placed_query(&quoted(&self.url, PLACED))).await?;
+        self.place(transaction, lookup, &placed).await?;
+        transaction.texts(found).await
+    }
+
+    /// Writes rows, and records in the ledger what they have now.
+    async fn write_and_record(
+        &self,
+        transaction: &mut Transaction,
+        lookup: &Lookup<'_>,
+        found: Vec<TextRow>,
+    ) -> Result<(), Fault> {
+        let found = write_rows(transaction, lookup, found).await?;
+        transaction.push_all(Suspect::Ledger, lookup.record(&quoted(&self.url, PLACED), &found));
         Ok(())
     }
 
     /// Tells a lookup which rows Dibs has written. `placed` is the result of its `placed_query`.
-    async fn place(
+    pub(super) async fn place(
         &self,
-        db: &mut Connection,
+        transaction: &mut Transaction,
         lookup: &mut Lookup<'_>,
         placed: &[TextRow],
-    ) -> Result<(), SqlError> {
+    ) -> Result<(), Fault> {
         lookup.set_placements(placed);
         let Some(query) = lookup.campaigns_query(&quoted(&self.url, "campaigns")) else { return Ok(()) };
-        let campaigns = db.query_texts(&query).await?;
+        let campaigns = transaction.query(Suspect::Row, query).await?;
         if let Some(query) = lookup.later_wins_query(&campaigns, WINS.map(|name| quoted(&self.url, name))) {
-            lookup.mark_reused_keys(&db.query_texts(&query).await?);
+            lookup.mark_reused_keys(&transaction.query(Suspect::Row, query).await?);
         }
         Ok(())
     }
@@ -168,26 +127,21 @@ impl Core {
         coupons: &[Coupon],
         is_dry_run: bool,
     ) -> Result<Insertion, Fault> {
-        let mut db = self.session().await?;
-        db.begin().await?;
-        let stored = self.lock_coupons(&mut db, coupons).await?;
-        self.act_as_shop(&mut db, QUERY_LIMIT).await?;
+        let mut transaction = self.begin().await?;
+        let stored = self.lock_coupons(&mut transaction, coupons).await?;
+        transaction.act_as(self.shop(QUERY_LIMIT));
 
         let mut insertion = Insertion::default();
         if let Some(mut lookup) = layout.inserting(coupons, stored) {
-            let placed_table = quoted(&self.url, PLACED);
-            let found = db.query_texts(&lookup.query()).await.map_err(Fault::of_table)?;
-            let placed = db.query_texts(&lookup.placed_query(&placed_table)).await?;
-            self.place(&mut db, &mut lookup, &placed).await?;
+            let found = self.find_rows(&mut transaction, &mut lookup).await?;
             insertion = lookup.keep_missing(&found);
             if !is_dry_run {
-                write_and_record(&mut db, &lookup, found, &placed_table).await?;
+                self.write_and_record(&mut transaction, &lookup, found).await?;
             }
         }
 
-        db.stop_acting().await?;
-        db.run("COMMIT").await.map_err(LedgerError::from)?;
-        db.release();
+        transaction.commit(Suspect::Ledger).await?;
+        transaction.release();
         Ok(insertion)
     }
 
@@ -220,25 +174,22 @@ impl Core {
     }
 
     async fn write_and_roll_back(&self, layout: &TableLayout, coupons: &[Coupon]) -> Result<(), Fault> {
-        let mut db = self.session().await?;
-        db.begin().await?;
+        let mut transaction = self.begin().await?;
         for coupon in coupons {
-            self.write_table(&mut db, layout, Updates::of_one(coupon)).await?;
+            self.write_table(&mut transaction, layout, Updates::of_one(coupon)).await?;
         }
-        db.run("ROLLBACK").await?;
-        db.release();
+        transaction.roll_back().await?;
+        transaction.release();
         Ok(())
     }
 
     /// Fails unless the table takes statements that concern no row.
     pub(super) async fn probe_table(&self) -> Result<(), LedgerError> {
-        let mut session = self.session().await?;
-        self.begin_as_shop(&mut session).await?;
-        for (probe, _) in self.coupon_table().expect("only called with a coupon table").probes() {
-            session.run(&probe).await?;
-        }
-        roll_back(&mut session).await?;
-        session.release();
+        let mut transaction = self.begin_as_shop(QUERY_LIMIT).await?;
+        let probes = self.coupon_table().expect("only called with a coupon table").probes();
+        transaction.push_all(Suspect::Ledger, probes.into_iter().map(|(probe, _)| probe));
+        transaction.roll_back().await?;
+        transaction.release();
         Ok(())
     }
 
@@ -294,146 +245,49 @@ impl Core {
     }
 
     async fn try_withdraw(&self, layout: &TableLayout, coupons: &[Coupon]) -> Result<Vec<Withdrawal>, Fault> {
-        let mut db = self.session().await?;
-        self.begin_as_shop(&mut db).await?;
+        let mut transaction = self.begin_as_shop(QUERY_LIMIT).await?;
         let mut withdrawing = layout.withdrawing(coupons, LISTS.map(|name| quoted(&self.url, name)));
         let (queries, rows) = withdrawing.queries();
-        let found = db.query_texts(&rows).await.map_err(Fault::of_table)?;
-        let mut lists = LISTS.map(|_| Vec::new());
-        for (list, query) in lists.iter_mut().zip(queries) {
-            *list = db.query_texts(&query).await?;
-        }
+        let found = transaction.push(Suspect::Table, rows);
+        let asked = queries.map(|query| transaction.push(Suspect::Row, query));
 
+        let found = transaction.texts(found).await?;
+        let mut lists = LISTS.map(|_| Vec::new());
+        for (list, asked) in lists.iter_mut().zip(asked) {
+            *list = transaction.texts(asked).await?;
+        }
         let [_, _, placed] = &lists;
-        self.place(&mut db, &mut withdrawing.lookup, placed).await?;
+        self.place(&mut transaction, &mut withdrawing.lookup, placed).await?;
 
         let Judged { outcomes, unused, record } = withdrawing.judge(lists, found);
         if let Some((lookup, found)) = unused {
-            write_rows(&mut db, &lookup, found).await?;
+            write_rows(&mut transaction, &lookup, found).await?;
         }
-        if let Some(record) = record {
-            db.run(&record).await.map_err(LedgerError::from)?;
-        }
+        transaction.push_all(Suspect::Ledger, record);
 
-        db.stop_acting().await?;
-        db.run("COMMIT").await.map_err(LedgerError::from)?;
-        db.release();
+        transaction.commit(Suspect::Ledger).await?;
+        transaction.release();
         Ok(outcomes)
     }
-
-    /// Starts a transaction that has the table's lock for reading, so that its queries do not wait.
-    async fn begin_reading(&self, query_limit: Duration) -> Result<Pooled, LedgerError> {
-        let mut session = self.session().await?;
-        session.begin().await?;
-        self.act_as_shop(&mut session, query_limit).await?;
-        let layout = self.coupon_table().expect("only called with a coupon table");
-        session.run(&layout.lock_query()).await?;
-        Ok(session)
-    }
-
-    pub(super) async fn query_as_shop(
-        &self,
-        queries: &[String],
-        limit: Duration,
-    ) -> Result<Metered<Vec<Vec<TextRow>>>, LedgerError> {
-        let mut session = self.begin_reading(limit).await?;
-        let start = Instant::now();
-        let read = async {
-            let mut results = Vec::new();
-            for query in queries {
-                results.push(session.query_texts(query).await?);
-            }
-            Ok(results)
-        };
-        let results = Metered::since(start, read.await);
-        Ok(end_reading(session, results).await)
-    }
-
-    pub(super) async fn read_rows(
-        &self,
-        coupons: Vec<Coupon>,
-    ) -> Result<Metered<TableComparison>, LedgerError> {
-        self.prepare().await?;
-        let Some(layout) = self.coupon_table() else {
-            return Ok(Metered::free(Ok(TableComparison::default())));
-        };
-        let (mut comparing, lookups) = layout.comparing(coupons);
-        if lookups.is_empty() {
-            return Ok(Metered::free(Ok(comparing.result)));
-        }
-
-        let mut session = self.begin_reading(QUERY_LIMIT).await?;
-        let start = Instant::now();
-        let read = async {
-            for mut lookup in lookups {
-                // In this order, a row that the issuer inserts meanwhile does not look deleted.
-                let placed = session.query_texts(&lookup.placed_query(&quoted(&self.url, PLACED))).await?;
-                let found = session.query_texts(&lookup.query()).await?;
-                self.place(&mut session, &mut lookup, &placed).await?;
-                comparing.add(&lookup, &found);
-            }
-            Ok(comparing.result)
-        };
-        let comparison = Metered::since(start, read.await);
-        Ok(end_reading(session, comparison).await)
-    }
-}
-
-/// Failed waits for a lock after which the other coupons of a call are postponed.
-const LOCK_WAITS: u32 = 4;
-
-/// Runs a query after the savepoint. One that fails has no rows.
-async fn ask(db: &mut Connection, query: &str) -> Result<Vec<TextRow>, SqlError> {
-    match db.query_texts(query).await {
-        Err(_) => db.run("ROLLBACK TO SAVEPOINT question").await.map(|()| Vec::new()),
-        rows => rows,
-    }
-}
-
-/// Returns the connection to the pool, or closes it after an error.
-async fn end_reading<T>(mut session: Pooled, read: Metered<T>) -> Metered<T> {
-    if read.result.is_ok() && roll_back(&mut session).await.is_ok() {
-        session.release();
-    }
-    read
-}
-
-async fn roll_back(db: &mut Connection) -> Result<(), SqlError> {
-    db.stop_acting().await?;
-    db.run("ROLLBACK").await
-}
-
-/// Writes rows, and records in `placed_table` what they have now.
-async fn write_and_record(
-    db: &mut Connection,
-    lookup: &Lookup<'_>,
-    found: Vec<TextRow>,
-    placed_table: &str,
-) -> Result<(), Fault> {
-    let found = write_rows(db, lookup, found).await?;
-    if let Some(record) = lookup.record(placed_table, &found) {
-        db.run(&record).await.map_err(LedgerError::from)?;
-    }
-    Ok(())
 }
 
 /// `found` is the result of the lookup's query. Returns that result after the writes.
 async fn write_rows(
-    db: &mut Connection,
+    transaction: &mut Transaction,
     lookup: &Lookup<'_>,
-    mut found: Vec<TextRow>,
+    found: Vec<TextRow>,
 ) -> Result<Vec<TextRow>, Fault> {
     let writes = lookup.build_writes(&found).map_err(Fault::Row)?;
-    for statement in &writes.statements {
-        db.run(statement).await.map_err(Fault::of_table)?;
+    if writes.statements.is_empty() {
+        return Ok(found);
     }
-    if db.dialect() == Dialect::Postgres {
+
+    transaction.push_all(Suspect::Table, writes.statements.iter().cloned());
+    if transaction.dialect() == Dialect::Postgres {
         // The search for a rejected row never commits, so it would miss a deferred constraint or trigger.
-        db.run("SET CONSTRAINTS ALL IMMEDIATE").await.map_err(Fault::of_table)?;
+        transaction.push(Suspect::Table, "SET CONSTRAINTS ALL IMMEDIATE".to_owned());
     }
-    if !writes.statements.is_empty() {
-        found = db.query_texts(&lookup.query()).await.map_err(Fault::of_table)?;
-        lookup.verify(&writes, &found).map_err(Fault::Row)?;
-    }
+    let found = transaction.query(Suspect::Table, lookup.query()).await?;
+    lookup.verify(&writes, &found).map_err(Fault::Row)?;
     Ok(found)
 }

@@ -17,12 +17,36 @@ pub(super) enum Fault {
     Ledger(LedgerError),
 }
 
-impl Fault {
-    /// The fault of a statement for the shop's table.
-    pub(super) fn of_table(error: SqlError) -> Fault {
-        match error {
-            SqlError::Transient { .. } | SqlError::Broken(_) => Fault::Table(error),
-            refusal => refusal.into(),
+/// What can make a statement fail.
+#[derive(Clone, Copy)]
+pub(super) enum Suspect {
+    /// A value that it writes into a table of the ledger.
+    Row,
+    /// The shop's table, or a value for it.
+    Table,
+    /// Only the database, because the statement has no values of users.
+    Ledger,
+}
+
+impl Suspect {
+    pub(super) fn blame(self, error: SqlError) -> Fault {
+        match (self, error) {
+            (Suspect::Ledger, error) => Fault::Ledger(error.into()),
+            (Suspect::Table, error @ (SqlError::Transient { .. } | SqlError::Broken(_))) => {
+                Fault::Table(error)
+            }
+            (Suspect::Row | Suspect::Table, error) => error.into(),
+        }
+    }
+}
+
+/// For a call that has no row to blame.
+impl From<Fault> for LedgerError {
+    fn from(fault: Fault) -> LedgerError {
+        match fault {
+            Fault::Row(reason) => LedgerError::Broken(reason.to_string().into()),
+            Fault::Table(error) => error.into(),
+            Fault::Ledger(error) => error,
         }
     }
 }

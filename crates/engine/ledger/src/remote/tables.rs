@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use dibs_model::{Offset, Partition, Timestamp};
-use dibs_sql::{DatabaseUrl, Type, Value};
+use dibs_sql::{DatabaseUrl, Dialect, Type, Value};
 
 use super::fault::Fault;
 use crate::{
@@ -81,7 +81,20 @@ pub(super) const COUPONS: Layout = Layout {
 
 /// The beginning of a query for [`Columns::coupon`].
 pub(super) fn select_coupons(url: &DatabaseUrl) -> String {
-    let columns = COUPONS.column_list();
+    select_from_coupons(url, &COUPONS.column_list())
+}
+
+/// The same with times in ms. A script returns only text, and that of a time depends on the session.
+pub(super) fn select_coupons_in_script(url: &DatabaseUrl) -> String {
+    let selected = |(name, kind): &(&str, Type)| match (kind, url.dialect()) {
+        (Type::Time, Dialect::Postgres) => format!("floor(extract(epoch FROM {name}) * 1000)::bigint"),
+        (Type::Time, _) => format!("TIMESTAMPDIFF(MICROSECOND, '1970-01-01', {name}) DIV 1000"),
+        _ => (*name).to_owned(),
+    };
+    select_from_coupons(url, &Vec::from_iter(COUPONS.columns.iter().map(selected)).join(", "))
+}
+
+fn select_from_coupons(url: &DatabaseUrl, columns: &str) -> String {
     let coupons = quoted(url, "coupons");
     let campaigns = quoted(url, "campaigns");
     format!(
@@ -238,7 +251,7 @@ impl Columns {
 
     pub(super) fn int(&mut self) -> Result<i64, LedgerError> {
         match self.0.next() {
-            Some(Value::Int(number)) => Ok(number),
+            Some(value) if let Some(number) = value.as_int() => Ok(number),
             other => Err(Columns::unexpected(other)),
         }
     }
@@ -251,7 +264,7 @@ impl Columns {
 
     fn optional_number(&mut self) -> Result<Option<u32>, LedgerError> {
         match self.0.next() {
-            Some(Value::Int(number)) if let Ok(number) = number.try_into() => Ok(Some(number)),
+            Some(value) if let Some(Ok(number)) = value.as_int().map(u32::try_from) => Ok(Some(number)),
             Some(Value::Null) => Ok(None),
             other => Err(Columns::unexpected(other)),
         }
@@ -283,6 +296,7 @@ impl Columns {
     fn optional_time(&mut self) -> Result<Option<Timestamp>, LedgerError> {
         match self.0.next() {
             Some(Value::Time(time)) => Ok(Some(Timestamp(time.as_millisecond()))),
+            Some(value) if let Some(ms) = value.as_int() => Ok(Some(Timestamp(ms))),
             Some(Value::Null) => Ok(None),
             other => Err(Columns::unexpected(other)),
         }

@@ -6,15 +6,16 @@ use std::{
 };
 
 use dibs_model::{Offset, Partition, Rank};
-use dibs_sql::{Connection, DatabaseUrl, Dialect, IfExists, Insert, Sql, SqlError, TransientCause, Value};
+use dibs_sql::{DatabaseUrl, Dialect, IfExists, Insert, Sql, SqlError, TransientCause, Value};
 
 use super::{
     Core,
-    fault::Fault,
+    fault::{Fault, Suspect},
     tables::{
         CAMPAIGNS, COUNTS, COUPONS, Columns, IDENTITY, Layout, OUTBOX, WAITING, WINDOWS, append_campaign,
-        append_coupon, append_event, bound, int, quoted, select_coupons, text,
+        append_coupon, append_event, bound, int, quoted, select_coupons_in_script, text,
     },
+    transaction::{Asked, Transaction},
 };
 use crate::{
     audit::WINDOW_OFFSETS,
@@ -36,20 +37,19 @@ impl Core {
     /// Makes this process the only writer of a partition: it increments the epoch, which fences the previous
     /// writer. See [`crate::Ledger::acquire`].
     pub(super) async fn acquire(&self, partition: Partition) -> Result<Lease, LedgerError> {
-        let mut session = self.session().await?;
-        session.begin().await?;
+        let mut transaction = self.begin().await?;
+        let mut writer = Writer { transaction: &mut transaction, url: &self.url };
+        let position = writer.lock_position(partition);
 
         let progress = quoted(&self.url, "progress");
-        let mut writer = Writer { db: &mut session, url: &self.url };
-        let lease = match writer.lock_position(partition).await? {
+        let lease = match writer.read_position(position).await? {
             None => {
-                let sql =
-                    Sql::new(format!("INSERT INTO {progress} (log_partition, epoch, next_offset) VALUES ("));
-                let sql = sql.param(bound(partition.into())).text(", 1, 0)");
-                match session.execute(&sql).await {
-                    Err(SqlError::Duplicate(_)) => {
+                let columns = "log_partition, epoch, next_offset";
+                let insert = format!("INSERT INTO {progress} ({columns}) VALUES ({partition}, 1, 0)");
+                match transaction.query(Suspect::Row, insert).await {
+                    Err(Fault::Row(Poison::Duplicate(_))) => {
                         // Another process was first, and the row exists now.
-                        drop(session);
+                        drop(transaction);
                         return Box::pin(self.acquire(partition)).await;
                     }
                     inserted => inserted?,
@@ -57,8 +57,9 @@ impl Core {
                 Lease { partition, epoch: 1, next_offset: 0 }
             }
             Some(Position { epoch, next_offset }) => {
-                let sql = Sql::new(format!("UPDATE {progress} SET epoch = epoch + 1 WHERE log_partition = "));
-                session.execute(&sql.param(bound(partition.into()))).await?;
+                let fence =
+                    format!("UPDATE {progress} SET epoch = epoch + 1 WHERE log_partition = {partition}");
+                transaction.push(Suspect::Ledger, fence);
                 Lease { partition, epoch: epoch + 1, next_offset }
             }
         };
@@ -66,11 +67,10 @@ impl Core {
         // If the settings of the shop's table have changed, all coupons must be written to it again. The
         // fingerprint is 0 without such a table.
         let fingerprint = self.coupon_table().map_or(0, |table| table.fingerprint);
-        for statement in adopt_coupon_table(partition, fingerprint, |name| quoted(&self.url, name)) {
-            session.run(&statement).await?;
-        }
-        session.run("COMMIT").await?;
-        session.release();
+        let adoption = adopt_coupon_table(partition, fingerprint, |name| quoted(&self.url, name));
+        transaction.push_all(Suspect::Ledger, adoption);
+        transaction.commit(Suspect::Ledger).await?;
+        transaction.release();
         diagnostics::log_acquired(&lease);
         Ok(lease)
     }
@@ -169,25 +169,27 @@ impl Core {
 
     /// Writes the first `count` changes in one transaction. Commits it, or rolls it back.
     async fn write(&self, batch: &LedgerBatch, count: usize, commit: bool) -> Result<(), Fault> {
-        let mut session = self.session().await?;
-        session.begin().await?;
-        let mut writer = Writer { db: &mut session, url: &self.url };
+        let mut transaction = self.begin().await?;
+        let mut writer = Writer { transaction: &mut transaction, url: &self.url };
         // A rewind leaves the shop's table as it is.
         let table = if batch.rewind.is_none() { self.coupon_table() } else { None };
-        let written = writer.write_changes(self, batch, count, table).await;
+        let written = match writer.write_changes(self, batch, count, table).await {
+            Ok(()) if commit => transaction.commit(Suspect::Row).await,
+            Ok(()) => transaction.roll_back().await,
+            failed => failed,
+        };
 
         match &written {
-            Ok(()) if commit => session.run("COMMIT").await?,
+            Ok(()) => {}
             // After these errors the connection is usable.
-            Ok(())
-            | Err(
+            Err(
                 Fault::Row(_) | Fault::Ledger(LedgerError::Fenced { .. } | LedgerError::Permanent { .. }),
             ) => {
-                session.run("ROLLBACK").await?;
+                transaction.abandon().await?;
             }
             Err(_) => return written,
         }
-        session.release();
+        transaction.release();
         written
     }
 
@@ -195,7 +197,7 @@ impl Core {
     /// change them until that ends.
     pub(super) async fn lock_coupons(
         &self,
-        db: &mut Connection,
+        transaction: &mut Transaction,
         coupons: &[Coupon],
     ) -> Result<Vec<Coupon>, Fault> {
         let Some(first) = coupons.first() else { return Ok(Vec::new()) };
@@ -204,26 +206,25 @@ impl Core {
             ranks.entry(&coupon.campaign).or_default().insert(coupon.rank);
         }
 
-        let mut writer = Writer { db, url: &self.url };
-        writer.lock_position(first.partition).await?;
+        let mut writer = Writer { transaction, url: &self.url };
+        writer.lock_position(first.partition);
         writer.read_coupons(&ranks).await
     }
 
     /// Reserves a time slot of this duration in the rate limit that all processes share. Returns how long the
     /// caller must wait for its slot.
     pub(super) async fn reserve(&self, duration: Duration) -> Result<Duration, LedgerError> {
-        let mut session = self.session().await?;
-        session.begin().await?;
+        let mut transaction = self.begin().await?;
 
         let schedule = quoted(&self.url, "issue_schedule");
         // The server's clock in microseconds since 1970.
-        let clock = match session.dialect() {
+        let clock = match transaction.dialect() {
             Dialect::Postgres => "(extract(epoch FROM clock_timestamp()) * 1000000)::bigint",
             _ => "CAST(UNIX_TIMESTAMP(SYSDATE(6)) * 1000000 AS SIGNED)",
         };
         let sql = format!("SELECT next_at_us, {clock} FROM {schedule} WHERE id = 1 FOR UPDATE");
-        let rows = session.query(&Sql::new(sql)).await?;
-        let Some(row) = rows.into_iter().next() else {
+        let asked = transaction.push(Suspect::Ledger, sql);
+        let Some(row) = transaction.rows(asked).await?.pop() else {
             return Err(LedgerError::Broken("the row of issue_schedule is missing".into()));
         };
 
@@ -237,16 +238,22 @@ impl Core {
 
         let sql =
             Sql::new(format!("UPDATE {schedule} SET next_at_us = ")).param(end_us).text(" WHERE id = 1");
-        session.execute(&sql).await?;
-        session.run("COMMIT").await?;
-        session.release();
+        transaction.push(Suspect::Ledger, sql.with_literals(transaction.dialect()));
+        transaction.commit(Suspect::Ledger).await?;
+        transaction.release();
         Ok(Duration::from_micros((start_us - now_us).cast_unsigned()))
     }
 }
 
+/// The queries for what the ledger has of a batch's [`Sums`], in their order.
+struct StoredSums {
+    windows: Vec<Asked>,
+    counts: Vec<Asked>,
+}
+
 /// Writes rows in an open transaction.
 struct Writer<'a> {
-    db: &'a mut Connection,
+    transaction: &'a mut Transaction,
     url: &'a DatabaseUrl,
 }
 
@@ -255,13 +262,25 @@ impl Writer<'_> {
         quoted(self.url, name)
     }
 
+    fn push(&mut self, sql: &Sql<'_>) -> Asked {
+        self.transaction.push(Suspect::Row, sql.with_literals(self.transaction.dialect()))
+    }
+
+    /// Takes the result of a query for at most one row.
+    async fn row(&mut self, asked: Asked) -> Result<Option<Columns>, Fault> {
+        Ok(self.transaction.rows(asked).await?.pop().map(Columns::new))
+    }
+
     /// Locks the progress of a partition until the end of the transaction.
-    async fn lock_position(&mut self, partition: Partition) -> Result<Option<Position>, LedgerError> {
-        let sql = format!("SELECT epoch, next_offset FROM {} WHERE log_partition = ", self.table("progress"));
-        let sql = Sql::new(sql).param(bound(partition.into())).text(" FOR UPDATE");
-        let rows = self.db.query(&sql).await?;
-        let Some(row) = rows.into_iter().next() else { return Ok(None) };
-        let mut row = Columns::new(row);
+    fn lock_position(&mut self, partition: Partition) -> Asked {
+        let table = self.table("progress");
+        let sql =
+            format!("SELECT epoch, next_offset FROM {table} WHERE log_partition = {partition} FOR UPDATE");
+        self.transaction.push(Suspect::Ledger, sql)
+    }
+
+    async fn read_position(&mut self, locked: Asked) -> Result<Option<Position>, Fault> {
+        let Some(mut row) = self.row(locked).await? else { return Ok(None) };
         Ok(Some(Position { epoch: row.number()?, next_offset: row.number()? }))
     }
 
@@ -273,26 +292,28 @@ impl Writer<'_> {
         count: usize,
         table: Option<&TableLayout>,
     ) -> Result<(), Fault> {
-        let found = self.lock_position(batch.partition).await?;
-        batch.check_position(found.unwrap_or(Position { epoch: 0, next_offset: 0 }))?;
-
+        // The lock and these reads share a round trip. A fenced batch rolls its rewind back.
+        let position = self.lock_position(batch.partition);
         if let Some(rewind) = &batch.rewind {
-            for statement in rewind.statements(batch.partition, batch.to, |name| self.table(name)) {
-                self.db.run(&statement).await?;
-            }
+            let statements = rewind.statements(batch.partition, batch.to, |name| self.table(name));
+            self.transaction.push_all(Suspect::Row, statements);
         }
-
         let changed = changed_ranks(batch, count);
         let stored = self.read_coupons(&changed).await?;
+
+        let found = self.read_position(position).await?;
+        batch.check_position(found.unwrap_or(Position { epoch: 0, next_offset: 0 }))?;
         let rows = BatchRows::new(batch, count, &changed, stored, table.is_some())?;
 
+        // The sums are written last, so that their reads share a round trip with other statements.
+        let stored_sums = self.ask_for_sums(batch.partition, &rows.sums);
         self.write_rows(&rows).await?;
-        self.write_sums(batch.partition, &rows.sums).await?;
         self.write_waiting(batch.partition, &rows.waiting).await?;
         if let Some((table, updates)) = table.zip(rows.updates) {
-            core.write_table(self.db, table, updates).await?;
+            core.write_table(self.transaction, table, updates).await?;
         }
 
+        self.write_sums(batch.partition, &rows.sums, stored_sums).await?;
         self.store_position(batch).await
     }
 
@@ -324,8 +345,8 @@ impl Writer<'_> {
     /// Stores how far the ledger has the log: its tail, its identity and the next offset.
     async fn store_position(&mut self, batch: &LedgerBatch) -> Result<(), Fault> {
         for (track, change) in &batch.tail {
-            let statement = track.statement(change, self.db.dialect(), &self.table(tail::TABLE));
-            self.db.run(&statement).await.map_err(LedgerError::from)?;
+            let statement = track.statement(change, self.transaction.dialect(), &self.table(tail::TABLE));
+            self.transaction.push(Suspect::Ledger, statement);
         }
 
         if let Some(identity) = &batch.identity {
@@ -342,7 +363,7 @@ impl Writer<'_> {
         if batch.from != batch.to {
             let sql = Sql::new(format!("UPDATE {} SET next_offset = ", self.table("progress")));
             let sql = sql.param(bound(batch.to)).text(" WHERE log_partition = ");
-            self.db.execute(&sql.param(bound(batch.partition.into()))).await?;
+            self.push(&sql.param(bound(batch.partition.into())));
         }
         Ok(())
     }
@@ -356,19 +377,24 @@ impl Writer<'_> {
         if !values.is_empty() {
             let table = self.table(layout.name);
             let into = Insert { table: &table, columns: layout.columns, key: layout.key, if_exists };
-            self.db.insert(&into, values).await?;
+            self.transaction.insert(&into, values).await?;
             values.clear();
         }
         Ok(())
     }
 
     async fn read_coupons(&mut self, ranks: &BTreeMap<&str, BTreeSet<Rank>>) -> Result<Vec<Coupon>, Fault> {
-        let mut coupons = Vec::new();
+        let mut asked = Vec::new();
         for (campaign, ranks) in ranks {
             let ranks: Vec<String> = ranks.iter().map(ToString::to_string).collect();
-            let sql = Sql::new(select_coupons(self.url) + " WHERE campaign_id = ");
+            let sql = Sql::new(select_coupons_in_script(self.url) + " WHERE campaign_id = ");
             let sql = sql.param(text(campaign)).text(&format!(" AND rank_no IN ({})", ranks.join(", ")));
-            for row in self.db.query(&sql).await? {
+            asked.push(self.push(&sql));
+        }
+
+        let mut coupons = Vec::new();
+        for asked in asked {
+            for row in self.transaction.rows(asked).await? {
                 coupons.push(Columns::new(row).coupon()?);
             }
         }
@@ -393,21 +419,39 @@ impl Writer<'_> {
         for (campaign, ranks) in ended {
             let sql = Sql::new(format!("DELETE FROM {} WHERE campaign_id = ", self.table(WAITING.name)));
             let sql = sql.param(text(campaign)).text(&format!(" AND rank_no IN ({})", ranks.join(", ")));
-            self.db.execute(&sql).await?;
+            self.push(&sql);
         }
         self.insert(&WAITING, &mut values, IfExists::Replace).await
+    }
+
+    fn ask_for_sums(&mut self, partition: Partition, sums: &Sums) -> StoredSums {
+        let [windows, counts] = [WINDOWS.name, COUNTS.name].map(|name| self.table(name));
+        let windows = format!(
+            "SELECT coupons, hash FROM {windows} WHERE log_partition = {partition} AND from_offset = "
+        );
+        let counts = format!("SELECT issued, redeemed, cancelled FROM {counts} WHERE campaign_id = ");
+        StoredSums {
+            windows: sums
+                .windows
+                .keys()
+                .map(|from| self.push(&Sql::new(&windows).param(bound(*from))))
+                .collect(),
+            counts: sums.counts.keys().map(|id| self.push(&Sql::new(&counts).param(text(id)))).collect(),
+        }
     }
 
     /// Adds a batch's sums to the checksums of the windows (fixed ranges of offsets), and to each campaign's
     /// coupon counts. Reading and then replacing them is safe, because this transaction has locked the
     /// partition.
-    async fn write_sums(&mut self, partition: Partition, sums: &Sums) -> Result<(), Fault> {
+    async fn write_sums(
+        &mut self,
+        partition: Partition,
+        sums: &Sums,
+        stored: StoredSums,
+    ) -> Result<(), Fault> {
         let mut values = Vec::new();
-        for (from, (coupons, hash)) in &sums.windows {
-            let sql = format!("SELECT coupons, hash FROM {} WHERE log_partition = ", self.table("windows"));
-            let sql = Sql::new(sql).param(bound(partition.into())).text(" AND from_offset = ");
-            let rows = self.db.query(&sql.param(bound(*from))).await?;
-            let (count, sum) = match rows.into_iter().next().map(Columns::new) {
+        for ((from, (coupons, hash)), asked) in sums.windows.iter().zip(stored.windows) {
+            let (count, sum) = match self.row(asked).await? {
                 Some(mut row) => (row.int()?, row.int()?),
                 None => (0, 0),
             };
@@ -419,11 +463,8 @@ impl Writer<'_> {
         }
         self.insert(&WINDOWS, &mut values, IfExists::Replace).await?;
 
-        for (campaign, added) in &sums.counts {
-            let table = self.table("campaign_counts");
-            let sql = format!("SELECT issued, redeemed, cancelled FROM {table} WHERE campaign_id = ");
-            let rows = self.db.query(&Sql::new(sql).param(text(campaign))).await?;
-            let old = match rows.into_iter().next().map(Columns::new) {
+        for ((campaign, added), asked) in sums.counts.iter().zip(stored.counts) {
+            let old = match self.row(asked).await? {
                 Some(mut row) => [row.int()?, row.int()?, row.int()?],
                 None => [0; 3],
             };

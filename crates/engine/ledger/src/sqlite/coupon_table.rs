@@ -12,7 +12,7 @@ use super::{
 use crate::{
     coupon_table::{
         CouponTable, Insertion, Judged, LISTS, Lookup, PLACED, ROWS_PER_STATEMENT, TableComparison,
-        TableLayout, Updates, WINS, Withdrawal, catalog_query,
+        TableLayout, Updates, WINS, Withdrawal, catalog_query, constraints_query,
     },
     error::{LedgerError, OpenError},
     rows::Coupon,
@@ -41,7 +41,8 @@ pub(super) fn inspect(
         db.prepare(&probe).map_err(|error| layout.probe_error(name_of(path), column, sqlite_error(error)))?;
     }
 
-    let mut questions = layout.questions(&query(&layout.constraints_query())?, coupon).into_iter();
+    let constraints = query(&constraints_query(settings, Dialect::Sqlite))?;
+    let mut questions = layout.questions(&constraints, coupon).into_iter();
     let refusal = questions.find(|question| query(&question.query).is_ok_and(|rows| !rows.is_empty()));
     let problem = layout.overflow(coupon).or(refusal.map(|question| question.problem));
     layout.log_inspection(coupon, problem.is_none());

@@ -179,6 +179,19 @@ impl Server {
         } = dump;
     }
 
+    fn read(&self, after: i64, last: i64, now_ms: i64) -> Page {
+        let wanted = self.blocks.iter().take(last as usize + 1).skip(after.max(0) as usize);
+        let shown = |block: &Block| {
+            if block.id.number > after { block.clone() } else { Block { content: Vec::new(), ..*block } }
+        };
+        let is_hidden = self.mutation == Mutation::SealIgnored && self.state == LogState::Moved;
+        Page {
+            blocks: wanted.map(shown).collect(),
+            state: if is_hidden { LogState::OPEN } else { self.state },
+            now_ms,
+        }
+    }
+
     fn append(&mut self, block: NewBlock, placement: Placement, now_ms: i64) -> bool {
         let number = self.blocks.len() as i64;
         let is_placed = match placement {
@@ -259,17 +272,24 @@ impl LogStorage for Connection {
     }
 
     fn read(&mut self, _: i64, after: i64, last: i64) -> StorageFuture<'_, Page> {
-        self.send(Kind::Read, move |server, now_ms| {
-            let wanted = server.blocks.iter().take(last as usize + 1).skip(after.max(0) as usize);
-            let shown = |block: &Block| {
-                if block.id.number > after { block.clone() } else { Block { content: Vec::new(), ..*block } }
-            };
-            let is_hidden = server.mutation == Mutation::SealIgnored && server.state == LogState::Moved;
-            Page {
-                blocks: wanted.map(shown).collect(),
-                state: if is_hidden { LogState::OPEN } else { server.state },
-                now_ms,
+        self.send(Kind::Read, move |server, now_ms| server.read(after, last, now_ms))
+    }
+
+    /// Other statements can run between the two, and the connection can break there.
+    fn append_and_read<'a>(
+        &'a mut self,
+        block: &'a NewBlock,
+        known: BlockId,
+        last: i64,
+    ) -> StorageFuture<'a, Page> {
+        Box::pin(async move {
+            let earlier_state = self.database.server().state;
+            self.append(block, Placement::Behind(known)).await?;
+            let mut page = self.read(block.stream, known.number, last).await?;
+            if self.database.server().mutation == Mutation::ReadPrecedesCommit {
+                page.state = earlier_state;
             }
+            Ok(page)
         })
     }
 

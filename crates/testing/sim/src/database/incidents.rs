@@ -129,13 +129,18 @@ pub(super) fn compare_backlogs(fleet: &mut Fleet) -> Result<(), String> {
     Ok(())
 }
 
-/// Nothing is decided after a seal, also by a node that had lost its lease.
+/// Nothing is decided after a seal, also by a node that had lost its lease, or whose append was on its way.
 pub(super) fn move_the_log(fleet: &mut Fleet) -> Result<(), String> {
     fleet.cut(0);
     let stall_ms = fleet.random.u64(..6_000);
     fleet.pass_time(stall_ms)?;
+    fleet.set_condition(Condition::Locked);
+    claim(fleet, 1, SALE);
+    fleet.pass_time(TICK_MS)?;
+
     fleet.log_step("the log moves to a single server");
     fleet.database.server().state = LogState::Moved;
+    fleet.set_condition(Condition::Healthy);
     fleet.database.server().cut.clear();
     expect_no_wins(fleet, "a claim wins after the seal")
 }

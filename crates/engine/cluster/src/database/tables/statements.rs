@@ -1,5 +1,8 @@
 //! The statements of a running node.
 
+use std::ops::RangeInclusive;
+
+use data_encoding::HEXLOWER;
 use dibs_sql::{Sql, SqlError, Value};
 
 use super::{PLACE_ROW, SERVER_ID_ROW, Tables, decode_state, encode_state};
@@ -7,7 +10,7 @@ use crate::{
     ClusterError,
     database::{
         schema::{self, BLOCKS, FORMAT, HEAD, NODES, STREAMS},
-        session::{Row, numbers},
+        session::{Row, numbers, other_columns},
         storage::{
             Block, BlockId, Head, LEASE_MS, Lease, LogState, LogStorage, NewBlock, Page, Place, Placement,
             Places, StorageFuture,
@@ -45,54 +48,38 @@ impl LogStorage for Tables {
         })
     }
 
-    /// The primary key keeps the numbers unique. The lock on the stream's row only makes the nodes take
-    /// turns, so that a distant one does not lose every race.
     fn append<'a>(&'a mut self, block: &'a NewBlock, placement: Placement) -> StorageFuture<'a, bool> {
-        let sql = if self.session.is_postgres() {
-            self.append_in_postgres(block, placement)
-        } else {
-            self.append_in_mysql(block, placement)
-        };
-        Box::pin(self.change_row(sql))
+        Box::pin(self.change_row(self.append_statement(block, placement)))
     }
 
-    /// Reads the log's state and the blocks with the numbers `after..=last`. The block `after` is already
-    /// known to the caller, so it comes without its content.
     fn read(&mut self, stream: i64, after: i64, last: i64) -> StorageFuture<'_, Page> {
-        let [head, blocks] = [HEAD, BLOCKS].map(|name| self.session.table(name));
-        let now = self.session.now_ms();
-        let is_replica = self.session.url().dialect().is_read_only();
-
-        // One statement reads the state and the blocks, so both are from one snapshot.
-        let sql = Sql::new(format!(
-            "SELECT {is_replica}, is_open, {now}, number, tag, written_ms, CASE WHEN number > "
-        ))
-        .param(after)
-        .text(&format!(
-            " THEN content END FROM {head} LEFT JOIN {blocks} b ON b.stream = {stream} AND number BETWEEN "
-        ))
-        .param(after)
-        .text(" AND ")
-        .param(last)
-        .text(" WHERE id = 1");
-
+        let sql = self.read_statement(stream, after..=last, "content");
         Box::pin(async move {
             let rows = self.session.query(&sql).await?;
+            self.page_of(stream, rows)
+        })
+    }
 
-            // Each row begins with the same three columns about the log.
-            let first = rows.first().ok_or_else(|| SqlError::Broken(format!("{HEAD} is empty").into()))?;
-            let [is_replica, is_open, now_ms] = numbers(first)?;
-            if is_replica != 0 {
-                return Err(self.session.leave_replica().into());
+    fn append_and_read<'a>(
+        &'a mut self,
+        block: &'a NewBlock,
+        known: BlockId,
+        last: i64,
+    ) -> StorageFuture<'a, Page> {
+        // PostgreSQL's scripts return only text, and a setting chooses that of bytes.
+        let is_hex = self.session.is_postgres();
+        let content = if is_hex { "encode(content, 'hex')" } else { "content" };
+        let append = self.append_statement(block, Placement::Behind(known));
+        let read = self.read_statement(block.stream, known.number..=last, content);
+
+        Box::pin(async move {
+            let mut rows = self.session.commit_and_query(&append, &read).await?;
+            for row in &mut rows {
+                if is_hex && let Some(Value::Text(hex)) = row.pop_if(|content| *content != Value::Null) {
+                    row.push(Value::Bytes(HEXLOWER.decode(hex.as_bytes()).map_err(|_| other_columns())?));
+                }
             }
-
-            // The other columns are a block. They are NULL if the join has found none.
-            let rows = rows.into_iter().map(|mut row| row.split_off(3));
-            let mut rows = Vec::from_iter(rows.filter(|row| row[0] != Value::Null));
-            // Sorted here, because the server would sort the contents too, perhaps on its disk.
-            rows.sort_by_key(|row| numbers::<1>(row).ok());
-            let blocks = rows.into_iter().map(|row| self.block_of(stream, row)).collect::<Result<_, _>>()?;
-            Ok(Page { blocks, state: decode_state(is_open), now_ms })
+            self.page_of(block.stream, rows)
         })
     }
 
@@ -219,6 +206,56 @@ impl Tables {
              CAST(@@global.server_id AS SIGNED), {stored} FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = "
         ))
         .param(self.session.url().own_table(BLOCKS).name)
+    }
+
+    /// Selects the log's state and some blocks. The first of them is already known to the caller, so it comes
+    /// without its `content`, which is an expression.
+    fn read_statement(&self, stream: i64, numbers: RangeInclusive<i64>, content: &str) -> Sql<'static> {
+        let [head, blocks] = [HEAD, BLOCKS].map(|name| self.session.table(name));
+        let now = self.session.now_ms();
+        let is_replica = self.session.url().dialect().is_read_only();
+        let (after, last) = numbers.into_inner();
+
+        // One statement reads the state and the blocks, so both are from one snapshot.
+        Sql::new(format!(
+            "SELECT CASE WHEN {is_replica} THEN '1' ELSE '0' END, is_open, {now}, number, tag, written_ms, CASE WHEN number > "
+        ))
+        .param(after)
+        .text(&format!(
+            " THEN {content} END FROM {head} LEFT JOIN {blocks} b ON b.stream = {stream} AND number BETWEEN "
+        ))
+        .param(after)
+        .text(" AND ")
+        .param(last)
+        .text(" WHERE id = 1")
+    }
+
+    /// Converts the result of [`Tables::read_statement`].
+    fn page_of(&mut self, stream: i64, rows: Vec<Row>) -> Result<Page, ClusterError> {
+        // Each row begins with the same three columns about the log.
+        let first = rows.first().ok_or_else(|| SqlError::Broken(format!("{HEAD} is empty").into()))?;
+        let [is_replica, is_open, now_ms] = numbers(first)?;
+        if is_replica != 0 {
+            return Err(self.session.leave_replica().into());
+        }
+
+        // The other columns are a block. They are NULL if the join has found none.
+        let rows = rows.into_iter().map(|mut row| row.split_off(3));
+        let mut rows = Vec::from_iter(rows.filter(|row| row[0] != Value::Null));
+        // Sorted here, because the server would sort the contents too, perhaps on its disk.
+        rows.sort_by_key(|row| numbers::<1>(row).ok());
+        let blocks = rows.into_iter().map(|row| self.block_of(stream, row)).collect::<Result<_, _>>()?;
+        Ok(Page { blocks, state: decode_state(is_open), now_ms })
+    }
+
+    /// The primary key keeps the numbers unique. The lock on the stream's row only makes the nodes take
+    /// turns, so that a distant one does not lose every race.
+    fn append_statement(&self, block: &NewBlock, placement: Placement) -> Sql<'static> {
+        if self.session.is_postgres() {
+            self.append_in_postgres(block, placement)
+        } else {
+            self.append_in_mysql(block, placement)
+        }
     }
 
     /// Locks the stream's row, inserts the block if it may be placed, and advances `last_number`.
