@@ -39,7 +39,7 @@ use crate::{
     issuer::{
         IssueError, Issuer, IssuerStorage, RunMode, SharedLedger,
         supervisor::Supervisor,
-        throttle::{IssueLimit, Throttle},
+        throttle::{IssueLimit, Throttle, Turn},
         transit::Publish,
     },
     partition::{Partition, append_queue::CommandError, reach_end, user_column::UserColumn},
@@ -307,7 +307,7 @@ impl Flow {
         ledger: &AnyLedger,
         rows: u64,
     ) -> Result<(), dibs_ledger::LedgerError> {
-        self.throttle.wait(ledger, rows, &Task::default()).await
+        self.throttle.wait(ledger, rows, Turn::Next, &Task::default()).await
     }
 
     /// Makes [`Flow::user_misfit`] check ids against this table. Only the first call has an effect.

@@ -53,7 +53,7 @@ use self::{
     rush::RushWatch,
     storage::OpenStorage,
     tail::TailWriter,
-    throttle::{IssueLimit, OBSERVATION, Throttle},
+    throttle::{IssueLimit, OBSERVATION, Throttle, Turn},
     waiting::Backlog,
     withdrawals::Postponed,
 };
@@ -70,7 +70,7 @@ const BATCH_CHANGES: usize = 5_000;
 
 /// Time between two transactions of an issuer that keeps up.
 ///
-/// A transaction costs two syncs, however many coupons it has. No caller waits for it.
+/// A transaction costs two syncs, however many coupons it has. A caller who waits for one ends the pause.
 const WRITE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Writes the decisions of one partition into a ledger.
@@ -220,7 +220,9 @@ impl<L: Ledger> Issuer<L> {
         let started = Instant::now();
         let new_coupons = decisions.campaigns_of_new_coupons();
         self.drop_obsolete_reminders(&mut decisions).await?;
-        self.wait_for_throttle(new_coupons.len() as u64, partition).await?;
+        let turn =
+            if new_coupons.is_empty() { Turn::of_changes(decisions.changes.len()) } else { Turn::Next };
+        self.wait_for_throttle(new_coupons.len() as u64, turn, partition).await?;
 
         // Flush first, because a restart does not dead-letter a record that the ledger's position has passed.
         self.flush_dead_letters().await?;
@@ -352,7 +354,7 @@ impl<L: Ledger> Issuer<L> {
             self.archive_if_due(&partition.clock);
             self.maintain_tail().await?;
         }
-        tokio::time::sleep_until(next_write_at).await;
+        let _ = tokio::time::timeout_at(next_write_at, partition.issuance.awaited.notified()).await;
         Ok(())
     }
 

@@ -414,6 +414,8 @@ impl Partition {
     /// It stays [`Verdict::Withdrawing`] only if the shop's table does not respond in time.
     pub async fn finish_cancel(&self, campaign: &str, verdict: Verdict) -> Verdict {
         let Verdict::Withdrawing { rank } = verdict else { return verdict };
+        self.issuance.awaited.notify_one();
+
         let result =
             || self.state().campaign(campaign).map_or(verdict, |found| found.withdrawal_verdict(rank));
         let _ = tokio::time::timeout(WITHDRAWAL_TIMEOUT, self.moved_until(|| result() != verdict)).await;

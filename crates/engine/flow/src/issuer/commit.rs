@@ -6,7 +6,7 @@ use dibs_ledger::{Change, Ledger, LedgerBatch, LedgerError, Position};
 use dibs_model::Offset;
 use tokio::time::Instant;
 
-use super::{IssueError, Issuer, backoff::Backoff, empty_batch};
+use super::{IssueError, Issuer, backoff::Backoff, empty_batch, throttle::Turn};
 use crate::partition::Partition;
 
 impl<L: Ledger> Issuer<L> {
@@ -14,12 +14,13 @@ impl<L: Ledger> Issuer<L> {
     pub(super) async fn wait_for_throttle(
         &self,
         coupons: u64,
+        turn: Turn,
         partition: Option<&Partition>,
     ) -> Result<(), IssueError> {
         // All nodes reserve their share of the rate in the ledger, so even this wait can fail.
         let mut backoff = Backoff::new();
         loop {
-            match self.throttle.wait(&*self.ledger, coupons, &self.task).await {
+            match self.throttle.wait(&*self.ledger, coupons, turn, &self.task).await {
                 Ok(()) => return Ok(()),
                 Err(error @ LedgerError::Closed) => return Err(IssueError::Ledger(error)),
                 Err(error) => {

@@ -7,6 +7,8 @@
 //! - Transactions use the database for at most a quarter of the time, whatever the number of partitions. In a
 //!   cluster, a node gets a part of this time for each partition that it issues. Reads of many rows of the
 //!   shop's table share that time.
+//! - Time that no transaction has used is saved. A small one without new coupons spends that instead of
+//!   waiting for its turn, because a refund waits for two of them.
 //! - A large transaction may take longer than a small one, by the configured latency. Its size grows by a few
 //!   changes while that is so, and is halved when two in a row take longer (additive increase, multiplicative
 //!   decrease). What a small one takes depends on disks and synchronous replicas, and says nothing about the
@@ -45,6 +47,8 @@ const MIN_CHANGES: usize = 64;
 const SMALL_TRANSACTIONS: usize = 16;
 /// Growth after each transaction that was fast enough, in changes.
 const GROWTH: usize = 64;
+/// Most unused time that is saved. Transactions can work for a quarter of it.
+const SAVINGS: Duration = Duration::from_secs(60);
 /// Time after which the strongest limit is determined again.
 pub(crate) const OBSERVATION: Duration = Duration::from_secs(5);
 
@@ -76,6 +80,23 @@ impl IssueLimit {
     }
 }
 
+/// How a transaction gets its time under the adaptive limit.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Turn {
+    /// It waits for the earlier ones.
+    Next,
+    /// It starts at once while the savings last.
+    FromSavings,
+}
+
+impl Turn {
+    /// The turn of a transaction that has this many changes, and no new coupon. A full one is part of a
+    /// backlog.
+    pub(crate) fn of_changes(changes: usize) -> Turn {
+        if changes < MIN_CHANGES { Turn::FromSavings } else { Turn::Next }
+    }
+}
+
 /// The limits of a process, shared by the issuers of all partitions.
 pub struct Throttle {
     /// Coupons per second. 0 for no limit.
@@ -99,6 +120,8 @@ struct Adaptive {
     was_slow: bool,
     /// Earliest start of the next transaction.
     next: Option<Instant>,
+    /// Time before `next` that no transaction has used.
+    savings: Duration,
     /// Part of the partitions that this process issues, at most 1.
     share: f64,
 }
@@ -134,6 +157,7 @@ impl Throttle {
             small: VecDeque::new(),
             was_slow: false,
             next: None,
+            savings: SAVINGS,
             share: 1.0,
         };
         let observed = Observed { since: None, waits: [Duration::ZERO; 4], strongest: IssueLimit::Nothing };
@@ -200,6 +224,7 @@ impl Throttle {
         &self,
         ledger: &L,
         coupons: u64,
+        turn: Turn,
         task: &Task,
     ) -> Result<(), LedgerError> {
         // `batching` is the size and spacing of transactions under the fixed rate. That rate counts only
@@ -211,7 +236,11 @@ impl Throttle {
         let is_full = batching.is_some_and(|batching| coupons >= batching.size);
         if self.latency.is_some() && !is_full {
             let start = Instant::now();
-            task.rest(tokio::time::sleep_until(self.reserve_adaptive_turn(start))).await;
+            let begin = self.reserve_adaptive_turn(start, turn);
+            // Even for a time in the past, the timer can wait for its next millisecond.
+            if begin > start {
+                task.rest(tokio::time::sleep_until(begin)).await;
+            }
             self.observe(IssueLimit::Latency, start.elapsed());
         }
 
@@ -228,11 +257,22 @@ impl Throttle {
 
     /// Returns when the next transaction may start under the adaptive limit, and pushes the one after it
     /// back.
-    fn reserve_adaptive_turn(&self, now: Instant) -> Instant {
+    fn reserve_adaptive_turn(&self, now: Instant, turn: Turn) -> Instant {
         let mut adaptive = self.adaptive();
-        let turn = adaptive.next.map_or(now, |next| next.max(now));
-        adaptive.next = Some(turn + adaptive.latency.mul_f64(PAUSE_FACTOR / adaptive.share));
-        turn
+        let next = adaptive.next.unwrap_or(now);
+        adaptive.savings = SAVINGS.min(adaptive.savings + now.saturating_duration_since(next));
+        let start = next.max(now);
+
+        let cost = adaptive.latency.mul_f64(PAUSE_FACTOR / adaptive.share);
+        if turn == Turn::FromSavings
+            && let Some(rest) = adaptive.savings.checked_sub(cost)
+        {
+            adaptive.savings = rest;
+            adaptive.next = Some(start);
+            return now;
+        }
+        adaptive.next = Some(start + cost);
+        start
     }
 
     /// Runs a read within the adaptive limit. Later transactions and reads wait for its share of the time.
@@ -396,7 +436,7 @@ mod tests {
         }
         let partition = async || {
             for _ in 0..100 {
-                throttle.wait(&ledger, 1, &Task::default()).await.unwrap();
+                throttle.wait(&ledger, 1, Turn::Next, &Task::default()).await.unwrap();
             }
         };
         // A node that issues one of four partitions has a quarter of the fleet's time.
@@ -410,13 +450,39 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn small_transactions_spend_the_savings_and_then_use_a_quarter_of_the_time() {
+        let latency = Duration::from_millis(100);
+        let throttle = Throttle::new(None, Some(latency));
+        throttle.adapt(1, latency);
+        let count_within = async |time: Duration| {
+            let end = Instant::now() + time;
+            let mut count = 0;
+            while Instant::now() < end {
+                tokio::time::sleep_until(throttle.reserve_adaptive_turn(Instant::now(), Turn::of_changes(1)))
+                    .await;
+                tokio::time::sleep(latency).await;
+                count += 1;
+            }
+            count
+        };
+
+        for _ in 0..2 {
+            assert_eq!(count_within(SAVINGS / 4).await, 150);
+            count_within(SAVINGS).await;
+            assert!((149..=151).contains(&count_within(SAVINGS).await));
+            // A long rest saves no more than a short one.
+            tokio::time::sleep(10 * SAVINGS).await;
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn reads_use_a_quarter_of_the_time_and_transactions_wait_for_them() {
         let (throttle, ledger) = (Throttle::new(None, Some(TARGET)), SqliteLedger::open_in_memory().unwrap());
         let start = Instant::now();
         for _ in 0..100 {
             throttle.read(async { sleep(TARGET).await }).await;
         }
-        throttle.wait(&ledger, 1, &Task::default()).await.unwrap();
+        throttle.wait(&ledger, 1, Turn::Next, &Task::default()).await.unwrap();
         assert!(start.elapsed().abs_diff(TARGET * 400) < TARGET * 20, "{:?}", start.elapsed());
     }
 
@@ -446,7 +512,7 @@ mod tests {
                 throttle.share(self.partitions / self.nodes, self.partitions);
                 for percent in [100, 92, 106, 97, 110, 90, 105].into_iter().cycle().skip(partition) {
                     let coupons = if partition < self.busy { throttle.max_coupons(5_000) } else { 1 };
-                    throttle.wait(ledger, coupons as u64, &task).await.unwrap();
+                    throttle.wait(ledger, coupons as u64, Turn::Next, &task).await.unwrap();
                     // The reservation is a transaction too.
                     sleep(self.latency * u32::from(rate.is_some())).await;
                     let latency = self.latency * percent / 100 + Duration::from_micros(10 * coupons as u64);

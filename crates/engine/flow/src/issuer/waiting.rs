@@ -21,6 +21,7 @@ use tokio::time::Instant;
 use super::{
     BATCH_CHANGES, IssueError, Issuer, empty_batch,
     rows::{campaign_row, issued_event_offset, repeat_of, row_with_details},
+    throttle::Turn,
 };
 use crate::partition::Partition;
 
@@ -325,7 +326,7 @@ impl<L: Ledger> Issuer<L> {
         partition: Option<&Partition>,
     ) -> Result<(), IssueError> {
         let coupons = batch.changes.iter().filter(|(_, change)| change.coupon().is_some()).count();
-        self.wait_for_throttle(coupons as u64, partition).await?;
+        self.wait_for_throttle(coupons as u64, Turn::Next, partition).await?;
         self.expect_rows_in_outbox();
         batch.earlier_rows_end = self.earlier_rows_end;
         self.commit(batch, partition).await?;

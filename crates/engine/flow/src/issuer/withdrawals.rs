@@ -10,7 +10,7 @@ use dibs_ledger::{ChangeDetails, Coupon, CouponStatus, Ledger, LedgerError, With
 use dibs_model::{Command, Rank};
 use tokio::time::Instant;
 
-use super::{IssueError, Issuer, rows::current_row};
+use super::{IssueError, Issuer, rows::current_row, throttle::Turn};
 use crate::partition::Partition;
 
 /// Maximum number of coupons of one call of the ledger.
@@ -30,7 +30,8 @@ impl<L: Ledger> Issuer<L> {
             return Ok(false);
         }
 
-        self.wait_for_throttle(coupons.len() as u64, Some(partition)).await?;
+        self.wait_for_throttle(coupons.len() as u64, Turn::of_changes(coupons.len()), Some(partition))
+            .await?;
         let outcomes = match self.ask_table(&coupons).await {
             Ok(outcomes) => {
                 self.task.progress();

@@ -34,6 +34,8 @@ pub struct Issuance {
     by_campaign: Mutex<HashMap<CampaignId, Issued>>,
     refused: Mutex<Refusals>,
     moved: Notify,
+    /// Tells the issuer that a caller waits for its next transaction.
+    pub(crate) awaited: Notify,
     fenced: AtomicBool,
     has_started: AtomicBool,
     /// The health of the issuer, which may run on another node.
