@@ -16,8 +16,8 @@ use dibs_client::DurableTopic;
 use dibs_cluster::{Brokers, DatabaseLog, INSTALLATION};
 use dibs_flow::{BoxFuture, CLAIMS_TOPIC, Flow};
 use dibs_ledger::{
-    AnyLedger, Coupon, Insertion, KeyRows, Ledger, Metered, OpenError, OwnRows, Poison, ReferenceProblem,
-    TableComparison, TableKey,
+    AnyLedger, Coupon, Insertion, KeyRows, Ledger, Metered, OpenError, OwnRows, Poison, Reading,
+    ReferenceProblem, TableComparison, TableKey,
 };
 use dibs_log::folder::{LOCK_FILE, OTHER_NODES_FILE, TOPICS_FILE};
 use dibs_model::Timestamp;
@@ -189,6 +189,12 @@ impl ShopTable for TableInLedger {
 
     fn read_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Metered<TableComparison>> {
         self.ledger.read_rows(coupons)
+    }
+
+    fn look_up_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Result<Vec<Reading>, Unavailable>> {
+        Box::pin(
+            async move { Ok(self.ledger.compare_table(coupons).await.map_err(Unavailable::new)?.readings) },
+        )
     }
 
     fn count_key_rows(

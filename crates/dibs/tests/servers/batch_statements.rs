@@ -1,15 +1,7 @@
 //! The claims of a batch share their statements, whatever their result is. The losers of a lone node need
 //! none.
 
-use std::{
-    io::{self, Read, Write},
-    net::{Shutdown, TcpListener, TcpStream},
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-    thread,
-};
+use std::sync::Arc;
 
 use dibs_api::batch::BATCH_CLAIMS;
 use serde_json::{Value, json};
@@ -17,36 +9,18 @@ use serde_json::{Value, json};
 use crate::{
     database_log::{Installation, create},
     nodes::{claim, ready},
+    proxy::Proxy,
     support::{contract::Api, server::wait_until},
 };
 
-/// Starts a proxy that counts the statements on the log. Returns the URL with its address.
-fn count_statements(url: &str, count: Arc<AtomicUsize>) -> String {
-    let address = url.split(['/', '@']).find(|part| part.starts_with("127.0.0.1:")).unwrap().to_owned();
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = url.replace(&address, &listener.local_addr().unwrap().to_string());
-    thread::spawn(move || {
-        for client in listener.incoming() {
-            let (client, server, count) =
-                (client.unwrap(), TcpStream::connect(&address).unwrap(), count.clone());
-            thread::spawn(move || forward(&client, &server, &count));
-        }
-    });
-    url
-}
+/// The statements on the log have this text.
+const LOG: &str = "log_blocks";
 
-fn forward(mut client: &TcpStream, mut server: &TcpStream, count: &AtomicUsize) {
-    thread::scope(|scope| {
-        scope.spawn(move || io::copy(&mut server, &mut client));
-        let mut buffer = vec![0; 64 * 1024];
-        while let Ok(length @ 1..) = client.read(&mut buffer) {
-            if String::from_utf8_lossy(&buffer[..length]).contains("log_blocks") {
-                count.fetch_add(1, Ordering::Relaxed);
-            }
-            server.write_all(&buffer[..length]).unwrap();
-        }
-        let _ = server.shutdown(Shutdown::Both);
-    });
+fn behind_proxy() -> (Installation, Arc<Proxy>) {
+    let (proxy, url) = Proxy::start("DIBS_TEST_POSTGRES");
+    let mut cluster = Installation::at(&url);
+    cluster.log += "&sslmode=disable";
+    (cluster, proxy)
 }
 
 /// Sends a full batch, with the same fields for each user. `#` in the campaign's id becomes the user's
@@ -64,10 +38,7 @@ fn send(api: &Api<'_>, campaign: &str, key: &str, fields: &Value) -> Vec<Value> 
 
 #[test]
 fn no_result_needs_a_statement_for_each_claim() {
-    let count = Arc::new(AtomicUsize::new(0));
-    let url = std::env::var("DIBS_TEST_POSTGRES").expect("interop/ledger sets it");
-    let mut cluster = Installation::at(&count_statements(&url, count.clone()));
-    cluster.log += "&sslmode=disable";
+    let (cluster, proxy) = behind_proxy();
     let node = cluster.start("node", &[]);
     let sizes = json!({"size": ["S", "M"]});
     for definition in [
@@ -113,9 +84,8 @@ fn no_result_needs_a_statement_for_each_claim() {
         ("draft", "a", &plain, "unknown_campaign"),
         ("none-#", "a", &plain, "unknown_campaign"),
     ] {
-        count.store(0, Ordering::Relaxed);
-        let last = send(&api, campaign, key, fields).pop().unwrap();
-        let statements = count.load(Ordering::Relaxed);
+        let mut last = Value::Null;
+        let statements = proxy.count(LOG, || last = send(&api, campaign, key, fields).pop().unwrap());
         println!("{campaign}: {statements} statements for {expected}");
         // The count includes the node's polling. A win shows that the proxy sees the statements.
         let allowed = usize::from(expected == "won")..BATCH_CLAIMS / 2;
@@ -129,10 +99,7 @@ fn no_result_needs_a_statement_for_each_claim() {
 #[test]
 fn a_lone_node_refuses_and_reads_without_statements_and_knows_the_wins_of_a_node_that_joins() {
     const REQUESTS: usize = 100;
-    let count = Arc::new(AtomicUsize::new(0));
-    let url = std::env::var("DIBS_TEST_POSTGRES").expect("interop/ledger sets it");
-    let mut cluster = Installation::at(&count_statements(&url, count.clone()));
-    cluster.log += "&sslmode=disable";
+    let (cluster, proxy) = behind_proxy();
     let first = cluster.start("first", &[]);
     create(&first, &json!({"id": "gone", "stock": 1}));
     create(&first, &json!({"id": "last", "stock": 1}));
@@ -140,13 +107,14 @@ fn a_lone_node_refuses_and_reads_without_statements_and_knows_the_wins_of_a_node
 
     let api = ready(&first);
     wait_until("the node answers from memory", || {
-        count.store(0, Ordering::Relaxed);
-        for user in 0..REQUESTS {
-            api.claim("gone", &user.to_string()).expect_status(409);
-            api.get("/v1/campaigns/gone/status").expect_status(200);
-        }
+        let statements = proxy.count(LOG, || {
+            for user in 0..REQUESTS {
+                api.claim("gone", &user.to_string()).expect_status(409);
+                api.get("/v1/campaigns/gone/status").expect_status(200);
+            }
+        });
         // The count includes the node's polling.
-        (count.load(Ordering::Relaxed) < REQUESTS / 4).then_some(())
+        (statements < REQUESTS / 4).then_some(())
     });
 
     let second = cluster.start("second", &[]);

@@ -17,9 +17,11 @@ mod manners;
 mod newer_records;
 mod nodes;
 mod pgbouncer;
+mod proxy;
 mod reconcile;
 mod releases;
 mod restores;
+mod round_trips;
 mod runbooks;
 mod valid_coupons;
 

@@ -47,6 +47,8 @@ pub struct SagaQueue {
 pub struct HealthQuery {
     /// Also checks the campaigns, the ledger, sagas and dead-letter topics. This can take several seconds.
     pub findings: Option<bool>,
+    /// With `false`, these findings use the latest count of your coupon table, and start no new one.
+    pub count_rows: Option<bool>,
 }
 
 names! {

@@ -22,8 +22,9 @@ const PARTS = {
 };
 
 // Returns the findings that need attention, and the others as `notes`. One whose parts cannot be read stays as it is.
-export async function decisions() {
-  const { findings } = await api('health?findings=true');
+// Unless it `countsRows`, it uses the latest count of the shop's table.
+export async function decisions({ countsRows = true } = {}) {
+  const { findings } = await api(`health?findings=true${countsRows ? '' : '&count_rows=false'}`);
   const urgent = findings.filter(({ severity }) => severity !== 'info');
 
   const parts = {};
@@ -48,7 +49,7 @@ export async function titlesOf(open) {
 
 // Counts the number for the menu. `undefined` if the server does not tell it.
 export async function countWaiting() {
-  const found = await decisions().catch(() => undefined);
+  const found = await decisions({ countsRows: false }).catch(() => undefined);
   if (found) remember(found.open.length);
   return found?.open.length;
 }

@@ -20,7 +20,7 @@ use dibs_client::{ClientConfig, DurableTopic};
 use dibs_flow::{
     BoxFuture,
     rows::{
-        Checkout, Coupon, CouponTable, Insertion, KeyRows, Metered, OwnRows, ReferenceProblem,
+        Checkout, Coupon, CouponTable, Insertion, KeyRows, Metered, OwnRows, Reading, ReferenceProblem,
         TableComparison, TableKey,
     },
 };
@@ -135,6 +135,9 @@ pub trait ShopTable: Send + Sync {
 
     /// Compares coupons with their rows. Only `table_reader` calls it, which limits the reads.
     fn read_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Metered<TableComparison>>;
+
+    /// The same without its cost, which saves a round trip.
+    fn look_up_rows(&self, coupons: Vec<Coupon>) -> BoxFuture<'_, Result<Vec<Reading>, Unavailable>>;
 
     /// Counts the rows that have the keys of these campaigns. With a `limit`, the database ends the query
     /// sooner than usual. It can read the whole table, so only `table_reader` calls it.

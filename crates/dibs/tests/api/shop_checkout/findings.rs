@@ -3,7 +3,11 @@
 use serde_json::{Value, json};
 
 use super::{HEAD, Shop};
-use crate::support::checks::{Kind, see};
+use crate::support::{
+    checks::{Kind, see},
+    contract::Api,
+    server::wait_until,
+};
 
 const STATUS: &str = "state = { issued = 'ISSUED', used = 'USED', cancelled = 'GONE' }";
 
@@ -89,4 +93,21 @@ fn a_deleted_row_is_a_difference_and_escapes_a_recall() {
     shop.run(restore);
     shop.expect_output("campaign recall c --reason Sorry --yes", 0, "");
     seen.ends(&shop.server);
+}
+
+#[test]
+fn the_badge_of_the_console_uses_the_latest_count_and_starts_none() {
+    let shop = Shop::open(STATUS);
+    shop.create(&json!({"id": "c", "stock": 1}));
+    shop.win("c", "kim");
+    let api = Api::new(&shop.server.address);
+    let differs = |query: &str| {
+        let health = api.get_as_admin(&format!("/v1/health?findings=true{query}")).expect_status(200);
+        health["findings"].as_array().unwrap().iter().any(|finding| finding["kind"] == "table_rows")
+    };
+
+    shop.run("DELETE FROM wallet");
+    assert!(!differs("&count_rows=false"));
+    wait_until("the table is counted", || differs("").then_some(()));
+    assert!(differs("&count_rows=false"));
 }

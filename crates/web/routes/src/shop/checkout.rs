@@ -179,7 +179,7 @@ async fn read_usage(app: &Arc<RouteState>, id: &CampaignId, rank: Rank) -> Usage
             .campaign(id.as_str())
             .and_then(|campaign| app.coupon_to_read(campaign, &campaign.win_by_rank(rank)?))
     };
-    app.read_uses(&[coupon]).await[0].usage
+    read_row(app, coupon).await.map_or(Usage::Unknown, |reading| reading.usage)
 }
 
 /// The rejection of a coupon that was redeemed `at` this time. `current` is the redemption now: it may have
@@ -548,7 +548,7 @@ pub(crate) fn written_row(app: &RouteState, id: &str, rank: Rank) -> Option<Coup
     if partition.issuance.is_refused(id, rank) { None } else { coupon }
 }
 
-/// What the shop's table says about a result of [`written_row`].
+/// What the shop's table says about a coupon, for the check of a write.
 pub(crate) async fn read_row(app: &Arc<RouteState>, coupon: Option<Coupon>) -> Result<Reading, Problem> {
     let readings = app.try_read_uses(&[coupon], Demand::Now).await;
     Ok(readings.map_err(|why| Problem::new(ProblemType::LedgerUnavailable).detail(why))?[0])

@@ -34,6 +34,8 @@ pub(crate) enum Demand {
     Report,
     /// Nobody. A scrape of the metrics has started it.
     Scrape,
+    /// A view that the latest result serves, such as the badge of the console's menu. It starts no read.
+    Latest,
 }
 
 /// What a read does. Each kind pauses alone, because they need different indexes.

@@ -233,6 +233,9 @@ impl RouteState {
         if self.is_in_rush() {
             return Err(NotCounted::Postponed(IN_RUSH.to_owned()));
         }
+        if demand == Demand::Latest {
+            return Err(NotCounted::Postponed("this request has not asked for a count".to_owned()));
+        }
         if demand == Demand::Scrape
             && let Some(end) = budget.rests_until()
         {
@@ -380,6 +383,25 @@ impl RouteState {
         query: Query,
         demand: Demand,
     ) -> Result<BTreeMap<Arc<str>, KeyRows>, Unavailable> {
+        let table = self.host.shop_table.clone();
+        let limit = (query == Query::Search).then_some(SEARCH_LIMIT);
+        let read = async move { table.count_key_rows(own, limit).await };
+        let count = self.read_within_budget(query, demand, read);
+
+        // A new index ends the pause of the count, so the count waits for that news. Otherwise the indexes
+        // only explain a failure.
+        let has_lacked_index = self.count_state().missing_index.is_some();
+        let counted = if has_lacked_index {
+            self.check_index().await?;
+            count.await
+        } else {
+            tokio::join!(self.check_index(), count).1
+        };
+        counted.map_err(|why| self.advise(&why))
+    }
+
+    /// Notes whether the table has the index for a count.
+    async fn check_index(&self) -> Result<(), Unavailable> {
         let missing_index = self.host.shop_table.find_missing_index().await?;
         let has_index = missing_index.is_none();
         let has_lacked_index =
@@ -387,11 +409,7 @@ impl RouteState {
         if has_index && has_lacked_index {
             self.table_reader.budget.reset();
         }
-
-        let table = self.host.shop_table.clone();
-        let limit = (query == Query::Search).then_some(SEARCH_LIMIT);
-        let read = async move { table.count_key_rows(own, limit).await };
-        self.read_within_budget(query, demand, read).await.map_err(|why| self.advise(&why))
+        Ok(())
     }
 
     /// Names the index that would make a count fast, if the table lacks it.

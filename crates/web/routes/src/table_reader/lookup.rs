@@ -10,7 +10,7 @@ use dibs_decide::{Campaign, Status, Win};
 use dibs_flow::rows::{Checkout, Coupon, Metered, Reading, TableComparison, Usage, current_row};
 use tokio::time::timeout;
 
-use super::{BATCH, Demand, WAIT, budget::Query};
+use super::{BATCH, Demand, WAIT, budget::Query, waiting::Read};
 use crate::{RouteState, host::Unavailable, view::WinView};
 
 /// Maximum number of coupons that are read outside the budget, because a customer can wait for them.
@@ -28,7 +28,8 @@ impl RouteState {
         current_row(campaign, win.rank, partition, self.flow.codes())
     }
 
-    /// Returns one reading for each result of [`RouteState::coupon_to_read`].
+    /// Returns one reading for each result of [`RouteState::coupon_to_read`]. It does not wait for the lookups
+    /// of views.
     pub(crate) async fn try_read_uses(
         self: &Arc<RouteState>,
         coupons: &[Option<Coupon>],
@@ -37,31 +38,35 @@ impl RouteState {
         let asked = Vec::from_iter(coupons.iter().flatten().cloned());
         let mut readings = Vec::new();
         for batch in asked.chunks(BATCH) {
-            let comparison = if asked.len() <= LOOKUP_COUPONS {
-                timeout(WAIT, self.look_up(batch.to_vec())).await.map_err(|_| timed_out())?
+            readings.extend(if asked.len() <= LOOKUP_COUPONS {
+                timeout(WAIT, self.reader()(batch.to_vec())).await.map_err(|_| timed_out())??
             } else {
-                self.compare_batch(batch.to_vec(), demand).await
-            };
-            let comparison = comparison.inspect_err(|error| {
-                tracing::warn!(%error, "the coupon table cannot be read, so uses are unknown");
-            })?;
-            readings.extend(comparison.readings.into_iter().map(|reading| self.beside_log(reading)));
+                self.compare_batch(batch.to_vec(), demand).await.inspect_err(log_failure)?.readings
+            });
         }
-
-        // A coupon that needed no row gets the default reading.
-        let mut readings = readings.into_iter();
-        Ok(coupons
-            .iter()
-            .map(|coupon| coupon.as_ref().and_then(|_| readings.next()).unwrap_or_default())
-            .collect())
+        Ok(self.for_each_of(coupons, readings))
     }
 
-    /// Like [`RouteState::try_read_uses`] within [`WAIT`]. If the table cannot be read, the uses are unknown.
+    /// Like [`RouteState::try_read_uses`] for a view, within [`WAIT`]. If the table cannot be read, the uses
+    /// are unknown.
     pub(crate) async fn read_uses(self: &Arc<RouteState>, coupons: &[Option<Coupon>]) -> Vec<Reading> {
-        let read = timeout(WAIT, self.try_read_uses(coupons, Demand::Now))
-            .await
-            .unwrap_or_else(|_| Err(timed_out()));
+        let read = if (1..=LOOKUP_COUPONS).contains(&coupons.iter().flatten().count()) {
+            let asked = coupons.iter().flatten().cloned().collect();
+            let readings = self.table_reader.lookups.look_up(asked, self.reader()).await;
+            readings.map(|readings| self.for_each_of(coupons, readings))
+        } else {
+            timeout(WAIT, self.try_read_uses(coupons, Demand::Now)).await.unwrap_or_else(|_| Err(timed_out()))
+        };
         read.unwrap_or_else(|_| unknown(coupons))
+    }
+
+    /// Adds the default reading for each coupon that has needed no row.
+    fn for_each_of(&self, coupons: &[Option<Coupon>], readings: Vec<Reading>) -> Vec<Reading> {
+        let mut readings = readings.into_iter().map(|reading| self.beside_log(reading));
+        coupons
+            .iter()
+            .map(|coupon| coupon.as_ref().and_then(|_| readings.next()).unwrap_or_default())
+            .collect()
     }
 
     /// Lets wins show their uses. Each comes with the result of [`RouteState::coupon_to_read`].
@@ -88,16 +93,21 @@ impl RouteState {
         (view, self.coupon_to_read(campaign, win))
     }
 
-    /// Compares a few coupons with their rows. The permit lasts as long as the query, even if the caller has
-    /// stopped waiting.
-    async fn look_up(&self, coupons: Vec<Coupon>) -> Result<TableComparison, Unavailable> {
-        let permit = self.table_reader.urgent_reads.clone().acquire_owned().await;
-        let table = self.host.shop_table.clone();
-        let read = tokio::spawn(async move {
-            let _permit = permit;
-            table.read_rows(coupons).await.result
-        });
-        read.await.map_err(Unavailable::new)?.map_err(Unavailable::new)
+    /// Returns a function that reads the rows of coupons outside the budget. Its permit lasts as long as the
+    /// query, even if the caller has stopped waiting.
+    fn reader(&self) -> impl Fn(Vec<Coupon>) -> Read<Reading> + use<> {
+        let (permits, table) = (self.table_reader.urgent_reads.clone(), self.host.shop_table.clone());
+        move |coupons| {
+            let (permits, table) = (permits.clone(), table.clone());
+            Box::pin(async move {
+                let permit = permits.acquire_owned().await;
+                let read = tokio::spawn(async move {
+                    let _permit = permit;
+                    table.look_up_rows(coupons).await
+                });
+                read.await.map_err(Unavailable::new)?.inspect_err(log_failure)
+            })
+        }
     }
 
     /// Compares at most [`BATCH`] coupons with their rows.
@@ -143,6 +153,10 @@ impl RouteState {
             Reading { usage: Usage::Unused, used_at: None, ..reading }
         }
     }
+}
+
+fn log_failure(error: &Unavailable) {
+    tracing::warn!(%error, "the coupon table cannot be read, so uses are unknown");
 }
 
 /// Logs a read that has taken too long.

@@ -10,7 +10,7 @@ use dibs_audit::{Audit, AuditError};
 use dibs_client::ClientConfig;
 use dibs_flow::{
     BoxFuture, Flow, FlowConfig,
-    rows::{Coupon, Insertion, KeyRows, Metered, OwnRows, TableComparison},
+    rows::{Coupon, Insertion, KeyRows, Metered, OwnRows, Reading, TableComparison},
 };
 use dibs_http::{ApiConfig, App, Timeouts, UserSource, caller::port::Port, wire::names::OPENAPI};
 use dibs_keys::Secret;
@@ -73,6 +73,10 @@ impl ShopTable for Unused {
         unreachable!()
     }
     fn read_rows(&self, _: Vec<Coupon>) -> BoxFuture<'_, Metered<TableComparison>> {
+        unreachable!()
+    }
+
+    fn look_up_rows(&self, _: Vec<Coupon>) -> BoxFuture<'_, Result<Vec<Reading>, Unavailable>> {
         unreachable!()
     }
 

@@ -44,11 +44,11 @@ pub(super) async fn find_now(app: &RouteState) -> Vec<Finding> {
 }
 
 /// All findings of this node and of its current campaigns.
-pub(super) async fn find_all(app: &Arc<RouteState>, may_see_causes: bool) -> Vec<Finding> {
-    let surveyed = if may_see_causes {
-        gauge::refresh(app, Demand::Report).await
+pub(super) async fn find_all(app: &Arc<RouteState>, may_see_causes: bool, demand: Demand) -> Vec<Finding> {
+    let surveyed = if may_see_causes && demand != Demand::Latest {
+        gauge::refresh(app, demand).await
     } else {
-        survey(app, may_see_causes, Demand::Report).await
+        survey(app, may_see_causes, demand).await
     };
     finish(app, [find_now(app).await, surveyed].concat())
 }

@@ -15,7 +15,8 @@ use super::{
     readiness::why_not_ready,
 };
 use crate::{
-    RouteState, caller::access::Caller, staff::reports::overview::read_current, wire::extract::Query,
+    RouteState, caller::access::Caller, staff::reports::overview::read_current, table_reader::Demand,
+    wire::extract::Query,
 };
 
 /// `GET /v1/health`
@@ -30,7 +31,8 @@ pub(crate) async fn show(
         if health.not_ready.is_none() {
             health.saga_queues = list_queues(&app).await;
         }
-        health.findings = findings::find_all(&app, findings::may_see_causes(&caller)).await;
+        let demand = if query.count_rows == Some(false) { Demand::Latest } else { Demand::Report };
+        health.findings = findings::find_all(&app, findings::may_see_causes(&caller), demand).await;
         health.used_in_table = app.scan(list_uses).await;
     } else {
         health.findings = findings::find_now(&app).await;

@@ -10,7 +10,7 @@ use dibs_health::{Activity, Report, TaskKind};
 use dibs_http::{LoginHealth, UserSource};
 use dibs_model::Timestamp;
 
-use super::campaign::find_due_draws;
+use super::{campaign::find_due_draws, counted};
 use crate::{RouteState, staff::monitoring::readiness::why_not_ready};
 
 /// Free bytes below which a disk could fill up during an event. A million claims take about 200 MB.
@@ -26,7 +26,8 @@ const STANDBY_SECONDS: u32 = 60;
 
 pub(super) fn find(app: &RouteState) -> Vec<Finding> {
     let not_ready = Vec::from_iter(why_not_ready(app).map(|why| Kind::NotReady.with(why)));
-    let others = [find_in_tasks, find_in_machine, find_in_login, find_in_recovery, find_due_draws];
+    let others =
+        [find_in_tasks, find_in_machine, find_in_login, find_in_lookups, find_in_recovery, find_due_draws];
     [not_ready, others.into_iter().flat_map(|probe| probe(app)).collect()].concat()
 }
 
@@ -145,6 +146,13 @@ fn find_in_login(app: &RouteState) -> Vec<Finding> {
         found.push(Kind::InvalidClaims.with(format!("{claims}. The latest: {cause}")).of(&campaign));
     }
     found
+}
+
+fn find_in_lookups(app: &RouteState) -> Vec<Finding> {
+    match app.table_reader.lookups_given_up() {
+        0 => Vec::new(),
+        count => vec![counted(Kind::UsesUnknown, count)],
+    }
 }
 
 /// Finds what an earlier failure has left, and what would make the next one worse.
