@@ -1,51 +1,57 @@
 package io.dibs;
 
+import io.dibs.ClaimQueue.Pending;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
-import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
-import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.SynchronousQueue;
+import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.stream.Collectors;
 
-/** Lets concurrent claims share requests. One is in flight, and the next takes all waiting claims. So batches grow with the load. */
+/**
+ * Lets the concurrent claims of a campaign share requests. One is in flight, and the next takes the waiting claims.
+ * So batches grow with the load, and a campaign does not wait for the responses of another one.
+ */
 final class ClaimBatcher {
     static final int MAX_CLAIMS = 256;
+    /** The number of campaigns that can have a batch in flight. The other connections stay free for other calls. */
+    static final int MAX_BATCHES = Transport.MAX_CONNECTIONS / 2;
     /** A batch of this size looks for no more claims, so that most of Tomcat's 200 threads can work meanwhile. */
     private static final int ENOUGH_CLAIMS = 64;
     /** The server accepts a body of 64 KiB. */
     private static final int MAX_BYTES = 63 * 1024;
 
-    /** {@code entry} is the claim's JSON in a batch. */
-    private record Pending(byte[] entry, CompletableFuture<Response> response) {}
-
     private final Transport transport;
     private final Circuit circuit;
     private final Duration attemptTimeout;
-    private final BlockingQueue<Pending> queue;
-    private final Thread sender = new Thread(this::sendUntilClosed, "dibs-claims");
-    private volatile boolean isClosed;
+    private final ClaimQueue queue;
+    /** The turns of the queue limit the threads, and an idle one ends. After {@link #close}, a discarded task has no claims left. */
+    private final ExecutorService senders = new ThreadPoolExecutor(0, Integer.MAX_VALUE, 1, TimeUnit.MINUTES, new SynchronousQueue<>(),
+            Thread.ofPlatform().name("dibs-claims-", 0).daemon().inheritInheritableThreadLocals(false).factory(),
+            new ThreadPoolExecutor.DiscardPolicy());
 
     ClaimBatcher(Transport transport, Circuit circuit, int capacity, Duration attemptTimeout) {
         this.transport = transport;
         this.circuit = circuit;
         this.attemptTimeout = attemptTimeout;
-        queue = new LinkedBlockingQueue<>(capacity);
-        sender.setDaemon(true);
-        sender.start();
+        queue = new ClaimQueue(capacity, MAX_BATCHES);
     }
 
     /** Makes one attempt of a claim. */
-    Response send(byte[] entry, Duration timeLeft, Circuit.Call call) throws AttemptFailure {
-        Pending claim = new Pending(entry, new CompletableFuture<>());
-        if (isClosed || !queue.offer(claim)) {
-            throw AttemptFailure.permanent(new IllegalStateException(isClosed ? "the client is closed" : "too many claims wait"), false);
+    Response send(String campaign, byte[] entry, Duration timeLeft, Circuit.Call call) throws AttemptFailure {
+        Pending claim = new Pending(campaign, entry, new CompletableFuture<>());
+        boolean beginsTurn = queue.add(claim);
+        if (beginsTurn) {
+            senders.execute(() -> sendInTurns(campaign));
         }
+
         try {
             return awaitResponse(claim, call, System.nanoTime() + timeLeft.toNanos());
         } catch (ExecutionException failed) {
@@ -61,12 +67,9 @@ final class ClaimBatcher {
     }
 
     void close() {
-        isClosed = true;
-        sender.interrupt();
         AttemptFailure closed = AttemptFailure.permanent(new IllegalStateException("the client is closed"), false);
-        for (Pending claim = queue.poll(); claim != null; claim = queue.poll()) {
-            claim.response().completeExceptionally(closed);
-        }
+        queue.close().forEach(claim -> claim.response().completeExceptionally(closed));
+        senders.shutdownNow();
     }
 
     /** A claim that gives up has had no effect only if it is still in the queue. */
@@ -86,22 +89,23 @@ final class ClaimBatcher {
         }
     }
 
-    private void sendUntilClosed() {
-        try {
-            while (!isClosed) {
-                sendWithinSizeLimit(takeBatch());
+    private void sendInTurns(String firstCampaign) {
+        for (String campaign = firstCampaign; campaign != null; campaign = queue.passTurn(campaign)) {
+            List<Pending> claims = takeBatch(campaign);
+            // The claims can have given up since the turn began.
+            if (!claims.isEmpty()) {
+                sendWithinSizeLimit(claims);
             }
-        } catch (InterruptedException closed) {
-            Thread.currentThread().interrupt();
         }
     }
 
-    private List<Pending> takeBatch() throws InterruptedException {
-        List<Pending> claims = new ArrayList<>(List.of(queue.take()));
+    private List<Pending> takeBatch(String campaign) {
+        List<Pending> claims = new ArrayList<>();
+        queue.fill(campaign, claims, 1);
         do {
             // On a busy processor, this lets runnable threads add their claims. On an idle one, it returns at once.
             Thread.yield();
-        } while (queue.drainTo(claims, MAX_CLAIMS - claims.size()) > 0 && claims.size() < ENOUGH_CLAIMS);
+        } while (queue.fill(campaign, claims, MAX_CLAIMS) && claims.size() < ENOUGH_CLAIMS);
         return claims;
     }
 

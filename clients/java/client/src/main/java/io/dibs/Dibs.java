@@ -71,7 +71,7 @@ public class Dibs implements AutoCloseable {
     public ClaimResult claim(String campaign, Claim claim) {
         String key = nextKey();
         byte[] entry = Json.write(Map.of("campaign", campaign, "idempotency_key", key, "claim", claim));
-        return run("claim", key, (timeLeft, call) -> batcher.send(entry, timeLeft, call)).toClaimResult();
+        return run("claim", key, (timeLeft, call) -> batcher.send(campaign, entry, timeLeft, call)).toClaimResult();
     }
 
     public Availability availability(String campaign, long user) {
@@ -324,7 +324,7 @@ public class Dibs implements AutoCloseable {
         return control("quantity", campaign, Map.of("quantity", quantity, "per", part));
     }
 
-    /** Returns the number of claims that wait for a free connection. */
+    /** Returns the number of claims that wait to be sent, in all campaigns. */
     public int waitingClaims() {
         return batcher.waiting();
     }

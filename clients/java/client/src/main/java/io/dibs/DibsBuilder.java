@@ -62,7 +62,7 @@ public final class DibsBuilder {
         return this;
     }
 
-    /** Limits the claims that wait for a connection. Further ones get {@link UnavailableException} at once. */
+    /** Limits the claims that wait to be sent, in all campaigns together. Further ones get {@link UnavailableException} at once. */
     public DibsBuilder maxWaitingClaims(int value) {
         if (value < 1) {
             throw new IllegalArgumentException("At least one claim must be able to wait");

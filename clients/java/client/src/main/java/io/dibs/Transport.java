@@ -37,7 +37,7 @@ import org.jspecify.annotations.Nullable;
 /** Sends single requests to the nodes. It never retries. */
 final class Transport {
     /** Tomcat has 200 threads by default. */
-    private static final int MAX_CONNECTIONS = 256;
+    static final int MAX_CONNECTIONS = 256;
     private static final int MAX_RESPONSE_BYTES = 32 << 20;
     /** Allows for one lost packet, which TCP sends again after a second. */
     private static final long MAX_CONNECT_MS = 1_200;

@@ -13,7 +13,7 @@ import org.springframework.boot.context.properties.bind.DefaultValue;
  * @param key API key with the role "backend".
  * @param operatorKey API key with the role "operator", which creates and restocks campaigns.
  * @param timeout Time limit of a call with all its retries.
- * @param maxWaitingClaims Maximum number of claims that wait for a connection.
+ * @param maxWaitingClaims Maximum number of claims that wait to be sent, in all campaigns together.
  */
 @ConfigurationProperties("dibs")
 public record DibsProperties(
