@@ -76,7 +76,7 @@ enum Bench {
     #[command(hide = true)]
     BoundNode(bench::bound_node::Args),
     /// Measure how the cost of each route grows at ten times the campaigns, stores, rounds, winners, waiting
-    /// people and presses
+    /// people and presses. With --distance, count its round trips to the database
     Routes(bench::routes::Args),
     /// Measure issuing coupons in SQLite, PostgreSQL and MariaDB, next to plain inserts
     Ledger(bench::ledger::Args),

@@ -149,7 +149,10 @@ impl Bench {
 
     /// Sends half of the crowd to a node that is further from the database.
     fn measure_distance(&mut self, postgres: &str, rounds: usize) -> anyhow::Result<()> {
-        let proxies = [Proxy::start(postgres, Duration::ZERO)?, Proxy::start(postgres, DISTANCE)?];
+        let proxies = [
+            Proxy::count_statements(postgres, Duration::ZERO)?,
+            Proxy::count_statements(postgres, DISTANCE)?,
+        ];
         let nodes = self.start(&[&proxies[0].url, &proxies[1].url], None)?;
         let mut shares = Vec::new();
         for round in 0..rounds {

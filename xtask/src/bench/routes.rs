@@ -2,9 +2,12 @@
 //!
 //! `table` makes requests from the server's OpenAPI document, so a new route is measured or named as left
 //! out. `world` builds a small and a large server for each dimension, and `cost` measures them. `shop_table`
-//! measures the work of the database instead.
+//! measures the work of the database instead. `round_trips` counts what a caller waits for if the database is
+//! far away, also for the writes of `calls`.
 
+mod calls;
 mod cost;
+mod round_trips;
 mod shop_table;
 mod table;
 mod world;
@@ -43,15 +46,24 @@ pub(crate) struct Args {
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
     /// Only measure and print rows whose "WORK, by DIMENSION" contains this text, such as "by stores",
-    /// "by foreign rows" or "/winners"
+    /// "by foreign rows" or "/winners". Can be repeated
     #[arg(long, value_name = "TEXT")]
-    only: Option<String>,
-    /// Also print the rows that grow by a factor of 2 or less
+    only: Vec<String>,
+    /// Also print the rows that grow by a factor of 2 or less, or that wait for no round trip
     #[arg(long)]
     all: bool,
     /// Factor for the sizes of all worlds. A campaign has at most 10,000 stores, which is reached at 5
     #[arg(long, value_name = "F", default_value_t = 1.0)]
     scale: f64,
+    /// Only count the round trips to a database that is this far away, such as 5ms
+    #[arg(long, value_name = "ROUND_TRIP", value_parser = humantime::parse_duration, conflicts_with = "scale")]
+    distance: Option<Duration>,
+    /// The databases in which round trips are counted
+    #[arg(long, value_delimiter = ',', default_value = "postgres,mysql", requires = "distance")]
+    databases: Vec<round_trips::Database>,
+    /// Number of requests of which the median counts, with and without the distance
+    #[arg(long, default_value_t = 7, value_parser = clap::value_parser!(u32).range(1..), requires = "distance")]
+    samples: u32,
 }
 
 impl Args {
@@ -60,7 +72,15 @@ impl Args {
     }
 
     fn wants_by(&self, work: &str, dimension: &str) -> bool {
-        self.only.as_ref().is_none_or(|text| format!("{work}, by {dimension}").contains(text))
+        self.wants_row(&format!("{work}, by {dimension}"))
+    }
+
+    fn wants_row(&self, name: &str) -> bool {
+        self.only.is_empty() || self.only.iter().any(|text| name.contains(text))
+    }
+
+    fn prints_all(&self) -> bool {
+        self.all || !self.only.is_empty()
     }
 }
 
@@ -82,6 +102,10 @@ struct Results {
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let binary = server::release_binary(args.binary.as_deref())?;
     let table = Table::read(&World::empty(&binary)?.call("GET", "/v1/openapi.json", None)?)?;
+    if let Some(distance) = args.distance {
+        return round_trips::run(args, &binary, &table, distance);
+    }
+
     let mut results = Results::default();
     for dimension in Dimension::ALL {
         let rows =
@@ -183,11 +207,10 @@ fn print_rows(args: &Args, results: &Results) {
     );
     println!("| work | by | CPU | ratio | bytes | ratio |");
     println!("| --- | --- | ---: | ---: | ---: | ---: |");
-    let prints_all = args.all || args.only.is_some();
     let is_notable =
         |row: &Row| row.has_goal || row.ratios().into_iter().flatten().any(|ratio| ratio > NOTABLE_RATIO);
     let (shown, hidden): (Vec<&Row>, Vec<&Row>) =
-        results.rows.iter().partition(|row| prints_all || is_notable(row));
+        results.rows.iter().partition(|row| args.prints_all() || is_notable(row));
     for row in shown {
         let [small, large] = row.dimension.sizes(args.scale);
         let [cpu_ratio, bytes_ratio] =

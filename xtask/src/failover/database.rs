@@ -78,8 +78,9 @@ impl Cluster {
         // PostgreSQL runs as another user.
         fs::set_permissions(folder, fs::Permissions::from_mode(0o755))?;
         let servers = Servers::start(kind, folder)?;
-        let proxies =
-            (0..NODES).map(|_| Proxy::start(&servers.url, Duration::ZERO)).collect::<Result<_, _>>()?;
+        let proxies = (0..NODES)
+            .map(|_| Proxy::count_statements(&servers.url, Duration::ZERO))
+            .collect::<Result<_, _>>()?;
         let (nodes, addresses) =
             ((0..NODES).map(|_| None).collect(), vec![([127, 0, 0, 1], 0).into(); NODES]);
         let mut cluster = Cluster { nodes, addresses, proxies, servers, binary, folder: folder.to_owned() };

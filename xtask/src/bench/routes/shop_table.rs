@@ -32,7 +32,7 @@ const RUSH: Duration = Duration::from_secs(12);
 /// Time without a statement after which a request has no work left.
 const QUIET: Duration = Duration::from_millis(100);
 
-const MAPPING: &str = r#"
+pub(super) const MAPPING: &str = r#"
 table = "member_coupon"
 key = ["member_id", "coupon_policy_id"]
 time_zone = "UTC"
@@ -43,6 +43,12 @@ coupon_policy_id = "data.policy_id"
 status = { issued = "UNUSED", used = "USED", cancelled = "CANCELLED" }
 issued_at = "claimed_at"
 "#;
+
+/// The table of [`MAPPING`], in MySQL and MariaDB.
+pub(super) const CREATE_TABLE: &str = "CREATE TABLE member_coupon (id BIGINT AUTO_INCREMENT PRIMARY KEY, \
+     member_id VARCHAR(20) NOT NULL, coupon_policy_id BIGINT NOT NULL, status VARCHAR(20) NOT NULL, \
+     issued_at DATETIME(6) NOT NULL, UNIQUE (member_id, coupon_policy_id))";
+pub(super) const CREATE_INDEX: &str = "CREATE INDEX by_policy ON member_coupon (coupon_policy_id)";
 
 /// The commands that change nothing. All others send a route that is measured as a dry run.
 const COMMANDS: [&str; 9] = [
@@ -134,7 +140,7 @@ pub(super) fn run(args: &Args, binary: &Path, table: &Table) -> anyhow::Result<(
         let mut world = build(binary, &mut database, folder.path(), rows)?;
         columns.push(walk(args, binary, table, &mut world, &mut database)?);
 
-        database.run("CREATE INDEX by_policy ON member_coupon (coupon_policy_id)")?;
+        database.run(CREATE_INDEX)?;
         // A new process has forgotten its pauses.
         world = world.kill_and_start()?;
         world.settle()?;
@@ -162,15 +168,18 @@ pub(super) fn run(args: &Args, binary: &Path, table: &Table) -> anyhow::Result<(
 
 /// A shop with an open campaign, a recalled one, and some that are scheduled.
 fn build(binary: &Path, database: &mut Database, folder: &Path, rows: usize) -> anyhow::Result<World> {
-    database.run(
-        "CREATE TABLE member_coupon (id BIGINT AUTO_INCREMENT PRIMARY KEY, member_id VARCHAR(20) NOT NULL, \
-         coupon_policy_id BIGINT NOT NULL, status VARCHAR(20) NOT NULL, issued_at DATETIME(6) NOT NULL, \
-         UNIQUE (member_id, coupon_policy_id))",
-    )?;
+    database.run(CREATE_TABLE)?;
     let mapping = folder.join("table.toml");
     fs::write(&mapping, MAPPING)?;
     let ledger = format!("{}?prefix=dibs_", database.service.url);
-    let flags = ["--ledger", &ledger, "--coupon-table", &mapping.to_string_lossy(), "--discard-events"];
+    let flags = [
+        "--test-clock",
+        "--ledger",
+        &ledger,
+        "--coupon-table",
+        &mapping.to_string_lossy(),
+        "--discard-events",
+    ];
     let mut world = World::with_flags(binary, &flags)?;
 
     let campaign = |id: &str, policy| json!({"id": id, "stock": 2 * COUPONS, "data": {"policy_id": policy}});

@@ -25,8 +25,9 @@ pub(super) const ITEMS: [&str; 3] = ["a", "b", "c"];
 pub(super) const PAGE: usize = 50;
 const FEW_WINNERS: usize = 2 * PAGE;
 /// Stock that the measured claims cannot exhaust.
-const PLENTY: usize = 100_000_000;
+pub(super) const PLENTY: usize = 100_000_000;
 const DAY_SECONDS: u32 = 86_400;
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Requests on different connections share a sync.
 const CONNECTIONS: usize = 50;
 /// Requests that one connection sends before it reads.
@@ -96,7 +97,7 @@ pub(super) fn post(path: &str, body: &str) -> String {
     http::request("POST", path, "application/json", body)
 }
 
-/// A server with a test clock and its own data.
+/// A server with its own data. [`World::advance`] and [`World::settle`] need a test clock.
 pub(super) struct World {
     pub(super) server: Server,
     binary: PathBuf,
@@ -114,12 +115,12 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn empty(binary: &Path) -> anyhow::Result<World> {
-        World::with_flags(binary, &[])
+        World::with_flags(binary, &["--test-clock"])
     }
 
     pub(super) fn with_flags(binary: &Path, flags: &[&str]) -> anyhow::Result<World> {
         let folder = tempfile::tempdir()?;
-        let flags = Vec::from_iter(["--test-clock"].iter().chain(flags).map(ToString::to_string));
+        let flags = Vec::from_iter(flags.iter().map(ToString::to_string));
         let server = start(binary, folder.path(), &flags)?;
         Ok(World {
             server,
@@ -207,16 +208,24 @@ impl World {
         self.call("POST", "/v1/clock/advance", Some(&json!({"seconds": seconds}))).map(drop)
     }
 
+    pub(super) fn wait_for_ledger(&self) -> anyhow::Result<()> {
+        let began = Instant::now();
+        while self.call("GET", "/v1/ledger", None)?["records_behind"] != 0 {
+            ensure!(
+                began.elapsed() < SETTLE_TIMEOUT,
+                "the ledger does not catch up within {SETTLE_TIMEOUT:?}"
+            );
+            thread::sleep(Duration::from_millis(30));
+        }
+        Ok(())
+    }
+
     /// Waits for the ledger, and then until work in the background has ended.
     pub(super) fn settle(&self) -> anyhow::Result<()> {
         /// Longer than the interval at which presses are recorded.
         const CALM: Duration = Duration::from_millis(300);
-        const TIMEOUT: Duration = Duration::from_secs(60);
         let began = Instant::now();
-        while self.call("GET", "/v1/ledger", None)?["records_behind"] != 0 {
-            ensure!(began.elapsed() < TIMEOUT, "the ledger does not catch up within {TIMEOUT:?}");
-            thread::sleep(CALM / 10);
-        }
+        self.wait_for_ledger()?;
         self.advance(0)?;
         loop {
             let before = self.read_cpu()?;
@@ -224,7 +233,7 @@ impl World {
             if self.read_cpu()?.since(&before) < CALM / 20 {
                 return Ok(());
             }
-            ensure!(began.elapsed() < TIMEOUT, "the server is still busy after {TIMEOUT:?}");
+            ensure!(began.elapsed() < SETTLE_TIMEOUT, "the server is still busy after {SETTLE_TIMEOUT:?}");
         }
     }
 
