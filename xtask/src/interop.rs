@@ -28,9 +28,12 @@ pub(crate) fn run(script: &str, action: &[&str], folder: &Path, settings: &[&str
 
 /// Sends a signal to the server in a folder.
 pub(crate) fn signal(folder: &Path, signal: Signal) -> anyhow::Result<()> {
-    let pid = fs::read_to_string(folder.join("pid"))?.trim().parse()?;
-    kill_process(Pid::from_raw(pid).context("an invalid pid")?, signal)?;
+    kill_process(Pid::from_raw(read_pid(folder)?.try_into()?).context("an invalid pid")?, signal)?;
     Ok(())
+}
+
+fn read_pid(folder: &Path) -> anyhow::Result<u32> {
+    Ok(fs::read_to_string(folder.join("pid"))?.trim().parse()?)
 }
 
 /// A database, Redis or Kafka server. Dropping it stops the server.
@@ -65,6 +68,14 @@ impl Service {
         Service::launch("apache-kafka", &["start"], folder)
     }
 
+    /// It tells its clients to connect to this address. Its URL stays its own.
+    pub(crate) fn kafka_behind(folder: PathBuf, proxy: &str) -> anyhow::Result<Service> {
+        let start = &["start"];
+        let url =
+            run("apache-kafka", start, &folder, &[&format!("advertised.listeners=PLAINTEXT://{proxy}")])?;
+        Ok(Service { script: "apache-kafka", start, folder, url })
+    }
+
     pub(crate) fn redis(folder: PathBuf) -> anyhow::Result<Service> {
         Service::launch("redis", &["start"], folder)
     }
@@ -82,6 +93,10 @@ impl Service {
     /// Starts the server again, with the same data and address.
     pub(crate) fn start(&self) -> anyhow::Result<String> {
         run(self.script, self.start, &self.folder, &[])
+    }
+
+    pub(crate) fn pid(&self) -> anyhow::Result<u32> {
+        read_pid(&self.folder)
     }
 
     pub(crate) fn signal(&self, signal: Signal) -> anyhow::Result<()> {

@@ -19,6 +19,15 @@ pub(crate) fn cpu(pid: u32) -> anyhow::Result<Duration> {
     Ok(Duration::from_millis((11..=14).map(ticks).sum::<u64>() * 10))
 }
 
+/// Like [`cpu`], and adds the running children, such as the sessions of PostgreSQL.
+pub(super) fn cpu_with_children(pid: u32) -> anyhow::Result<Duration> {
+    let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children"))
+        .context("the process has exited, or this kernel has no /proc/PID/task/*/children")?;
+    // Fails if the child has just ended. Its parent then has its time.
+    let of_children: Duration = children.split(' ').filter_map(|child| cpu(child.parse().ok()?).ok()).sum();
+    Ok(of_children + cpu(pid)?)
+}
+
 /// A reading of the CPU time of a process, precise enough for single requests. The default is the start of
 /// the process.
 #[derive(Default)]

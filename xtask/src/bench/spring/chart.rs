@@ -1,6 +1,6 @@
 //! Draws the medians as two bar charts. The picture has its own background, so it also works on a dark page.
 
-use super::{PEOPLE, stack::Backend};
+use super::backend::Backend;
 
 /// Requests per second, and the crowd's p99 in ms.
 pub(super) type Bars = (Backend, [f64; 2]);
@@ -11,7 +11,7 @@ const LONGEST_BAR: f64 = 210.0;
 const HEAD_HEIGHT: usize = 64;
 const ROW_HEIGHT: usize = 34;
 
-pub(super) fn draw(rows: &[Bars]) -> String {
+pub(super) fn draw(rows: &[Bars], people: usize) -> String {
     let top = |row: usize| HEAD_HEIGHT + row * ROW_HEIGHT;
     let (width, height) = (NAMES_WIDTH + 2 * PANEL_WIDTH, top(rows.len()) + 8);
     let mut lines = vec![
@@ -23,7 +23,7 @@ pub(super) fn draw(rows: &[Bars]) -> String {
         lines.push(format!(r#"<text x="16" y="{}">{}</text>"#, top(row) + 16, backend.name()));
     }
     let titles =
-        [("Requests/s when sold out".into(), "more"), (format!("p99 in ms, {PEOPLE} people in 1 s"), "less")];
+        [("Requests/s when sold out".into(), "more"), (format!("p99 in ms, {people} people in 1 s"), "less")];
     for (column, (title, better)) in titles.iter().enumerate() {
         let x = NAMES_WIDTH + column * PANEL_WIDTH;
         lines.push(format!(r#"<text x="{x}" y="28" font-weight="bold">{title}</text>"#));
@@ -32,8 +32,7 @@ pub(super) fn draw(rows: &[Bars]) -> String {
         for (row, (backend, values)) in rows.iter().enumerate() {
             let (value, y) = (values[column], top(row));
             let length = (value / largest * LONGEST_BAR).ceil() as usize;
-            let is_rival = matches!(backend, Backend::Redis | Backend::RedisScript | Backend::Sql);
-            let colour = if is_rival { "#9ba5a2" } else { "#007a4b" };
+            let colour = if backend.has_dibs() { "#007a4b" } else { "#9ba5a2" };
             lines.push(format!(r#"<rect x="{x}" y="{y}" width="{length}" height="22" fill="{colour}"/>"#));
             lines.push(format!(r#"<text x="{}" y="{}">{value:.0}</text>"#, x + length + 6, y + 16));
         }

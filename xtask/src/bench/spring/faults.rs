@@ -13,7 +13,8 @@ use serde_json::json;
 
 use super::{
     CONNECTIONS, PEOPLE, STOCK,
-    stack::{Backend, Shop, Stack},
+    backend::Backend,
+    stack::{Shop, Stack},
 };
 use crate::http::Connection;
 
@@ -49,7 +50,7 @@ fn run_with_crash(stack: &Stack, shop: Shop, victim: &str, crash: Crash) -> anyh
     let is_dibs = shop.backend == Backend::Dibs;
     let table = if is_dibs { "ledger.coupons" } else { "public.coupons" };
     let query = format!("SELECT user_id FROM {table} WHERE campaign_id = '{campaign}'");
-    let rows = read_owners(&stack.postgres.url, &query)?;
+    let rows = read_owners(&stack.postgres.service.url, &query)?;
     let owners = BTreeSet::from_iter(rows.iter().cloned());
     let (lost, untold) = (told.difference(&owners).count(), owners.difference(&told).count());
     println!("| {} | {victim} | {} | {lost} | {untold} |", shop.backend.name(), rows.len());

@@ -1,70 +1,98 @@
 //! The shops, and the servers behind them.
 
-use std::{cell::Cell, fs, net::SocketAddr, os::unix::fs::PermissionsExt, path::PathBuf, process::Command};
+use std::{
+    cell::Cell,
+    fs,
+    net::SocketAddr,
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
 
 use anyhow::{Context, ensure};
 use rustix::process::Signal;
 use serde_json::json;
 use tempfile::TempDir;
 
-use super::STOCK;
+use super::{STOCK, backend::Backend};
 use crate::{
+    bench::process,
     interop::{self, Service},
+    proxy::Proxy,
     server::Server,
 };
 
 const KEY: &str = "0123456789abcdef";
+/// The safest settings of Redis. Without them it stores nothing, which is its fastest.
+const DURABLE_REDIS: &str = "appendonly yes\nappendfsync always\n";
 
-#[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
-pub(super) enum Backend {
-    Redis,
-    RedisScript,
-    Sql,
-    Dibs,
-    DibsOnMysql,
-    DibsOnPostgres,
-    /// No shop is in between.
-    Direct,
-    Waiting,
-    Nothing,
-}
-
-impl Backend {
-    /// Whether it only shows the limit of any backend.
-    pub(super) fn is_baseline(self) -> bool {
-        matches!(self, Backend::Waiting | Backend::Nothing)
-    }
-
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Backend::Redis => "Spring, Redis and Kafka",
-            Backend::RedisScript => "Spring, Redis (Lua) and Kafka",
-            Backend::Sql => "Spring and one SQL transaction",
-            Backend::Dibs => "Spring and Dibs",
-            Backend::DibsOnMysql => "Spring and Dibs, log in MySQL",
-            Backend::DibsOnPostgres => "Spring and Dibs, log in PostgreSQL",
-            Backend::Direct => "Dibs directly",
-            Backend::Waiting => "Spring, sleeping for 1 ms",
-            Backend::Nothing => "Spring, doing nothing",
-        }
-    }
+/// A build of Dibs.
+#[derive(Clone)]
+pub(super) struct Program {
+    pub(super) binary: PathBuf,
+    /// Whether it is the one of `--before`.
+    pub(super) is_earlier: bool,
 }
 
 pub(super) struct Shop {
     pub(super) backend: Backend,
+    pub(super) program: Program,
     pub(super) address: SocketAddr,
     /// The process that customers call.
     pub(super) front: Server,
     dibs: Option<Server>,
 }
 
+impl Shop {
+    pub(super) fn name(&self) -> String {
+        format!("{}{}", self.backend.name(), if self.program.is_earlier { ", before" } else { "" })
+    }
+}
+
+/// A server that shops and nodes reach at the distance.
+pub(super) struct Remote {
+    pub(super) service: Service,
+    url: String,
+}
+
+impl Remote {
+    fn new(service: Service, distance: Option<Duration>) -> anyhow::Result<Remote> {
+        let url = match distance {
+            Some(distance) => Proxy::start(&service.url, distance)?.url,
+            None => service.url.clone(),
+        };
+        Ok(Remote { service, url })
+    }
+
+    /// Clients connect to the address that the broker advertises, so its proxy must start first.
+    fn kafka(folder: PathBuf, distance: Option<Duration>) -> anyhow::Result<Remote> {
+        let Some(distance) = distance else { return Remote::new(Service::kafka(folder)?, None) };
+        let proxy = Proxy::listen(distance)?;
+        let service = Service::kafka_behind(folder, &proxy.url)?;
+        proxy.redirect(&service.url)?;
+        Ok(Remote { service, url: proxy.url })
+    }
+
+    fn durable_redis(folder: PathBuf, distance: Option<Duration>) -> anyhow::Result<Remote> {
+        fs::create_dir(&folder)?;
+        configure_durable_redis(&folder)?;
+        Remote::new(Service::redis(folder)?, distance)
+    }
+}
+
+fn configure_durable_redis(folder: &Path) -> anyhow::Result<()> {
+    Ok(fs::write(folder.join("redis.conf"), DURABLE_REDIS)?)
+}
+
+/// The servers that the shops share. One that no shop needs is `None`.
 pub(super) struct Stack {
-    binary: PathBuf,
     events: Cell<u32>,
-    pub(super) postgres: Service,
-    mysql: Service,
-    redis: Service,
-    kafka: Service,
+    pub(super) postgres: Remote,
+    mysql: Option<Remote>,
+    redis: Option<Remote>,
+    durable_redis: Option<Remote>,
+    kafka: Option<Remote>,
     pub(super) folder: TempDir,
 }
 
@@ -73,8 +101,8 @@ fn library() -> PathBuf {
 }
 
 impl Stack {
-    /// Builds the shop, and starts the servers that all shops share.
-    pub(super) fn start(binary: PathBuf) -> anyhow::Result<Stack> {
+    /// Builds the shop, and starts the servers of these backends.
+    pub(super) fn start(backends: &[Backend], distance: Option<Duration>) -> anyhow::Result<Stack> {
         for (project, goal) in [(library(), "install"), (library().join("bench"), "package")] {
             let built = Command::new("mvn")
                 .args(["-q", "-B", "-Dmaven.test.skip", goal])
@@ -85,24 +113,62 @@ impl Stack {
         let folder = tempfile::tempdir()?;
         // PostgreSQL runs as another user.
         fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755))?;
-        Ok(Stack {
-            binary,
+        let path = |name| folder.path().join(name);
+        let mut stack = Stack {
             events: Cell::new(0),
-            postgres: Service::postgres(folder.path().join("postgres"))?,
-            mysql: Service::mysql(folder.path().join("mysql"))?,
-            redis: Service::redis(folder.path().join("redis"))?,
-            kafka: Service::kafka(folder.path().join("kafka"))?,
+            postgres: Remote::new(Service::postgres(path("postgres"))?, distance)?,
+            mysql: None,
+            redis: None,
+            durable_redis: None,
+            kafka: None,
             folder,
-        })
+        };
+
+        let path = |name| stack.folder.path().join(name);
+        if backends.contains(&Backend::DibsOnMysql) {
+            stack.mysql = Some(Remote::new(Service::mysql(path("mysql"))?, distance)?);
+        }
+        if backends.contains(&Backend::Redis) || backends.contains(&Backend::RedisScript) {
+            stack.redis = Some(Remote::new(Service::redis(path("redis"))?, distance)?);
+        }
+        if backends.contains(&Backend::RedisDurable) {
+            stack.durable_redis = Some(Remote::durable_redis(path("durable-redis"), distance)?);
+        }
+        if backends.iter().any(|backend| backend.has_redis()) {
+            stack.kafka = Some(Remote::kafka(path("kafka"), distance)?);
+        }
+        Ok(stack)
     }
 
-    pub(super) fn start_shop(&self, backend: Backend) -> anyhow::Result<Shop> {
-        let mut dibs = self.start_dibs(backend, "127.0.0.1:0")?;
+    pub(super) fn start_shop(&self, backend: Backend, program: Program) -> anyhow::Result<Shop> {
+        let mut dibs = self.start_dibs(backend, &program, "127.0.0.1:0")?;
         let front = match dibs.take_if(|_| backend == Backend::Direct) {
             Some(dibs) => dibs,
             None => self.start_jvm(backend, dibs.as_ref(), 0)?,
         };
-        Ok(Shop { backend, address: front.address, front, dibs })
+        Ok(Shop { backend, program, address: front.address, front, dibs })
+    }
+
+    /// Returns the processor time so far of a shop and of all servers behind it, without the proxies.
+    pub(super) fn read_cpu(&self, shop: &Shop) -> anyhow::Result<Duration> {
+        let postgres = Some(&self.postgres);
+        let remotes = match shop.backend {
+            Backend::Redis | Backend::RedisScript | Backend::RedisDurable => {
+                vec![self.redis_of(shop.backend), self.kafka.as_ref(), postgres]
+            }
+            Backend::Sql | Backend::Dibs | Backend::DibsOnPostgres | Backend::Direct => vec![postgres],
+            Backend::DibsOnMysql => vec![self.mysql.as_ref()],
+            Backend::Waiting | Backend::Nothing => Vec::new(),
+        };
+
+        let mut total = process::cpu(shop.front.pid())?;
+        if let Some(dibs) = &shop.dibs {
+            total += process::cpu(dibs.pid())?;
+        }
+        for remote in remotes.into_iter().flatten() {
+            total += process::cpu_with_children(remote.service.pid()?)?;
+        }
+        Ok(total)
     }
 
     /// Returns the id of a new campaign.
@@ -131,62 +197,77 @@ impl Stack {
         };
         let address = dibs.address.to_string();
         dibs.kill()?;
-        Ok(Shop { dibs: self.start_dibs(shop.backend, &address)?, ..shop })
+        Ok(Shop { dibs: self.start_dibs(shop.backend, &shop.program, &address)?, ..shop })
     }
 
-    /// Restarts Redis with its safest settings. Until then it stores nothing, which is its fastest.
+    /// Restarts the Redis that has stored nothing with its safest settings.
     pub(super) fn make_redis_durable(&self) -> anyhow::Result<()> {
-        fs::write(self.folder.path().join("redis/redis.conf"), "appendonly yes\nappendfsync always\n")?;
+        configure_durable_redis(&self.folder.path().join("redis"))?;
         self.crash_redis()
     }
 
     fn crash_redis(&self) -> anyhow::Result<()> {
-        self.redis.signal(Signal::KILL)?;
-        self.redis.start().map(drop)
+        let redis = &self.redis.as_ref().context("Redis is not started")?.service;
+        redis.signal(Signal::KILL)?;
+        redis.start().map(drop)
     }
 
-    fn start_dibs(&self, backend: Backend, address: &str) -> anyhow::Result<Option<Server>> {
-        let flags = match backend {
-            Backend::Dibs => ["--ledger".to_owned(), format!("{}?schema=ledger", self.postgres.url)],
-            Backend::Direct => ["--ledger".to_owned(), format!("{}?schema=direct", self.postgres.url)],
-            Backend::DibsOnMysql => ["--log".to_owned(), self.mysql.url.clone()],
-            Backend::DibsOnPostgres => ["--log".to_owned(), format!("{}?schema=log", self.postgres.url)],
+    fn redis_of(&self, backend: Backend) -> Option<&Remote> {
+        if backend == Backend::RedisDurable { self.durable_redis.as_ref() } else { self.redis.as_ref() }
+    }
+
+    fn start_dibs(
+        &self,
+        backend: Backend,
+        program: &Program,
+        address: &str,
+    ) -> anyhow::Result<Option<Server>> {
+        // Both programs use the same database server.
+        let prefix = if program.is_earlier { "before_" } else { "" };
+        let in_postgres = |schema| format!("{}?schema={prefix}{schema}", self.postgres.url);
+        let (flag, url) = match backend {
+            Backend::Dibs => ("--ledger", in_postgres("ledger")),
+            Backend::Direct => ("--ledger", in_postgres("direct")),
+            Backend::DibsOnPostgres => ("--log", in_postgres("log")),
+            Backend::DibsOnMysql => {
+                let mysql = self.mysql.as_ref().context("MySQL is not started")?;
+                ("--log", format!("{}?prefix={prefix}dibs_", mysql.url))
+            }
             _ => return Ok(None),
         };
-        let data = self.folder.path().join(format!("{backend:?}"));
+        let data = self.folder.path().join(format!("{prefix}{backend:?}"));
         // Like Redis, it gets a session of its own, and so its own share of the processors.
         let mut command = Command::new("setsid");
-        command.args(["setpriv", "--pdeathsig", "KILL"]).arg(&self.binary);
+        command.args(["setpriv", "--pdeathsig", "KILL"]).arg(&program.binary);
         command.args(["serve", "--listen", address, "--secret", &"ab".repeat(32)]);
         if backend != Backend::Direct {
             command.args(["--admin-key", KEY]);
         }
-        command.args(flags).arg("--data").arg(&data);
+        command.args([flag, &url, "--data"]).arg(&data);
         let server = Server::spawn(command, &data.with_extension("log"))?;
         server.await_ready()?;
         Ok(Some(server))
     }
 
     fn start_jvm(&self, backend: Backend, dibs: Option<&Server>, port: u16) -> anyhow::Result<Server> {
-        let profile = match backend {
-            Backend::Redis | Backend::RedisScript => "redis",
-            Backend::Dibs | Backend::DibsOnMysql | Backend::DibsOnPostgres | Backend::Direct => "dibs",
-            Backend::Sql => "sql",
-            Backend::Waiting => "waiting",
-            Backend::Nothing => "nothing",
-        };
         let database = self.postgres.url.replace("postgres://dibs@", "jdbc:postgresql://");
         let mut command = Command::new("java");
         command.args(["-Xms1g", "-Xmx1g", "-jar"]).arg(library().join("bench/target/bench.jar")).args([
             format!("--server.port={port}"),
-            format!("--spring.profiles.active={profile}"),
+            format!("--spring.profiles.active={}", backend.profile()),
             format!("--spring.datasource.url={database}?user=dibs"),
-            format!("--spring.data.redis.url={}", self.redis.url),
-            format!("--spring.kafka.bootstrap-servers={}", self.kafka.url),
             format!("--spring.kafka.template.default-topic={backend:?}"),
-            format!("--lua={}", backend == Backend::RedisScript),
+            format!("--lua={}", backend != Backend::Redis),
+            format!("--await-kafka={}", backend == Backend::RedisDurable),
             format!("--dibs.key={KEY}"),
         ]);
+        if backend == Backend::RedisDurable {
+            // By default, the producer would let each winner wait for 5 ms.
+            command.arg("--spring.kafka.producer.properties.linger.ms=0");
+        }
+        command.args(self.redis_of(backend).map(|redis| format!("--spring.data.redis.url={}", redis.url)));
+        command
+            .args(self.kafka.iter().map(|kafka| format!("--spring.kafka.bootstrap-servers={}", kafka.url)));
         command.args(dibs.map(|dibs| format!("--dibs.url=http://{}", dibs.address)));
         Server::spawn(command, &self.folder.path().join("shops.log"))
     }

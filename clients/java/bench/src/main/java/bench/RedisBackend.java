@@ -1,6 +1,7 @@
 package bench;
 
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.springframework.beans.factory.annotation.Value;
 import org.springframework.context.annotation.Profile;
@@ -11,7 +12,10 @@ import org.springframework.kafka.annotation.KafkaListener;
 import org.springframework.kafka.core.KafkaTemplate;
 import org.springframework.stereotype.Component;
 
-/** The stack of the tutorials: SADD, INCR, and a send that nobody awaits. With {@code --lua=true}, one script makes both calls. */
+/**
+ * The stack of the tutorials: SADD, INCR, and a send that nobody awaits. With {@code --lua=true}, one script makes both calls.
+ * With {@code --await-kafka=true}, a winner waits until Kafka has acknowledged the win.
+ */
 @Component
 @Profile("redis")
 class RedisBackend implements Backend {
@@ -22,13 +26,15 @@ class RedisBackend implements Backend {
     private final KafkaTemplate<String, String> kafka;
     private final JdbcTemplate database;
     private final boolean hasScript;
+    private final boolean awaitsKafka;
 
     RedisBackend(StringRedisTemplate redis, KafkaTemplate<String, String> kafka, JdbcTemplate database,
-            @Value("${lua}") boolean hasScript) {
+            @Value("${lua}") boolean hasScript, @Value("${await-kafka}") boolean awaitsKafka) {
         this.redis = redis;
         this.kafka = kafka;
         this.database = database;
         this.hasScript = hasScript;
+        this.awaitsKafka = awaitsKafka;
         database.execute("CREATE TABLE IF NOT EXISTS public.coupons (campaign_id text, user_id text)");
     }
 
@@ -41,7 +47,10 @@ class RedisBackend implements Backend {
         if (count > STOCK) {
             return Result.SOLD_OUT;
         }
-        kafka.sendDefault(campaign, user);
+        CompletableFuture<?> sent = kafka.sendDefault(campaign, user);
+        if (awaitsKafka) {
+            sent.join();
+        }
         return Result.WON;
     }
 
