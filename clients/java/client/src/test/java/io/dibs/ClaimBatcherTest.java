@@ -118,7 +118,7 @@ class ClaimBatcherTest {
 
     private Future<ClaimResult> startClaim(String campaign, String user, Callable<Boolean> hasArrived) {
         Future<ClaimResult> result = threads.submit(() -> dibs.claim(campaign, user));
-        await().forever().pollInterval(Duration.ofMillis(5)).until(hasArrived);
+        await().atMost(Duration.ofMinutes(1)).pollInterval(Duration.ofMillis(5)).until(hasArrived);
         return result;
     }
 

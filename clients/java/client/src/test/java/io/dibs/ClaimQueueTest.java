@@ -5,14 +5,13 @@ import static org.awaitility.Awaitility.await;
 
 import io.dibs.ClaimQueue.Pending;
 import java.lang.ref.WeakReference;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.Timeout;
 
-@Timeout(300)
 class ClaimQueueTest {
     private final ClaimQueue queue = new ClaimQueue(100, 2);
 
@@ -48,7 +47,7 @@ class ClaimQueueTest {
     void an_idle_campaign_keeps_no_memory() throws AttemptFailure {
         WeakReference<String> campaign = sendOneClaim(UUID.randomUUID().toString());
 
-        await().forever().until(() -> {
+        await().atMost(Duration.ofMinutes(1)).until(() -> {
             System.gc();
             return campaign.refersTo(null);
         });
