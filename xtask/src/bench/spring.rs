@@ -63,7 +63,7 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with = "chart")]
     skip_rate: bool,
     /// Warm each JVM up for about this long [default: until its rate is steady, which takes minutes]
-    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(2..))]
+    #[arg(long, value_name = "SECONDS")]
     warm_up: Option<u32>,
     /// Put the databases, Redis and Kafka this far away, such as 2ms. Dibs stays next to the shop
     #[arg(long, value_name = "ROUND_TRIP", value_parser = humantime::parse_duration)]
@@ -98,9 +98,11 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
             let shop = stack.start_shop(backend, program.clone())?;
             match args.warm_up {
                 _ if backend == Backend::Direct => {}
+                Some(0) => {}
                 Some(seconds) => warm_up_for(&stack, &shop, seconds)?,
                 None => warm_up_until_steady(&stack, &shop)?,
             }
+            eprintln!("ready: {}", shop.name());
             shops.push(shop);
         }
     }
@@ -126,7 +128,7 @@ fn warm_up_lightly(stack: &Stack, shop: &Shop, seconds: u32) -> anyhow::Result<(
 
 fn warm_up_for(stack: &Stack, shop: &Shop, seconds: u32) -> anyhow::Result<()> {
     let end = Instant::now() + Duration::from_secs(seconds.into());
-    warm_up_lightly(stack, shop, seconds / 2)?;
+    warm_up_lightly(stack, shop, seconds.div_ceil(2))?;
     while Instant::now() < end {
         crowd::send(shop.address, &stack.open_event(shop)?, PEOPLE)?;
         wait_until_idle(stack, shop)?;
