@@ -361,7 +361,8 @@ public class Dibs implements AutoCloseable {
         plan.logWarnings(dryRun.body().get("id").getAsString());
 
         // Even if nothing changes, the server must learn the definition that the next one is compared with.
-        return call("applyCampaign", request);
+        // That is safe to repeat, and a key would cost two commits to the journal.
+        return call("applyCampaign", request.idempotencyKey(), isUnchanged ? request.withoutKey() : request);
     }
 
     private RefundResult refundReplacement(Payment payment, Response replaced) {

@@ -34,8 +34,12 @@ record Request(String target, byte @Nullable [] body, String mediaType, @Nullabl
         return new Request(target, body, type, idempotencyKey, isOfOperator);
     }
 
+    Request withoutKey() {
+        return new Request(target, body, mediaType, null, isOfOperator);
+    }
+
     Request asDryRun() {
-        return new Request(target, body, mediaType, null, isOfOperator).withQuery(Map.of("dry_run", "true"));
+        return withoutKey().withQuery(Map.of("dry_run", "true"));
     }
 
     private static String join(String... path) {
