@@ -38,6 +38,8 @@ pub(crate) struct HeaderNames {
     /// Class of the exception. Spring wraps the one of the application, which is the more useful one.
     pub(crate) classes: &'static [&'static str],
     pub(crate) messages: &'static [&'static str],
+    /// Java's stack trace, if no class header names the wrapped exception.
+    pub(crate) trace: Option<&'static str>,
 }
 
 /// The frameworks, from the one that hands over a record to the one that may have received it before.
@@ -54,6 +56,7 @@ pub(crate) const FRAMEWORKS: [HeaderNames; 5] = [
             "kafka_dlt-key-exception-fqcn",
         ],
         messages: &["kafka_dlt-exception-message", "kafka_dlt-key-exception-message"],
+        trace: None,
     },
     // Spring Kafka's @RetryableTopic.
     HeaderNames {
@@ -63,6 +66,7 @@ pub(crate) const FRAMEWORKS: [HeaderNames; 5] = [
         timestamp: Some("kafka_original-timestamp"),
         classes: &["kafka_exception-cause-fqcn", "kafka_exception-fqcn", "kafka_key-exception-fqcn"],
         messages: &["kafka_exception-message", "kafka_key-exception-message"],
+        trace: None,
     },
     // The Kafka binder of Spring Cloud Stream, with enableDlq.
     HeaderNames {
@@ -72,6 +76,7 @@ pub(crate) const FRAMEWORKS: [HeaderNames; 5] = [
         timestamp: Some("x-original-timestamp"),
         classes: &["x-exception-fqcn"],
         messages: &["x-exception-message"],
+        trace: Some("x-exception-stacktrace"),
     },
     // Kafka Connect, with errors.deadletterqueue.context.headers.enable (KIP-298).
     HeaderNames {
@@ -81,6 +86,7 @@ pub(crate) const FRAMEWORKS: [HeaderNames; 5] = [
         timestamp: None,
         classes: &["__connect.errors.exception.class.name"],
         messages: &["__connect.errors.exception.message"],
+        trace: None,
     },
     // Kafka Streams (KIP-1034). It writes the class with the message behind it.
     HeaderNames {
@@ -90,6 +96,7 @@ pub(crate) const FRAMEWORKS: [HeaderNames; 5] = [
         timestamp: None,
         classes: &["__streams.errors.exception"],
         messages: &["__streams.errors.message"],
+        trace: None,
     },
 ];
 
@@ -158,14 +165,15 @@ mod tests {
 
     #[test]
     fn a_replay_removes_the_failure_headers_of_each_framework_and_no_others() {
-        for HeaderNames { topic, partition, offset, timestamp, classes, messages } in FRAMEWORKS {
-            let mut names =
-                [topic, partition, offset].into_iter().chain(timestamp).chain([classes, messages].concat());
+        for HeaderNames { topic, partition, offset, timestamp, classes, messages, trace } in FRAMEWORKS {
+            let mut names = [topic, partition, offset]
+                .into_iter()
+                .chain(timestamp)
+                .chain(trace)
+                .chain([classes, messages].concat());
             assert!(names.all(describes_failure), "{topic}");
         }
-        assert!(
-            describes_failure("x-exception-stacktrace") && describes_failure("x-original-timestamp-type")
-        );
+        assert!(describes_failure("x-original-timestamp-type"));
         assert!(!describes_failure("x-original-url"));
     }
 

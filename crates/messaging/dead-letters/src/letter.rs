@@ -163,8 +163,18 @@ impl Letter {
 
     /// Class of the exception.
     pub fn cause(&self) -> &str {
-        let class = self.first_text(self.names().classes).unwrap_or("unknown");
+        let class = self.root_cause().or_else(|| self.first_text(self.names().classes)).unwrap_or("unknown");
         class.split_once(": ").map_or(class, |(class, _message)| class)
+    }
+
+    /// The last cause in the stack trace. Java indents those of suppressed exceptions, and names one that it
+    /// has printed already in brackets.
+    fn root_cause(&self) -> Option<&str> {
+        let trace = self.text(self.names().trace?)?;
+        trace
+            .lines()
+            .filter_map(|line| line.strip_prefix("Caused by: "))
+            .rfind(|cause| !cause.starts_with('['))
     }
 
     /// Message of the exception. Empty if there is none.
@@ -302,6 +312,26 @@ pub(crate) mod tests {
             assert_eq!((letter.original_topic(), letter.original_partition()), (Some("payments"), Some(3)));
             let cause = (letter.cause(), letter.message());
             assert_eq!(cause, ("java.net.SocketTimeoutException", "connect timed out"));
+        }
+    }
+
+    #[test]
+    fn the_cause_of_spring_cloud_stream_is_the_last_one_of_its_stack_trace() {
+        let wrapper = "org.springframework.messaging.MessagingException";
+        for (rest, cause) in [
+            ("", wrapper),
+            ("Caused by: shop.Unpaid\r\n\tat shop.Bill.pay(Bill.java:7)\r\n", "shop.Unpaid"),
+            ("Caused by: shop.Outer: a: b\n\t... 3 more\nCaused by: shop.Inner: no\nbalance\n", "shop.Inner"),
+            ("Caused by: shop.Inner\n\tSuppressed: shop.Close\n\tCaused by: shop.Disk: full\n", "shop.Inner"),
+            ("Caused by: shop.Inner: x\nCaused by: [CIRCULAR REFERENCE: shop.Outer: y]\n", "shop.Inner"),
+        ] {
+            let trace = format!("{wrapper}: failed\n\tat shop.Binder.call(Binder.java:1)\n{rest}");
+            let headers = [
+                ("x-original-topic", &b"payments"[..]),
+                ("x-exception-fqcn", wrapper.as_bytes()),
+                ("x-exception-stacktrace", trace.as_bytes()),
+            ];
+            assert_eq!(letter("k", &headers).cause(), cause, "{trace}");
         }
     }
 
