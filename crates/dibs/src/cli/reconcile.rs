@@ -7,8 +7,8 @@ use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use anyhow::{Context, ensure};
 use dibs_reconcile::{
-    Difference, Options, Outbox, Progress, ReconcileError, Report, Side, compare, execute, outbox_statements,
-    repair_statements,
+    Difference, Options, Outbox, Progress, ReconcileError, Report, Side, Statements, compare, execute,
+    outbox_statements, repair_statements,
 };
 use serde_json::json;
 
@@ -216,7 +216,7 @@ impl ReconcileCommand {
             statements => statements?,
         };
 
-        for statement in &statements {
+        for statement in statements.iter() {
             println!("{statement}");
         }
         if !self.execute {
@@ -228,7 +228,7 @@ impl ReconcileCommand {
 
     /// Runs the repair statements: on the left side if they write events to its outbox, and otherwise on the
     /// right.
-    async fn execute_repair(&self, statements: &[String]) -> anyhow::Result<Outcome> {
+    async fn execute_repair(&self, statements: &Statements) -> anyhow::Result<Outcome> {
         let (changed, password) = match self.outbox {
             Some(_) => (&self.left, self.left_password.as_deref()),
             None => (&self.right, self.right_password.as_deref()),
@@ -243,6 +243,17 @@ impl ReconcileCommand {
                     None => "Remove that cause, or run the other statements yourself",
                 };
                 anyhow::bail!("{error}. Nothing was changed. {advice}");
+            }
+            Err(error @ ReconcileError::StillDiffers { is_rolled_back, .. }) => {
+                let effect = match is_rolled_back {
+                    true => format!("Nothing was changed in {changed}"),
+                    false => format!("The changes stay in {changed}, which has no transactions"),
+                };
+                eprintln!(
+                    "{effect}: {error}. The type of the column or a trigger changes what is written. Correct that, or \
+                     leave the column out of --columns."
+                );
+                return Ok(Outcome::Failure);
             }
             count => count?,
         };

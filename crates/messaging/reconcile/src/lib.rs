@@ -20,6 +20,7 @@ mod changes;
 mod compare;
 mod coupons;
 mod dialect;
+mod execution;
 mod file;
 mod hash;
 mod key;
@@ -39,9 +40,10 @@ mod url;
 mod zone;
 
 pub use compare::{Difference, Options, Progress, Report, compare};
+pub use execution::{Statements, execute};
 pub use key::Key;
 pub use outbox::{Outbox, outbox_statements};
-pub use repair::{execute, repair_statements};
+pub use repair::repair_statements;
 pub use side::Side;
 
 use dibs_sql::SqlError;
@@ -84,6 +86,14 @@ pub enum ReconcileError {
         /// Number of rows in the table.
         rows: usize,
     },
+    /// The table does not have what a repair has written.
+    #[error("the repair does not help, because {cause}")]
+    StillDiffers {
+        /// Which rows differ, and how.
+        cause: String,
+        /// False if the table has no transactions, and so keeps the changes.
+        is_rolled_back: bool,
+    },
 }
 
 impl ReconcileError {
@@ -97,7 +107,8 @@ impl ReconcileError {
         match self {
             ReconcileError::Table(_)
             | ReconcileError::TooManyChanges { .. }
-            | ReconcileError::MassDelete { .. } => false,
+            | ReconcileError::MassDelete { .. }
+            | ReconcileError::StillDiffers { .. } => false,
             ReconcileError::Database { error, .. } => matches!(error, SqlError::Transient { .. }),
             ReconcileError::Unreadable { .. } => true,
         }

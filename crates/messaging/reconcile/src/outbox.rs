@@ -11,6 +11,7 @@ use crate::{
     changes::{Change, comment, key_comment, read_changes},
     compare::connect,
     dialect::HashDialect,
+    execution::Statements,
     kind::{Clock, Kind},
     table::TableSource,
 };
@@ -109,13 +110,16 @@ impl Outbox {
             }
         }
 
-        // JPA sets the time in Java, so its tables have no default for it.
-        let is_required =
-            |column: &Column| rules.iter().any(|rules| rules.name == column.name && rules.is_required);
-        if let Some(time) = find("time")?
-            && is_required(time)
-        {
-            common.extend(left.now(Kind::of(time)).map(|now| (time, now)));
+        // JPA sets the time in Java, so its tables have no default for it. A default would take the local
+        // time from the zone of this session, which need not be that of the table.
+        let event_time = find("time")?;
+        for column in columns {
+            let Some(rules) = rules.iter().find(|rules| rules.name == column.name) else { continue };
+            let kind = Kind::of(column);
+            let is_local_now = rules.defaults_to_now && matches!(kind, Kind::Time(Clock::Local, _));
+            if is_local_now || rules.is_required && event_time == Some(column) {
+                common.extend(left.now(kind).map(|now| (column, now)));
+            }
         }
 
         // The user's constants replace all of those.
@@ -164,7 +168,7 @@ pub fn outbox_statements<'a>(
     options: &'a Options,
     outbox: &'a Outbox,
     differences: &'a [Difference],
-) -> BoxFuture<'a, Result<Vec<String>, ReconcileError>> {
+) -> BoxFuture<'a, Result<Statements, ReconcileError>> {
     Box::pin(async move {
         let (mut left, mut right, pairs) = connect(left, right, options).await?;
         let changes =
@@ -190,22 +194,26 @@ pub fn outbox_statements<'a>(
                 outbox.table
             )));
         }
-        Ok(statements)
+        Ok(Statements::unchecked(statements))
     })
 }
 
 impl TableSource {
-    /// A literal for the current time. `None` if the column is no time, or if its zone is unknown.
+    /// An expression for the current time, in the zone of this side. `None` if the column is no time.
     fn now(&self, kind: Kind) -> Option<String> {
-        let ms = jiff::Timestamp::now().as_millisecond();
-        match kind {
-            Kind::Time(Clock::Moment, _) => Some("CURRENT_TIMESTAMP(6)".to_owned()),
-            Kind::Time(_, precision) => {
-                let dialect = HashDialect { sql: self.dialect.sql, zone: Some(self.zone()?) };
-                dialect.time_literal(ms, Kind::Time(Clock::Zoned, precision))
-            }
-            _ => None,
+        let Kind::Time(clock, precision) = kind else { return None };
+        if clock == Clock::Moment {
+            return Some("CURRENT_TIMESTAMP(6)".to_owned());
         }
+        if let Some(zone) = self.zone() {
+            let dialect = HashDialect { sql: self.dialect.sql, zone: Some(zone) };
+            let ms = jiff::Timestamp::now().as_millisecond();
+            return dialect.time_literal(ms, Kind::Time(Clock::Zoned, precision));
+        }
+
+        // Only the server knows its zone, which can have a name such as KST.
+        let in_mysql = "CONVERT_TZ(UTC_TIMESTAMP(6), '+00:00', @@global.time_zone)";
+        Some(if self.dialect.is_postgres() { "LOCALTIMESTAMP" } else { in_mysql }.to_owned())
     }
 
     /// The statement that inserts an event with the row of this change into the outbox, or a comment that

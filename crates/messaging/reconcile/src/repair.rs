@@ -1,4 +1,4 @@
-//! Statements that repair differences. They are only run by [`execute`].
+//! Statements that repair differences. They are only run by [`execute`](crate::execute).
 
 use std::collections::{HashMap, HashSet};
 
@@ -8,6 +8,7 @@ use crate::{
     Difference, Options, ReconcileError, Side,
     changes::{Change, key_comment, read_changes},
     compare::connect,
+    execution::{ExpectedRows, Statements},
     key::Key,
     kind::{Kind, Pair, uuid},
     order::parents_first,
@@ -30,7 +31,7 @@ pub fn repair_statements<'a>(
     right: &'a Side,
     options: &'a Options,
     differences: &'a [Difference],
-) -> BoxFuture<'a, Result<Vec<String>, ReconcileError>> {
+) -> BoxFuture<'a, Result<Statements, ReconcileError>> {
     Box::pin(async move {
         let (mut left, mut right, pairs) = connect(left, right, options).await?;
         // Fails before anything is read.
@@ -52,20 +53,22 @@ pub fn repair_statements<'a>(
         let references = references::read(right, &existing).await?;
         let sequences = sequence::read(right).await?;
 
-        let pairs = [pairs.key, pairs.columns].concat();
-        let (statements, deleted) = Repair {
+        let all_pairs = [&pairs.key[..], &pairs.columns].concat();
+        let plan = Repair {
             table: right,
-            pairs: &pairs,
+            pairs: &all_pairs,
             stored_uuids: &stored_uuids,
             microseconds,
             references,
             sequences,
         }
-        .statements(&changes);
+        .plan(&changes);
         if !options.allow_mass_delete {
-            reject_mass_delete(right, deleted).await?;
+            reject_mass_delete(right, plan.deleted_rows).await?;
         }
-        Ok(statements)
+
+        let expected = ExpectedRows::new(right, &pairs.columns, &plan.rows, left.zone());
+        Ok(Statements::checked(plan.statements, expected, plan.sequences))
     })
 }
 
@@ -91,9 +94,19 @@ struct Repair<'a> {
     sequences: Vec<Sequence>,
 }
 
+/// What a repair does.
+struct Plan<'a> {
+    /// Those that change rows, and the comments.
+    statements: Vec<String>,
+    /// The statements that advance sequences.
+    sequences: Vec<String>,
+    /// The values that each changed row has afterwards. `None` if it is deleted.
+    rows: Vec<(&'a Key, Option<&'a Values>)>,
+    deleted_rows: usize,
+}
+
 impl Repair<'_> {
-    /// Returns the statements, and the number of rows that they delete.
-    fn statements(&self, changes: &[Change<'_>]) -> (Vec<String>, usize) {
+    fn plan<'c>(&self, changes: &'c [Change<'_>]) -> Plan<'c> {
         // A key that the right side lacks can be there in another spelling, such as upper case. Such a row is
         // updated instead of deleted and inserted, because it has columns that nobody compared.
         // `difference.left` and `.right` are the numbers of rows with that key.
@@ -127,21 +140,23 @@ impl Repair<'_> {
             .iter()
             .filter(|change| change.difference.left == 0 && !respelled.contains(&change.difference.key));
         let mut statements = Vec::new();
+        let mut rows =
+            Vec::from_iter(written.iter().map(|change| (&change.difference.key, change.left.as_ref())));
         let mut deleted_rows = 0;
         for change in deleted {
             let statement = self.statement(change);
             if statement.is_ok() {
                 deleted_rows += change.difference.right;
+                rows.push((&change.difference.key, None));
             }
             statements.push(self.or_comment(change, statement));
         }
 
         statements.extend(others);
-        for sequence in &self.sequences {
-            let ids = written.iter().filter_map(|change| self.written_value(change, &sequence.column));
-            statements.extend(sequence.advance(ids));
-        }
-        (statements, deleted_rows)
+        let sequences = self.sequences.iter().filter_map(|sequence| {
+            sequence.advance(written.iter().filter_map(|change| self.written_value(change, &sequence.column)))
+        });
+        Plan { statements, sequences: sequences.collect(), rows, deleted_rows }
     }
 
     /// The value that the statement for a change writes into a column. `None` if it writes none, or NULL.
@@ -259,7 +274,19 @@ impl Repair<'_> {
         }
 
         // Computed columns are no obstacle if others differ too, because those can change them.
-        if set.is_empty() { Err(format!("the database computes {}", computed.join(", "))) } else { Ok(set) }
+        if set.is_empty() {
+            return Err(format!("the database computes {}", computed.join(", ")));
+        }
+
+        // MySQL would give these columns the current time, and so make a new difference.
+        let equal = self.table.columns.iter().zip(&change.differs).filter(|(_, differs)| !**differs);
+        for (name, _) in self.table.key.iter().chain(equal.map(|(column, _)| column)) {
+            if self.table.rules(name).changes_on_update {
+                let name = self.table.dialect.quote(name);
+                set.push(format!("{name} = {name}"));
+            }
+        }
+        Ok(set)
     }
 
     /// Writes a value as an SQL literal for the right table, which is the one to repair. The error is the
@@ -360,26 +387,6 @@ fn spell_like(text: &str, stored: &str) -> String {
     if stored.contains(|c: char| c.is_ascii_uppercase()) { text.to_ascii_uppercase() } else { text }
 }
 
-/// Runs statements on a table's database, in one transaction. Leaves out comments. Returns the number of
-/// statements.
-///
-/// # Errors
-/// If a statement fails. Then nothing is changed.
-pub fn execute<'a>(
-    side: &'a Side,
-    password: Option<&'a str>,
-    statements: &'a [String],
-) -> BoxFuture<'a, Result<usize, ReconcileError>> {
-    Box::pin(async move {
-        let statements: Vec<String> =
-            statements.iter().filter(|sql| !sql.starts_with("--")).cloned().collect();
-        if !statements.is_empty() {
-            side.connect(password).await?.table("a repair")?.execute(&statements).await?;
-        }
-        Ok(statements.len())
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -407,7 +414,7 @@ mod tests {
         let differs = vec![true; columns.len()];
         let change =
             Change { difference: &difference, left: Some(values), right: None, differs, is_current: true };
-        repair.statements(&[change]).0.concat()
+        repair.plan(&[change]).statements.concat()
     }
 
     #[tokio::test]

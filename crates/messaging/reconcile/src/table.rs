@@ -21,6 +21,8 @@ use crate::{
 };
 
 const FORM: &str = "postgres://USER@HOST/DATABASE?table=TABLE&key=COLUMN";
+/// MySQL's `ER_WARNING_NOT_COMPLETE_ROLLBACK`.
+const INCOMPLETE_ROLLBACK: &str = "1196";
 /// Maximum number of keys in a query.
 const QUERY_KEYS: usize = 1_000;
 
@@ -88,6 +90,7 @@ impl Table {
             dialect: HashDialect { sql: connection.dialect(), zone: self.zone.clone() },
             table: self.clone(),
             connection,
+            is_in_transaction: false,
             server_zone,
             types,
             rules,
@@ -104,6 +107,7 @@ pub(crate) struct TableSource {
     pub(crate) table: Table,
     pub(crate) dialect: HashDialect,
     connection: Connection,
+    is_in_transaction: bool,
     /// The time zone of the database, if it is known.
     server_zone: Option<Zone>,
     types: Vec<TableColumn>,
@@ -346,10 +350,28 @@ impl TableSource {
         Ok(rows.into_iter().collect())
     }
 
-    /// Runs statements in one transaction.
-    pub(crate) async fn execute(&mut self, statements: &[String]) -> Result<(), ReconcileError> {
-        let done = self.connection.transaction(statements).await;
-        done.map_err(|error| ReconcileError::Database { side: self.table.to_string(), error })
+    pub(crate) async fn begin(&mut self) -> Result<(), ReconcileError> {
+        self.query("BEGIN").await?;
+        self.is_in_transaction = true;
+        Ok(())
+    }
+
+    pub(crate) async fn commit(&mut self) -> Result<(), ReconcileError> {
+        self.is_in_transaction = false;
+        self.query("COMMIT").await.map(drop)
+    }
+
+    /// Returns false if a table keeps its changes, as one of MyISAM does.
+    pub(crate) async fn roll_back(&mut self) -> Result<bool, ReconcileError> {
+        self.is_in_transaction = false;
+        self.query("ROLLBACK").await?;
+        if self.dialect.is_postgres() {
+            return Ok(true);
+        }
+        let warnings = self.query("SHOW WARNINGS").await?;
+        Ok(!warnings
+            .iter()
+            .any(|warning| warning.get(1).and_then(Option::as_deref) == Some(INCOMPLETE_ROLLBACK)))
     }
 
     /// Runs a query for some keys at a time. Its first columns are the key.
@@ -375,10 +397,15 @@ impl TableSource {
             return self.query_rows(sql).await;
         }
         // A setting of the session would stay behind in a pooler.
-        self.query("BEGIN").await?;
+        let needs_transaction = !self.is_in_transaction;
+        if needs_transaction {
+            self.begin().await?;
+        }
         self.query("SET LOCAL jit = off").await?;
         let rows = self.query_rows(sql).await?;
-        self.query("COMMIT").await?;
+        if needs_transaction {
+            self.commit().await?;
+        }
         Ok(rows)
     }
 
@@ -415,6 +442,7 @@ impl TableSource {
             key: table.key.iter().map(|name| (name.clone(), kind)).collect(),
             table,
             connection: Connection::open(&unused, None).await.unwrap(),
+            is_in_transaction: false,
             server_zone: None,
             types: Vec::new(),
             rules: Vec::new(),

@@ -22,6 +22,10 @@ pub struct ColumnRules {
     pub is_json_text: bool,
     /// `NOT NULL` without a default, so an `INSERT` must give it a value.
     pub is_required: bool,
+    /// Its default is the current time, in the zone of the session. Always false in SQLite.
+    pub defaults_to_now: bool,
+    /// MySQL's `ON UPDATE CURRENT_TIMESTAMP`: an `UPDATE` changes it, unless it assigns it.
+    pub changes_on_update: bool,
 }
 
 impl Connection {
@@ -44,6 +48,8 @@ impl Connection {
                     ignores_case: is_true(3),
                     is_json_text: is_true(4),
                     is_required: is_true(5),
+                    defaults_to_now: is_true(6),
+                    changes_on_update: is_true(7),
                     name: row.into_iter().next().and_then(Value::into_text).unwrap_or_default(),
                 }
             };
@@ -57,8 +63,10 @@ fn rules_query(dialect: Dialect, table: &Table) -> Sql<'_> {
         return Sql::new(
             "SELECT attname::text, attgenerated <> '', attidentity = 'a', \
              COALESCE(NOT collisdeterministic, false) OR format_type(atttypid, NULL) = 'citext', false, \
-             attnotnull AND NOT atthasdef AND attidentity = '' \
+             attnotnull AND NOT atthasdef AND attidentity = '', \
+             pg_get_expr(adbin, adrelid) ~ '^((now|[a-z]+_timestamp)[(][)]|(CURRENT_|LOCAL)TIMESTAMP([(][0-6][)])?)$' \
              FROM pg_attribute LEFT JOIN pg_collation ON pg_collation.oid = attcollation \
+             LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum \
              WHERE attnum > 0 AND NOT attisdropped AND attrelid = to_regclass(",
         )
         .param(table.quoted(dialect))
@@ -83,7 +91,9 @@ fn rules_query(dialect: Dialect, table: &Table) -> Sql<'_> {
         "SELECT column_name, COALESCE(generation_expression, '') <> '', 0, \
          COALESCE(RIGHT(collation_name, 3) = '_ci', 0), {is_json}, \
          is_nullable = 'NO' AND column_default IS NULL AND LOCATE('auto_increment', extra) = 0 \
-         AND COALESCE(generation_expression, '') = '' FROM information_schema.columns AS columns WHERE table_schema = "
+         AND COALESCE(generation_expression, '') = '', \
+         LOWER(CONVERT(column_default USING utf8mb4)) REGEXP '^(current_timestamp|now|sysdate)([(][0-6]{{0,1}}[)]){{0,1}}$', \
+         LOCATE('on update', LOWER(extra)) > 0 FROM information_schema.columns AS columns WHERE table_schema = "
     ));
     sql.append(table.mysql_schema())
         .text(" AND table_name = ")

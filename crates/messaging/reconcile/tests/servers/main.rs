@@ -2,6 +2,7 @@
 //! the variables.
 
 mod composite;
+mod far_end;
 mod meaning;
 mod repair;
 mod side_effects;

@@ -10,10 +10,9 @@ async fn repair(place: &Place, right: &Place) -> String {
     let right = right.table("id");
     let options = options(&[("name", "name")]);
     let differences = compare(&left, &right, &options, None).await.unwrap().differences;
-    let mut statements = repair_statements(&left, &right, &options, &differences).await.unwrap();
+    let statements = repair_statements(&left, &right, &options, &differences).await.unwrap();
     execute(&right, None, &statements).await.unwrap();
-    statements.retain(|statement| statement.starts_with("--"));
-    statements.join("\n")
+    Vec::from_iter(statements.iter().filter(|statement| statement.starts_with("--")).cloned()).join("\n")
 }
 
 async fn select(place: &Place, sql: &str) -> String {
