@@ -4,7 +4,8 @@
 //! - Two services can have events with the same ids. Their `ce_source` is different, because it has a random
 //!   part.
 //! - SQLite uses the ids of deleted rows again if the table has no `AUTOINCREMENT`. Then a number is added to
-//!   them, which grows whenever this becomes possible.
+//!   them, which grows whenever this becomes possible. It also grows when `numbering` finds that a server
+//!   does.
 
 use dibs_sql::{Connection, Sql, SqlError, Value};
 
@@ -18,7 +19,7 @@ pub(crate) const COLUMNS: &str = "outbox VARCHAR(200) NOT NULL PRIMARY KEY, sour
 pub(crate) struct Identity {
     /// Attribute `source` of CloudEvents.
     pub(crate) source: String,
-    /// How often SQLite may have started to use ids again.
+    /// How often the database may have started to use ids again.
     pub(crate) generation: i64,
 }
 

@@ -9,7 +9,7 @@
 //!   stops. `unread` asks the user about the other columns, and `rights` says which privileges to grant.
 //! - `source`: reads events, deletes or marks them (`completion`, `mark`), and waits for new ones (`wait`).
 //!   `lock`, `transaction` and `lease` make one relay the active one, and `identity` makes the ids of events
-//!   unique.
+//!   unique. `numbering` notices when a server uses ids again.
 //! - [`Target`]: where events go. `kafka` and `webhook` deliver them.
 //! - [`Relay`]: the loop. `refused` has the events that the target does not accept, and [`Errors`] shows them
 //!   to people, who can `skip` them. [`RefusedEvents`] does the same for a server, which opens a connection
@@ -30,6 +30,7 @@ mod layout;
 mod lease;
 mod lock;
 mod mark;
+mod numbering;
 mod order;
 mod refused;
 mod refused_events;

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use dibs_sql::{Connection, Dialect, Sql, SqlError, Value};
+use dibs_sql::{Connection, Dialect, Sql, SqlError, TransientCause, Value};
 use jiff::tz::TimeZone;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -20,6 +20,7 @@ use crate::{
     layout::{INLINE_BYTES, Layout},
     lease::{Lease, has_several_writers},
     lock::{Lock, connect_and_lock, unlock_session},
+    numbering::Numbering,
     table::{PARTS, end_transaction, shared_ids},
     transaction::Transaction,
     unread,
@@ -70,6 +71,8 @@ pub(crate) struct Source {
     completion: Completion,
     /// `None` if it is not necessary, or if the table `dibs_relays` cannot be used.
     identity: Option<Identity>,
+    /// `None` unless a server numbers the rows.
+    numbering: Option<Numbering>,
     time_zone: TimeZone,
     /// The statement that last set the zone of a MySQL session.
     session_zone: Option<String>,
@@ -118,19 +121,25 @@ impl Source {
         // The table `dibs_relays` stores the identity of an outbox: its CloudEvents source and its
         // generation. The table is optional, unless event ids or the lease depend on it.
         let needs_table = layout.rows.reuse_ids || has_several_writers;
-        let identity = if outbox.source.is_none() || needs_table {
+        let mut numbering = Numbering::find(&mut db, outbox, &layout).await?;
+        let identity = if outbox.source.is_none() || needs_table || numbering.is_some() {
             // SQLite can reuse the ids of deleted rows. The generation counts how often that may have begun,
             // and keeps event ids unique. It starts at 1 if a relay has used this file before.
             let generation = i64::from(layout.rows.reuse_ids && !lock.is_first);
             let loaded = Identity::load(&mut db, outbox, generation).await;
             match lock.finish(&mut db, loaded).await {
                 Err(error) if needs_table => return Err(error.into()),
+                // Going on without the generation would repeat ids.
+                Err(error) if is_outage(&error) => return Err(error.into()),
                 // Without the privilege to create a table, the source is the name of the outbox.
                 loaded => loaded.ok(),
             }
         } else {
             None
         };
+        if let Some(numbering) = &mut numbering {
+            load_numbering(&mut db, &mut lock, outbox, numbering, identity.as_ref()).await?;
+        }
         // The function that restores payloads applies only to MySQL.
         if db.dialect() != Dialect::Mysql {
             knowledge.restore = None;
@@ -157,6 +166,7 @@ impl Source {
             completion: Completion::new(&layout, outbox),
             layout,
             identity,
+            numbering,
             time_zone,
             session_zone: None,
             limit: FIRST_BATCH,
@@ -216,6 +226,11 @@ impl Source {
         }
         self.check_ids(&rows)?;
         let mut events: Vec<Event> = rows.into_iter().map(|row| self.event(row)).collect();
+        if self.follow_reset(&events).await? {
+            // The rows can be from before the reset, so the next pass reads again.
+            self.has_more = true;
+            return Ok(Vec::new());
+        }
         self.limit_size(&mut events);
         self.read_large_payloads(&mut events).await?;
 
@@ -228,6 +243,20 @@ impl Source {
             }
         }
         Ok(events)
+    }
+
+    /// Starts the next generation of event ids if the table's ids have started again. Returns whether it did.
+    async fn follow_reset(&mut self, events: &[Event]) -> Result<bool, RelayError> {
+        let lowest = events.iter().filter_map(|event| event.row.id.parse().ok()).min();
+        let (Some(numbering), Some(lowest)) = (&mut self.numbering, lowest) else { return Ok(false) };
+        if !numbering.is_reset(&mut self.db, &self.layout, lowest).await? {
+            return Ok(false);
+        }
+
+        let started = numbering.start_generation(&mut self.db, &self.outbox, self.identity.as_mut()).await;
+        self.lock.finish(&mut self.db, started).await?;
+        numbering.forget(&mut self.db).await?;
+        Ok(true)
     }
 
     /// Fails if a new column may say that rows are not due, or must be kept. Call it after reading the rows,
@@ -405,17 +434,24 @@ impl Source {
     /// Changes nothing if it fails.
     async fn complete_and_commit(&mut self, rows: &[RowId]) -> Result<u64, RelayError> {
         // The ids of Dibs' own outbox are unique, so one statement is enough there.
-        if self.lock.transaction.is_some() || self.outbox.table.is_none() {
+        let (completed, numbering) = if self.lock.transaction.is_some() || self.outbox.table.is_none() {
             let completed = self.complete_exactly(rows).await;
-            return self.lock.finish(&mut self.db, completed).await;
+            self.lock.finish(&mut self.db, completed).await?
+        } else {
+            self.db.begin().await?;
+            let completed = self.complete_exactly(rows).await;
+            end_transaction(&mut self.db, completed).await?
+        };
+
+        if numbering.is_some() {
+            self.numbering = numbering;
         }
-        self.db.begin().await?;
-        let completed = self.complete_exactly(rows).await;
-        end_transaction(&mut self.db, completed).await
+        Ok(completed)
     }
 
-    /// Fails if other rows are changed too. The caller must then roll back.
-    async fn complete_exactly(&mut self, rows: &[RowId]) -> Result<u64, RelayError> {
+    /// Fails if other rows are changed too. The caller must then roll back. Also returns the numbering that
+    /// holds after the commit, if it changes.
+    async fn complete_exactly(&mut self, rows: &[RowId]) -> Result<(u64, Option<Numbering>), RelayError> {
         let completed = self.completion.run(&mut self.db, &self.layout, rows).await?;
         if completed > rows.len() as u64 {
             return Err(shared_ids(&self.outbox));
@@ -423,7 +459,17 @@ impl Source {
         if self.layout.rows.reuse_ids {
             self.note_free_ids(rows).await?;
         }
-        Ok(completed)
+
+        // A row that has stayed would look like a new one with its id.
+        let mut next = None;
+        if let Some(numbering) = &self.numbering
+            && completed == rows.len() as u64
+        {
+            next = Some(
+                numbering.after_completion(&mut self.db, &self.outbox, self.identity.as_ref(), rows).await?,
+            );
+        }
+        Ok((completed, next))
     }
 
     /// Remembers if SQLite may use the ids of these rows again. A cleanup job can delete marked rows at any
@@ -623,7 +669,9 @@ impl Source {
         // Where the database reuses the ids of deleted rows, the row's id alone would not be a unique event
         // id.
         let id = match &self.identity {
-            Some(identity) if self.layout.rows.reuse_ids => identity.event_id(&row.id),
+            Some(identity) if self.layout.rows.reuse_ids || self.numbering.is_some() => {
+                identity.event_id(&row.id)
+            }
             _ => row.id.clone(),
         };
 
@@ -670,6 +718,34 @@ impl Source {
         };
         time.map(|time| time.to_string())
     }
+}
+
+/// Loads the ids that earlier relays have completed. Warns if `dibs_relays` cannot keep them.
+async fn load_numbering(
+    db: &mut Connection,
+    lock: &mut Lock,
+    outbox: &Outbox,
+    numbering: &mut Numbering,
+    identity: Option<&Identity>,
+) -> Result<(), SqlError> {
+    if let Some(identity) = identity {
+        let loaded = numbering.load(db, outbox, identity).await;
+        match lock.finish(db, loaded).await {
+            Err(error) if !is_outage(&error) => {}
+            result => return result,
+        }
+    }
+    tracing::warn!(
+        "the relay cannot write the table dibs_relays, so event ids repeat if the ids of {} start again while it is \
+         stopped, as after a TRUNCATE. This helps: CREATE, SELECT, INSERT and UPDATE on dibs_relays",
+        outbox.name()
+    );
+    Ok(())
+}
+
+/// Whether the same statement may succeed in a moment. One that lacks a privilege does not.
+fn is_outage(error: &SqlError) -> bool {
+    matches!(error, SqlError::Transient { cause, .. } if *cause != TransientCause::Denied)
 }
 
 fn bytes(value: Value<'static>) -> Option<Vec<u8>> {

@@ -291,6 +291,43 @@ async fn an_empty_list_of_rejected_events_is_doubted_without_the_privileges() {
 }
 
 #[tokio::test]
+async fn a_reset_of_the_ids_gives_new_event_ids() {
+    for (database, reset) in numbered_tables() {
+        checks::resets::give_new_ids(&database, reset).await;
+    }
+}
+
+#[tokio::test]
+async fn a_late_commit_and_an_event_that_is_sent_again_are_no_reset() {
+    for (database, _) in numbered_tables() {
+        checks::resets::are_not_lower_ids(&database).await;
+    }
+}
+
+#[tokio::test]
+async fn a_reset_stops_a_relay_that_cannot_store_a_generation() {
+    for database in [mariadb(), mysql()] {
+        checks::resets::stop_a_relay_without_its_table(&as_root(database)).await;
+    }
+}
+
+/// Tables whose rows are deleted or marked, each with a statement that lets its ids start again.
+fn numbered_tables() -> Vec<(Database, &'static str)> {
+    let partitioned = "CREATE TABLE TABLE_ (id BIGINT AUTO_INCREMENT PRIMARY KEY, aggregatetype TEXT, aggregateid TEXT, \
+                       type TEXT, payload JSON) PARTITION BY HASH (id) PARTITIONS 2";
+    let mut tables = vec![(Database { create: partitioned, ..mysql() }, "TRUNCATE TABLE_")];
+    for (database, reset) in [
+        (postgres_with_numbers(), "TRUNCATE TABLE_ RESTART IDENTITY"),
+        (mariadb(), "TRUNCATE TABLE_"),
+        (mysql(), "TRUNCATE TABLE_"),
+    ] {
+        tables.push((checks::marks::with_columns(&database, checks::marks::FLAG), reset));
+        tables.push((database, reset));
+    }
+    tables
+}
+
+#[tokio::test]
 async fn the_advised_privileges_suffice_and_reach_no_other_table() {
     let admin = Database { url: postgres().url.replace("dibs@", "postgres@"), ..postgres_with_numbers() };
     checks::rights::follow_the_advice(&admin, "schema").await;

@@ -4,6 +4,7 @@ pub(crate) mod changed_rows;
 pub(crate) mod marks;
 pub(crate) mod open_transactions;
 pub(crate) mod postgres;
+pub(crate) mod resets;
 pub(crate) mod rights;
 pub(crate) mod schedules;
 pub(crate) mod shapes;

@@ -102,7 +102,7 @@ pub(crate) async fn follow_the_advice(admin: &Database, namespace: &str) {
 }
 
 /// Lets the world connect as a new user, and returns its name.
-async fn add_user(world: &mut World, grant: &str) -> String {
+pub(super) async fn add_user(world: &mut World, grant: &str) -> String {
     let user = world.outbox.table.clone().unwrap();
     world.run("CREATE USER TABLE_").await;
     world.run(grant).await;
