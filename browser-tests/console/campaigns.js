@@ -122,7 +122,17 @@ for (const size of ['desk', 'phone']) {
     await seen(page, '2행 ‘1.23457E+15’: 엑셀이 바꾼 값으로 보입니다');
     await page.getByLabel('붙여 넣기').fill(`PIN\n${one}\n${two}\n${two}\nTotal`);
     await press(page, '번호 확인');
-    for (const text of ['번호 2개를 등록하시겠습니까', '1행 ‘PIN’: 제목', `4행 ‘${two}’: 중복`, '5행 ‘Total’: 합계']) {
+    await seen(page, '확인할 것이 2가지');
+    await inspect(page, `campaign-doubts-${size}`);
+    await press(page.getByRole('group', { name: '1행 ‘PIN’' }), '빼기');
+    await seen(page, '확인할 것이 1가지');
+    await press(page.getByRole('group', { name: '5행 ‘Total’' }), '빼기');
+    for (const text of [
+      '번호 2개를 등록하시겠습니까',
+      '1행 ‘PIN’: 직접 뺌',
+      `4행 ‘${two}’: 중복`,
+      '5행 ‘Total’: 직접 뺌',
+    ]) {
       await seen(dialog, text);
     }
     await inspect(page, `campaign-codes-${size}`);
@@ -130,9 +140,10 @@ for (const size of ['desk', 'phone']) {
     await press(dialog, '번호 등록');
     await seen(page, '번호 2개를 등록했습니다.');
 
-    const buffer = Buffer.from(`가,나\nX-7001,${two}\nX-7002,${three}\n`);
+    const buffer = Buffer.from(`가\t나\t금액\nX-7001\t${two}\t5,000\nX-7002\t${three}\t5,000\n`);
     await page.getByLabel('번호 파일').setInputFiles({ name: '번호.csv', mimeType: 'text/csv', buffer });
     await press(page, '번호 확인');
+    await press(page, '탭');
     await press(page, '2열 나');
     await press(dialog, '번호 등록');
     await seen(page, '번호 1개를 등록했습니다. 1개는 이미 등록한 번호입니다.');

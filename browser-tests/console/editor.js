@@ -415,8 +415,10 @@ await test('a refused attempt leaves no codes, in its own event or in one with t
   await refusedAt(page, '제휴사 번호', '번호가 수량보다 적습니다');
   equal([await codesOf('running'), await codesOf('partner-1')], [['OLD-1', 'OLD-2'], undefined]);
   await saveDraft(page);
-  await upload(page, '파일 올리기', '3월.csv', 'PIN\nPT-1\nPT-2\nPT-1\nPT-3\nTotal\n');
-  for (const text of ['읽은 번호 3개', '제외한 줄 3개', '제목 줄', '중복', '합계 줄']) await shown(page, text);
+  await upload(page, '파일 올리기', '3월.csv', '핀 번호\nPT-1\nPT-2\nPT-1\nPT-3\nTotal\n');
+  await inspect(page, 'editor-doubts-phone');
+  await press(page.getByRole('group', { name: '6행 ‘Total’' }), '빼기');
+  for (const text of ['읽은 번호 3개', '제외한 줄 3개', '제목 줄', '중복', '직접 뺌']) await shown(page, text);
   await inspect(page, 'editor-codes-phone');
   await field(page, '게시하면 즉시 오픈').check();
   await finish(page);
@@ -611,6 +613,23 @@ await test('an unclear file is explained, and the sheet and the column of a work
   await page.finish();
 });
 
+await test('each answer settles only its own doubt, after the separator and the column are chosen', async () => {
+  const pins = [1, 2, 3, 4].map((n) => `84${n}71205938${n}6410`);
+  const table = `${pins.map((pin) => `${pin};5,000\n`).join('')}30일 이내 사용;\n`;
+  const page = await openWithFile('doubts', 4, 'doubts.csv', table);
+  await press(page, '세미콜론(;)');
+  await field(page, '번호가 있는 열').selectOption('1');
+  await shown(page, '확인할 것이 2가지');
+  await press(page.getByRole('group', { name: '5행' }), '빼기');
+  await shown(page, '확인할 것이 1가지');
+  await shown(page, '엑셀이 반올림했을 수');
+  await press(page.getByRole('group', { name: '등 4개 행' }), '번호가 맞습니다');
+  await shown(page, '읽은 번호 4개');
+  await saveDraft(page);
+  equal(await codesOf('doubts'), pins);
+  await page.finish();
+});
+
 await test('rows without a code are skipped on request, and a file that another event has used is named', async () => {
   await server.api('campaigns/earlier/codes', 'U-1');
   await server.api('campaigns', { id: 'earlier', stock: 1, imported_codes: true });
@@ -618,7 +637,9 @@ await test('rows without a code are skipped on request, and a file that another 
   const table = 'No,PIN\n1,U-1\n2,\n3,U-3\n4,U-4\n5,U-5\n6,U-6\n7,U-7\n';
   const page = await openWithFile('again', 2, 'again.csv', table);
   await field(page, '번호가 있는 열').selectOption({ label: 'PIN' });
-  await press(page, '번호가 없는 줄 빼기');
+  await press(page.getByRole('group', { name: '3행' }), '빼기');
+  await shown(page, '확인할 것이 1가지');
+  await press(page.getByRole('group', { name: '1행 ‘PIN’' }), '빼기');
   await shown(page, '번호 U-1: 다른 이벤트(earlier)');
   await press(page, '임시 저장');
   await shown(page, '다른 이벤트에서 쓰는 번호가 있습니다');

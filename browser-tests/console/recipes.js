@@ -222,7 +222,7 @@ await test('every screen has the counts and times of the API, for every recipe',
   // The customer's page has the period only while there is something to win.
   for (const recipe of RECIPES) {
     const { id, stock } = recipe;
-    const codes = Array.from({ length: stock }, (_, n) => `${id}-100${n}`);
+    const codes = Array.from({ length: stock }, (_, n) => `${id}-${100_000 + n}`);
     if (recipe.imported_codes) await server.api(`campaigns/${id}/codes`, codes.join('\n'));
     await create(server, recipe, { benefit: `${id} 10%` });
     // Customers need no start for an event that has opened at once.

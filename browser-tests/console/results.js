@@ -25,7 +25,7 @@ async function signIn(address, { key = operator, ...options } = {}) {
 // An event in its third round. 24 people have won, a 25th came too late, and 8 have used their coupons.
 async function strawberryWeek(id) {
   const codes = [LONG_CODE, ...Array.from({ length: 209 }, (_, n) => `${id}-${1000 + n}`)];
-  await server.api(`campaigns/${id}/codes?allow_reuse=true`, codes.join('\n'));
+  await server.api(`campaigns/${id}/codes?allow_reuse=true&keep=shape`, codes.join('\n'));
   await server.api('campaigns', {
     id,
     title: `봄맞이 딸기 위크 ${id}`,

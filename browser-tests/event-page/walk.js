@@ -466,7 +466,7 @@ async function walkAll(newPhone, name) {
   for (const [index, recipe] of RECIPES.entries()) {
     const small = shrink(recipe, new Date().getFullYear() + 2 + index);
     const codes = Array.from({ length: small.stock }, (_, n) => `${small.id}-${n}`.toUpperCase());
-    if (small.imported_codes) await server.api(`campaigns/${small.id}/codes`, codes.join('\n'));
+    if (small.imported_codes) await server.api(`campaigns/${small.id}/codes?keep=shape`, codes.join('\n'));
     const hasPicture = small.choices || index % 2;
     await create(server, small, {
       ...texts,

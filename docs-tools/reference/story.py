@@ -108,7 +108,7 @@ def invite_to_cinema(server: Server) -> None:
     server.send_until_served("PUT", f"{cinema}/page", {"url": f"http://{server.address}/e/cinema"})
     server.prepare(f"{cinema}/publish")
     server.record("POST", f"{cinema}/links", {"link_users": ["kim", "lee"]})
-    server.record("POST", f"{cinema}/links/sheet", "member-1001\nmember-1002\n")
+    server.record("POST", f"{cinema}/links/sheet?skip_lines=0", "member-1001\nmember-1002\n")
     server.record("POST", f"{cinema}/links/withdraw", {"link_users": ["lee"]})
 
 

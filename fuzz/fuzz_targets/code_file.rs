@@ -5,7 +5,7 @@
 
 use std::io::{Cursor, Write};
 
-use dibs_sheets::{CodeFile, CodeFileOptions};
+use dibs_sheets::{Answers, CodeFile, CodeFileOptions};
 use libfuzzer_sys::fuzz_target;
 use zip::{CompressionMethod, ZipWriter, write::SimpleFileOptions};
 
@@ -29,7 +29,7 @@ fn workbook(data: &[u8]) -> Vec<u8> {
 
 fuzz_target!(|data: &[u8]| {
     for file in [data, &workbook(data)] {
-        match CodeFile::read(file, &CodeFileOptions::default()) {
+        match CodeFile::read(file, &CodeFileOptions::default(), &Answers::default()) {
             Ok(file) => assert!(file.codes().all(|code| code.is_ascii() && !code.is_empty())),
             Err(why) => assert!(why.to_string().len() < 5_000),
         }

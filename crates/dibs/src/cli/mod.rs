@@ -265,7 +265,7 @@ pub(crate) fn parse_args() -> Dibs {
         }
         None => empty.parse(&std::env::args_os().collect::<Vec<_>>()),
     };
-    parsed.map_err(outcome::advise_on_logging).unwrap_or_else(|error| outcome::hide_password(error).exit())
+    parsed.map_err(outcome::advise_on_flag).unwrap_or_else(|error| outcome::hide_password(error).exit())
 }
 
 /// Runs the command, prints its error if it fails, and returns the exit code.

@@ -50,9 +50,9 @@ pub(crate) fn name_variable(mut error: clap::Error, args: &[String]) -> clap::Er
     error
 }
 
-/// Replaces clap's tip for a flag such as `--log-level`. It would suggest `--log`, which is the location of
-/// the data.
-pub(crate) fn advise_on_logging(mut error: clap::Error) -> clap::Error {
+/// Replaces clap's tip for an unknown flag, where that misleads. For `--log-level` it would suggest `--log`,
+/// which is the location of the data.
+pub(crate) fn advise_on_flag(mut error: clap::Error) -> clap::Error {
     let text = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
     let typed = text(ContextKind::InvalidArg);
     let suggested = text(ContextKind::SuggestedArg);
@@ -62,6 +62,10 @@ pub(crate) fn advise_on_logging(mut error: clap::Error) -> clap::Error {
             error.remove(ContextKind::Usage);
         }
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![LOG_LEVEL_ADVICE.into()]));
+    }
+    if error.kind() == ErrorKind::UnknownArgument && typed == "--as-is" {
+        let tip = "leave it out, and answer each doubt about the file with --keep or --drop";
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     }
     error
 }

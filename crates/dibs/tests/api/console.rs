@@ -123,7 +123,7 @@ fn find_people(api: &Api<'_>, code: &str) {
         let campaign = json!({"id": id, "stock": 1, "imported_codes": true});
         api.call(
             "POST",
-            &format!("/v1/campaigns/{id}/codes?allow_reuse=true"),
+            &format!("/v1/campaigns/{id}/codes?allow_reuse=true&skip_lines=0"),
             &[("authorization", &format!("Bearer {ADMIN_KEY}"))],
             b"SAME-CODE",
         )

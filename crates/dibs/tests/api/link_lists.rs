@@ -76,6 +76,35 @@ fn a_number_format_damages_a_member_number_but_no_phone_number() {
 }
 
 #[test]
+fn the_header_of_members_is_declared_and_that_of_phone_numbers_need_not_be() {
+    let server = start(&["--links-only", "--public-url", "https://example.com"]);
+    let api = Api::new(&server.address);
+    api.post("/v1/campaigns", &json!({"id": "c", "stock": 9})).expect_status(201);
+    let upload = |query: &str, file: &[u8]| {
+        sheet(&api, &format!("/v1/campaigns/c/links/sheet?dry_run=true&{query}"), file)
+    };
+
+    for file in ["member_id\n7001\n7002\n", "skyblue,gold\nriver77,vip\n", "skyblue\nkim@a.kr\n"] {
+        let asked = upload("column=1&id_kind=member", file.as_bytes()).expect_status(422);
+        assert!(asked["reason"] == "header" && asked["first_rows"].is_array(), "{asked}");
+        assert!(asked["detail"].as_str().unwrap().contains("?skip_lines=0"), "{asked}");
+    }
+    for query in ["column=member_id", "skip_lines=1"] {
+        let read = upload(&format!("{query}&id_kind=member"), b"member_id\n7001\n7002\n").expect_status(200);
+        assert_eq!(
+            json!([read["count"], read["first"][0]["user"], read["encoding"]]),
+            json!([2, "7001", null])
+        );
+    }
+    // The title is "번호" in CP949.
+    let read = upload("id_kind=phone", b"\xb9\xf8\xc8\xa3\n010-2000-1111\n").expect_status(200);
+    assert_eq!(
+        json!([read["columns"], read["encoding"], read["left_out_count"]]),
+        json!([["번호"], "EUC-KR", 0])
+    );
+}
+
+#[test]
 fn a_document_that_reads_as_text_gives_no_links() {
     let server = start(&["--links-only", "--public-url", "https://example.com"]);
     let api = Api::new(&server.address);

@@ -43,12 +43,12 @@ pub(crate) fn check_answers(coverage: &Coverage) {
         format!("https://events.example.com/e/c#token={}", made["token"].as_str().unwrap())
     );
     let list = "이름,회원번호\n김,kim\n이,lee\n김,kim\n".as_bytes();
-    let answer = sheet(&api, "/v1/campaigns/c/links/sheet?column=2", list).expect_status(200);
+    let answer = sheet(&api, "/v1/campaigns/c/links/sheet?column=2&skip_lines=1", list).expect_status(200);
     assert_eq!((&answer["count"], &answer["repeated"]), (&json!(2), &json!([{"line": 4, "user": "kim"}])));
     // The workbook is a list again, and its last column has the links.
     let workbook = BASE64.decode(answer["workbook"].as_str().unwrap().as_bytes()).unwrap();
-    let again =
-        sheet(&api, "/v1/campaigns/c/links/sheet?column=3&dry_run=true", &workbook).expect_status(200);
+    let again = sheet(&api, "/v1/campaigns/c/links/sheet?column=3&skip_lines=1&dry_run=true", &workbook)
+        .expect_status(200);
     assert_eq!((&again["first"][0]["user"], &again["workbook"]), (&made["url"], &Value::Null));
     api.post("/v1/campaigns/c/links/withdraw", &users).expect_status(200);
     api.post("/v1/campaigns/c/links/withdraw", &json!({"link_users": ["cho"]}))

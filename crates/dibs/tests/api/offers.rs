@@ -41,7 +41,7 @@ pub(crate) fn check_pages(api: &Api<'_>) {
 
 pub(crate) fn check_files_of_codes(api: &Api<'_>) {
     let table = "순번,PIN\n1,0044-A\n2,0044-B\n3,0044-A\n합계,3\n".as_bytes();
-    let read = send(api, "POST", "/v1/code-files?column=PIN", table).expect_status(200);
+    let read = send(api, "POST", "/v1/code-files?column=PIN&drop=shape:5", table).expect_status(200);
     assert_eq!((&read["count"], &read["column"], &read["left_out_count"]), (&json!(2), &json!(2), &json!(3)));
     let unclear =
         send(api, "POST", "/v1/code-files", b"A1,B1\nA2,B2\nA3,B3\n").expect_problem(422, "invalid_request");
@@ -52,8 +52,9 @@ pub(crate) fn check_files_of_codes(api: &Api<'_>) {
     api.post("/v1/campaigns", &json!({"id": "file", "stock": 2, "imported_codes": true, "draft": true}))
         .expect_status(201);
     api.post("/v1/campaigns/file/publish", &Value::Null).expect_problem(422, "codes_missing");
-    let imported = send(api, "POST", "/v1/campaigns/file/codes?column=PIN", table).expect_status(200);
-    assert_eq!((&imported["total"], &imported["left_out"][1]["reason"]), (&json!(2), &json!("total")));
+    let imported =
+        send(api, "POST", "/v1/campaigns/file/codes?column=PIN&drop=shape:5", table).expect_status(200);
+    assert_eq!((&imported["total"], &imported["left_out"][1]["reason"]), (&json!(2), &json!("dropped")));
     api.post("/v1/campaigns/file/publish", &Value::Null).expect_status(200);
     assert_eq!(api.claim("file", "u").expect_status(201)["code"], "0044-A");
 }

@@ -41,8 +41,8 @@ fn a_code_of_a_winner_is_refused_whatever_became_of_its_coupon() {
         let body = if id == "used" { json!({"by": "till"}) } else { Value::Null };
         api.post(&format!("/v1/{step}"), &body).expect_status(200);
         for code in [format!("{id}-1"), format!("{}1", id.to_uppercase())] {
-            let file = format!("code\nNEW-1\n{code}\n");
-            for query in ["?dry_run=true", ""] {
+            let file = format!("번호\nNEW-1\n{code}\n");
+            for query in ["?keep=shape&dry_run=true", "?keep=shape"] {
                 let refusal = import(&api, "next", query, &file).expect_problem(409, "codes_in_use");
                 assert_eq!(
                     json!([refusal["campaigns"], refusal["line"], refusal["cell"]]),
@@ -52,7 +52,8 @@ fn a_code_of_a_winner_is_refused_whatever_became_of_its_coupon() {
                     refusal["detail"].as_str().unwrap().starts_with(&format!("winners of {id} have 1 of"))
                 );
             }
-            let preview = api.call("POST", "/v1/code-files", &[], file.as_bytes()).expect_status(200);
+            let preview =
+                api.call("POST", "/v1/code-files?keep=shape", &[], file.as_bytes()).expect_status(200);
             assert_eq!(
                 preview["in_use"],
                 json!([{"campaign": id, "won": 1, "unused": 0, "first": {"line": 3, "code": code}}])
@@ -119,7 +120,7 @@ fn leftovers_of_an_ended_campaign_leave_its_list() {
 #[test]
 fn only_one_of_simultaneous_imports_gets_the_codes() {
     let server = Server::start(&[]);
-    let codes: String = (0..5_000).map(|number| format!("C-{number}\n")).collect();
+    let codes: String = (0..5_000).map(|number| format!("C-{number:04}\n")).collect();
     let mut statuses = std::thread::scope(|scope| {
         let (address, codes) = (&server.address, &codes);
         let start = |id| scope.spawn(move || import(&Api::new(address), id, "", codes).status);
@@ -134,12 +135,66 @@ fn the_command_names_the_line_of_the_file_and_its_flag_allows_reuse() {
     let (server, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
     create(&Api::new(&server.address), "old", &json!({}));
     let (file, url) = (folder.path().join("codes.csv"), server.url());
-    std::fs::write(&file, "no,code\n1,N-1\n\n2,N-2\n3,old-2\n").unwrap();
+    std::fs::write(&file, "no,code\n1,new-1\n\n2,new-2\n3,old-2\n").unwrap();
     let command = ["campaign", "import-codes", "new", file.to_str().unwrap(), "--column=code", "--url", &url];
     let refused = run_dibs(&command);
     let said = String::from_utf8_lossy(&refused.stderr);
     assert!(refused.status.code() == Some(1) && said.contains("old-2 in line 5"), "{said}");
     assert!(run_dibs(&[&command[..], &["--allow-reuse"]].concat()).status.success());
+}
+
+#[test]
+fn all_doubts_come_at_once_and_each_answer_settles_its_own() {
+    let server = Server::start(&[]);
+    let api = Api::new(&server.address);
+    let file = "STARBUCKS5000\n7KQ2-M9XW\nP3ZD-8RNV\n7kq2m9xw\nValid for 30 days\n";
+    let asked = import(&api, "c", "", file).expect_problem(422, "invalid_request");
+    let doubts = json!([
+        {"reason": "not_a_code", "name": "not_a_code", "count": 1, "line": 5, "cell": "Valid for 30 days", "can_keep": false},
+        {"reason": "duplicate", "name": "duplicate", "count": 1, "line": 4, "cell": "7kq2m9xw", "can_keep": true},
+        {"reason": "shape", "name": "shape:1", "count": 1, "line": 1, "cell": "STARBUCKS5000", "can_keep": true},
+    ]);
+    assert_eq!(asked["doubts"], doubts);
+    assert!(asked["detail"].as_str().unwrap().ends_with("?drop=shape:1 or ?keep=shape:1"), "{asked}");
+
+    let asked = import(&api, "c", "?drop=not_a_code,duplicate", file).expect_status(422);
+    assert_eq!(asked["doubts"], json!([doubts[2]]));
+    import(&api, "c", "?drop=not_a_code,duplicate,shape:1", file).expect_status(200);
+    assert_eq!(unused(&api, "c"), json!(["7KQ2-M9XW", "P3ZD-8RNV"]));
+
+    let former = import(&api, "c", "?as_is=true", file).expect_status(422);
+    assert!(former["detail"].as_str().unwrap().contains("keep"), "{former}");
+}
+
+#[test]
+fn the_command_takes_answers_and_removes_what_was_kept() {
+    let (server, folder) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    let api = Api::new(&server.address);
+    let (file, url) = (folder.path().join("codes.txt"), server.url());
+    // The title of the second column is "핀" in CP949.
+    std::fs::write(
+        &file,
+        b"no\t\xc7\xc9\tprice\n1\tA-1\t5,000\n2\tA-2\t5,000\n3\tA-30\t5,000\n4\tSUM9999\t5,000\n",
+    )
+    .unwrap();
+    let run = |command: &str, flags: &str| {
+        let start = ["campaign", command, "c", file.to_str().unwrap(), "--column=2", "--url", &url];
+        let output = run_dibs(&Vec::from_iter(start.into_iter().chain(flags.split_whitespace())));
+        (output.status.code().unwrap(), String::from_utf8_lossy_owned(output.stderr))
+    };
+    for (flags, status, expected) in [
+        ("", 1, "--separator tab or --separator comma"),
+        ("--separator tab --keep shape:4", 1, "--drop shape:5 or --keep shape:5"),
+        ("--separator tab --keep shapes", 2, "no doubt"),
+        ("--as-is", 2, "--keep or --drop"),
+        ("--separator tab --keep shape:4 --drop shape:5", 0, "Assumed encoding: EUC-KR"),
+    ] {
+        let (exit, said) = run("import-codes", flags);
+        assert!(exit == status && said.contains(expected), "{flags}: {exit} {said}");
+    }
+    assert_eq!(unused(&api, "c"), json!(["A-1", "A-2", "A-30"]));
+    assert_eq!(run("remove-codes", "--separator tab --yes").0, 0);
+    assert_eq!(unused(&api, "c"), json!([]));
 }
 
 #[test]

@@ -115,7 +115,7 @@ fn every_event_is_one_request_and_gives_out_exactly_what_its_rules_allow() {
         for event in [event.clone(), shrink(event.clone())] {
             let path = format!("/v1/campaigns/{}", event["id"].as_str().unwrap());
             if event["imported_codes"] == true {
-                let codes: String = (0..1_000).map(|number| format!("P{number}\n")).collect();
+                let codes: String = (0..1_000).map(|number| format!("P{number:03}\n")).collect();
                 api.call("POST", &format!("{path}/codes?allow_reuse=true"), &[], codes.as_bytes())
                     .expect_status(200);
             }

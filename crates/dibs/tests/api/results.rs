@@ -66,10 +66,14 @@ pub(crate) fn check_report(api: &Api<'_>) {
     get("winners.xlsx?zone=Seoul").expect_problem(422, "invalid_request");
     let workbook = get("winners.xlsx?lang=ko&zone=Asia/Seoul&find=kim").bytes;
     let options = dibs_sheets::CodeFileOptions { column: Some("쿠폰 번호".into()), ..Default::default() };
-    let file = dibs_sheets::CodeFile::read(&workbook, &options).unwrap();
+    let file =
+        dibs_sheets::CodeFile::read(&workbook, &options, &dibs_sheets::Answers::default().or_keep_all())
+            .unwrap();
     assert_eq!(file.codes().collect::<Vec<_>>(), [&used, &cancelled]);
     let workbook = get("winners.xlsx?lang=ko&find=kim&without_cancelled=true").bytes;
-    let file = dibs_sheets::CodeFile::read(&workbook, &options).unwrap();
+    let file =
+        dibs_sheets::CodeFile::read(&workbook, &options, &dibs_sheets::Answers::default().or_keep_all())
+            .unwrap();
     assert_eq!(file.codes().collect::<Vec<_>>(), [used]);
 }
 
@@ -124,7 +128,9 @@ fn the_workbook_without_cancelled_coupons_leaves_out_unpaid_reservations() {
         skip_lines: Some(1),
         ..Default::default()
     };
-    let file = dibs_sheets::CodeFile::read(&workbook, &options).unwrap();
+    let file =
+        dibs_sheets::CodeFile::read(&workbook, &options, &dibs_sheets::Answers::default().or_keep_all())
+            .unwrap();
     assert_eq!(file.codes().collect::<Vec<_>>(), ["paid"]);
 }
 

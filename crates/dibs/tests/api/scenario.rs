@@ -320,7 +320,7 @@ fn remove_codes(api: &Api<'_>) {
     };
     let codes = |after: &str| api.get_as_admin(&format!("/v1/campaigns/wrong/codes?limit=2{after}"));
     codes("").expect_problem(404, "unknown_campaign");
-    post("?skip_lines=0&as_is=true", "header\nW-1\nW-2\nW-3").expect_status(200);
+    post("?skip_lines=0&keep=shape", "header\nW-1\nW-2\nW-3").expect_status(200);
     assert_eq!(post("/remove", "HEADER").expect_status(200), json!({"removed": 1, "used": 0}));
     api.post(
         "/v1/campaigns",
@@ -543,24 +543,24 @@ fn redeem_coupons(api: &Api<'_>) {
 fn redeem_ambiguous_codes(api: &Api<'_>) {
     let admin = [("authorization", &*format!("Bearer {ADMIN_KEY}"))];
     for id in ["left", "right"] {
-        let import = |query| api.call("POST", &format!("/v1/campaigns/{id}/codes{query}"), &admin, b"SAME");
+        let import = |query| api.call("POST", &format!("/v1/campaigns/{id}/codes{query}"), &admin, b"SAME-1");
         if id == "right" {
             import("").expect_problem(409, "codes_in_use");
         }
         import("?allow_reuse=true").expect_status(200);
         api.post("/v1/campaigns", &json!({"id": id, "stock": 1, "imported_codes": true})).expect_status(201);
-        assert_eq!(api.claim(id, id).expect_status(201)["code"], "SAME");
+        assert_eq!(api.claim(id, id).expect_status(201)["code"], "SAME-1");
     }
-    let both = api.get_as_admin("/v1/coupons/SAME").expect_problem(409, "ambiguous_code");
+    let both = api.get_as_admin("/v1/coupons/SAME-1").expect_problem(409, "ambiguous_code");
     assert_eq!(both["campaigns"].as_array().unwrap().len(), 2);
-    api.post("/v1/coupons/SAME/redeem", &json!({"by": "x"})).expect_problem(409, "ambiguous_code");
-    api.post("/v1/coupons/SAME/unredeem", &Value::Null).expect_problem(409, "ambiguous_code");
-    assert_eq!(api.get_as_admin("/v1/coupons/SAME?campaign=right").expect_status(200)["user"], "right");
+    api.post("/v1/coupons/SAME-1/redeem", &json!({"by": "x"})).expect_problem(409, "ambiguous_code");
+    api.post("/v1/coupons/SAME-1/unredeem", &Value::Null).expect_problem(409, "ambiguous_code");
+    assert_eq!(api.get_as_admin("/v1/coupons/SAME-1?campaign=right").expect_status(200)["user"], "right");
     assert_eq!(
-        api.post("/v1/coupons/SAME/redeem?campaign=left", &json!({"by": "x"})).expect_status(200)["user"],
+        api.post("/v1/coupons/SAME-1/redeem?campaign=left", &json!({"by": "x"})).expect_status(200)["user"],
         "left"
     );
-    assert_eq!(api.get_as_admin("/v1/coupons/SAME?campaign=right").expect_status(200)["state"], "won");
+    assert_eq!(api.get_as_admin("/v1/coupons/SAME-1?campaign=right").expect_status(200)["state"], "won");
 }
 
 fn call_operator_endpoints(api: &Api<'_>) {

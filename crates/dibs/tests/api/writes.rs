@@ -125,10 +125,16 @@ fn walk<'w>(world: &'w World, coverage: &'w Coverage, mut visit: impl FnMut(Walk
 }
 
 impl Walk<'_> {
+    /// `query` begins with `?`. The sample can have one of its own.
+    fn target(&self, query: &str) -> String {
+        let path = &self.sample.path;
+        format!("{path}{}", if path.contains('?') { query.replacen('?', "&", 1) } else { query.into() })
+    }
+
     fn send(&self, query: &str, header: Option<(&str, &str)>, body: &[u8]) -> Response {
         let login = format!("Bearer {ADMIN_KEY}");
         let headers = Vec::from_iter([("authorization", &*login)].into_iter().chain(header));
-        self.api.call(&self.method, &format!("{}{query}", self.sample.path), &headers, body)
+        self.api.call(&self.method, &self.target(query), &headers, body)
     }
 
     /// Whether Dibs reads the members of the body.
@@ -185,12 +191,8 @@ impl Walk<'_> {
     fn refuse_names(&self) {
         let (mut connection, login) = (Connection::open(&self.api.address), format!("Bearer {ADMIN_KEY}"));
         let mut refuse = |query: &str, body: &[u8]| {
-            let answer = connection.request(
-                &self.method,
-                &format!("{}{query}", self.sample.path),
-                &[("authorization", &login)],
-                body,
-            );
+            let answer =
+                connection.request(&self.method, &self.target(query), &[("authorization", &login)], body);
             assert_eq!(answer.status, 422, "{query} {}: {}", String::from_utf8_lossy(body), answer.text());
         };
         let (query, members) = (names_of(self.operation, "query"), names_of(self.operation, "body"));
@@ -438,8 +440,9 @@ fn every_write_happens_once_for_its_key_and_is_in_the_journal_after_a_crash() {
         }
         // The walk has an erasure, which ends the answers that can name a customer.
         let unkept = ["/v1/coupons/", "/v1/erasures", "/v1/sagas", "/v1/take-over/receipts"];
-        let is_personal =
-            ["/links", "/links/sheet", "/grants"].iter().any(|end| route.sample.path.ends_with(end));
+        let is_personal = ["/links", "/links/sheet?skip_lines=0", "/grants"]
+            .iter()
+            .any(|end| route.sample.path.ends_with(end));
         let is_kept = route.kind == RouteKind::Write
             && !is_personal
             && !unkept.iter().any(|path| route.sample.path.starts_with(path));

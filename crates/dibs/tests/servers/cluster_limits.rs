@@ -192,7 +192,7 @@ fn three_nodes_keep_the_limits_of_each_train_and_each_member() {
 fn codes_that_all_nodes_import_at_once_go_to_one_campaign_at_most() {
     let cluster = Cluster::start();
     for round in 0..10 {
-        let file = Vec::from_iter((0..200).map(|number| format!("GIFT-{round}X{number}"))).join("\n");
+        let file = Vec::from_iter((0..200).map(|number| format!("GIFT-{round}X{number:03}"))).join("\n");
         let path = |node: usize| format!("/v1/campaigns/c{round}-{node}/codes");
         let import = &|node: usize| call(&cluster.nodes[node], "POST", &path(node), &file).status;
         let mut statuses = thread::scope(|scope| {

@@ -18,7 +18,7 @@ use dibs_log::{
     PartitionLog,
     records::{self, Isolation, RecordError, RecordReader},
 };
-use dibs_model::{CampaignId, Offset, limits, read_symbol};
+use dibs_model::{CampaignId, Offset, limits, read_symbol, simple_code};
 
 /// Marks a removed code. No code can begin with it.
 pub const REMOVED: char = '!';
@@ -304,24 +304,19 @@ impl Imported {
         }
 
         let same = self.simple.get(&simple_hash(code)).filter(|same| same.count == 1)?;
-        simple(self.code(same.combined)?).eq(simple(code)).then_some(same.combined)
+        simple_code(self.code(same.combined)?).eq(simple_code(code)).then_some(same.combined)
     }
-}
-
-/// The letters and digits of a code, in capitals.
-fn simple(code: &str) -> impl Iterator<Item = char> {
-    code.chars().filter(|char| char.is_ascii_alphanumeric()).map(|char| char.to_ascii_uppercase())
 }
 
 /// A hash of a code that does not depend on how people type it. It serves searches for both kinds of code, so
 /// it takes the letter O for 0, as generated codes do. The campaign then confirms a match.
 pub(crate) fn hash(code: &str) -> u32 {
-    hash_bytes(simple(code).map(|char| read_symbol(char as u8)))
+    hash_bytes(simple_code(code).map(|char| read_symbol(char as u8)))
 }
 
 /// A hash that keeps the imported codes `A0` and `AO` apart.
 fn simple_hash(code: &str) -> u32 {
-    hash_bytes(simple(code).map(|char| char as u8))
+    hash_bytes(simple_code(code).map(|char| char as u8))
 }
 
 fn hash_bytes(bytes: impl Iterator<Item = u8>) -> u32 {

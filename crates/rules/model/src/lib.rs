@@ -34,7 +34,7 @@ pub use command::{
 pub use ids::{CampaignId, IdError, IdempotencyKey, KeyName, Offset, Partition, Rank, Timestamp, UserId};
 pub use keys::{Keys, Text};
 pub use params::{ClaimParams, Terms};
-pub use pattern::{Pattern, PatternError, read_symbol};
+pub use pattern::{Pattern, PatternError, read_symbol, simple_code};
 pub use rules::{RULES, Rule};
 pub use salt::Salt;
 pub use spec_error::SpecError;

@@ -18,6 +18,11 @@ pub fn read_symbol(typed: u8) -> u8 {
     }
 }
 
+/// The letters and digits of a code, in capitals. People take two codes for the same if these are equal.
+pub fn simple_code(code: &str) -> impl Iterator<Item = char> {
+    code.chars().filter(char::is_ascii_alphanumeric).map(|char| char.to_ascii_uppercase())
+}
+
 /// Bits per symbol.
 pub const BITS_PER_SYMBOL: u32 = 5;
 

@@ -11,11 +11,39 @@ pub struct FileOptions {
     pub column: Option<String>,
     /// Name of the sheet. By default, the only one that is not empty.
     pub sheet: Option<String>,
-    /// Number of lines before the first code. By default, they are found by their content.
+    /// Number of lines before the first code or customer. A title in `column` declares it too. A list of
+    /// member ids needs one of the two.
     pub skip_lines: Option<u32>,
-    /// Also takes codes that look like a mistake, such as NULL, lost zeros, rounded numbers or hidden rows.
-    #[serde(default)]
-    pub as_is: bool,
+    /// Separator of the columns of a text: `tab`, `semicolon`, `comma` or `pipe`. Required if most lines have
+    /// several of them.
+    pub separator: Option<String>,
+}
+
+/// Answers to the `doubts` about a file with codes.
+#[derive(Deserialize, JsonSchema)]
+pub struct FileAnswers {
+    /// Takes the rows of these doubts. Separate their names by commas, as in `lost_zeros,shape:7`. A reason
+    /// without a line answers all its doubts.
+    pub keep: Option<String>,
+    /// Leaves out the rows of these doubts, which are named in the same way.
+    pub drop: Option<String>,
+}
+
+/// Rows of a file that may have no real codes.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct FileDoubt {
+    /// The cause, as in the `reason` of a problem.
+    pub reason: String,
+    /// Its name in `keep` and `drop`.
+    pub name: String,
+    /// Number of rows.
+    pub count: usize,
+    /// The first of them, from 1.
+    pub line: usize,
+    /// The cell in that line.
+    pub cell: String,
+    /// False if the rows can only be dropped.
+    pub can_keep: bool,
 }
 
 /// What an import does with codes of other campaigns.
@@ -67,6 +95,9 @@ pub struct CodeFile {
     pub left_out: Vec<LeftOutRow>,
     /// Number of all rows that are left out.
     pub left_out_count: usize,
+    /// The encoding that was assumed for a text that is not Unicode, such as `EUC-KR`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub encoding: Option<String>,
     /// Up to 10 campaigns that use codes of the file. An import into another campaign needs `allow_reuse`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub in_use: Vec<CodesInUse>,
@@ -89,7 +120,7 @@ pub struct LeftOutRow {
     /// Its content.
     pub text: String,
     /// Why it is left out.
-    #[schemars(extend("enum" = ["header", "total", "empty", "repeated"]))]
+    #[schemars(extend("enum" = ["header", "dropped", "empty", "repeated"]))]
     pub reason: String,
 }
 
@@ -104,7 +135,10 @@ pub struct ImportedCodes {
     /// there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub moved: Option<usize>,
-    /// The first headers and rows of totals, if the file has any.
+    /// The encoding that was assumed for a text that is not Unicode, such as `EUC-KR`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub encoding: Option<String>,
+    /// The first rows that are left out as a header or by an answer, if the file has any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<LeftOutRow>,
 }

@@ -33,6 +33,9 @@ pub struct ListOptions {
     /// Gives links to `hidden_rows`, and to ids that are `changed_by_excel` only in their format. Separate
     /// the reasons by commas. `hidden_rows:17` accepts only line 17.
     pub accept_rows: Option<String>,
+    /// Stands for `accept_rows=hidden_rows,changed_by_excel`.
+    #[serde(default)]
+    pub as_is: bool,
 }
 
 /// The customers who get links.
@@ -83,6 +86,8 @@ pub struct LinkSheet {
     pub columns: Vec<String>,
     /// The column with the user ids, from 1.
     pub column: usize,
+    /// The encoding that was assumed for a text that is not Unicode, such as `EUC-KR`.
+    pub encoding: Option<String>,
     /// The first ten rows of the file, with its header.
     pub first_rows: Vec<FileRow>,
     /// The first three customers.

@@ -318,28 +318,36 @@ pub struct Problem {
     pub line: Option<usize>,
     /// With `reason` or `codes_in_use`: the cell in that line.
     pub cell: Option<String>,
-    /// With `reason`: the columns or sheets of the file.
+    /// With `reason`: the columns, sheets or separators of the file.
     pub choices: Option<Vec<String>>,
+    /// For a file with codes: all doubts that need an answer. `reason`, `line` and `cell` are those of the
+    /// first.
+    pub doubts: Option<Vec<crate::codes::FileDoubt>>,
     /// For a list of customers that could be read: its first ten rows.
     pub first_rows: Option<Vec<crate::links::FileRow>>,
 }
 
-const FILE_REASONS: [&str; 22] = [
+const FILE_REASONS: [&str; 27] = [
     "no_codes",
     "unreadable",
     "too_large",
     "sheet",
     "column",
+    "separator",
     "header",
+    "answer",
     "open_quote",
     "empty_cell",
     "not_a_code",
     "changed_by_excel",
-    "word",
+    "duplicate",
+    "shape",
+    "columns",
+    "outer_row",
+    "placeholder",
     "rounded",
     "lost_zeros",
     "phone_numbers",
-    "cut_off",
     "hidden_rows",
     "hidden_column",
     "not_a_user",

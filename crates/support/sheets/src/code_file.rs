@@ -2,36 +2,42 @@
 //! workbook.
 //!
 //! The result is a list of codes and a description of what was understood, or the reason why this is not
-//! clear.
+//! clear. `layout` finds the column and the header, `column` takes the codes, and `review` has the doubts
+//! about them (docs/decisions/0078).
 
+mod answers;
 mod bounds;
 mod column;
 mod customers;
+mod doubt;
 mod formats;
 mod joined;
 mod layout;
 mod lines;
 mod original;
 mod package;
+mod review;
 mod row;
+mod separator;
+mod shape;
 mod sheet;
 mod strings;
-mod suspicion;
 #[cfg(test)]
 mod tests;
 mod text;
-mod titles;
 mod unclear;
 mod workbook;
 
 use std::{collections::BTreeMap, fmt};
 
-use self::{column::Column, layout::Layout, original::Keep, row::Row, workbook::Workbook};
 pub use self::{
+    answers::Answers,
     column::LeftOut,
     customers::{Customer, CustomerList, Damage, IdColumn},
+    doubt::Doubt,
     unclear::Unclear,
 };
+use self::{column::Column, layout::Layout, original::Keep, row::Row, workbook::Workbook};
 
 /// Maximum number of rows in which the header is searched.
 const SAMPLE_ROWS: usize = 10_000;
@@ -51,6 +57,8 @@ pub struct CodeFile {
     pub left_out: Vec<LeftOut>,
     /// Number of rows that were left out, by their reason.
     pub left_out_counts: BTreeMap<&'static str, usize>,
+    /// The encoding that was assumed for a text that is not Unicode.
+    pub encoding: Option<&'static str>,
     /// Last line before the first code. 0 without a header.
     header_end: usize,
     /// Number of rows whose code the workbook hides.
@@ -66,8 +74,8 @@ pub struct CodeFileOptions {
     pub skip_lines: Option<usize>,
     /// Name of the sheet with the codes.
     pub sheet: Option<String>,
-    /// Also takes codes that look like a mistake.
-    pub as_is: bool,
+    /// The separator of a text's columns, as its name or its character.
+    pub separator: Option<String>,
 }
 
 impl CodeFile {
@@ -76,17 +84,24 @@ impl CodeFile {
     /// # Errors
     ///
     /// If it is not clear what the codes are, or the file is past a limit.
-    pub fn read(bytes: &[u8], options: &CodeFileOptions) -> Result<CodeFile, Unclear> {
+    pub fn read(bytes: &[u8], options: &CodeFileOptions, answers: &Answers) -> Result<CodeFile, Unclear> {
         let mut table = Table { options, sample: Vec::new(), sample_bytes: 0, rows: 0, column: None };
-        let SheetInfo { hidden_columns, .. } =
-            read_rows(bytes, options.sheet.as_deref(), Keep::Cleaned, &mut |row| table.add(row))?;
+        let SheetInfo { hidden_columns, encoding, .. } =
+            read_rows(bytes, options, Keep::Cleaned, &mut |row| table.add(row))?;
         table.choose_column()?;
+
         let mut column = table.column.ok_or_else(column::no_codes)?;
-        let hidden = column.check(hidden_columns[column.layout.column])?;
-        let left_out = column.take_left_out();
-        let Column { layout: Layout { columns, column, .. }, codes, left_out_counts, header_end, .. } =
-            column;
-        Ok(CodeFile { codes, columns, column, left_out, left_out_counts, header_end, hidden })
+        let hidden = column.settle(answers, hidden_columns[column.layout.column])?;
+        Ok(CodeFile {
+            left_out: column.left_out.take_listed(),
+            left_out_counts: column.left_out.counts,
+            codes: column.codes,
+            columns: column.layout.columns,
+            column: column.layout.column,
+            encoding,
+            header_end: column.header_end,
+            hidden,
+        })
     }
 
     /// The codes without their lines.
@@ -94,10 +109,10 @@ impl CodeFile {
         self.codes.iter().map(|(_, code)| code.as_str())
     }
 
-    /// Names the first lines that repeat a code, of `count` in all.
-    fn list_repeated_lines(&self, count: usize) -> String {
-        let repeated = self.left_out.iter().filter(|row| row.reason == "repeated");
-        let mut lines = Vec::from_iter(repeated.map(|row| format!("line {}", row.line)));
+    /// Names the first lines that were left out for a reason, of `count` in all.
+    fn list_lines(&self, reason: &str, count: usize) -> String {
+        let rows = self.left_out.iter().filter(|row| row.reason == reason);
+        let mut lines = Vec::from_iter(rows.map(|row| format!("line {}", row.line)));
         if lines.len() < count {
             lines.push("…".to_owned());
         }
@@ -116,15 +131,18 @@ impl fmt::Display for CodeFile {
             (_, 0) => write!(f, ", in the column {}", self.column + 1)?,
             _ => write!(f, ", in the column {}", self.columns[self.column])?,
         }
+        if let Some(encoding) = self.encoding {
+            write!(f, ". Assumed encoding: {encoding}")?;
+        }
         if self.hidden > 0 {
             write!(f, ". Hidden in the workbook: {}", self.hidden)?;
         }
         let describe = |(reason, count): (&&str, &usize)| match (*reason, self.header_end) {
             ("header", 1) => "line 1 (header)".to_owned(),
             ("header", last) => format!("lines 1 to {last} (header)"),
-            ("total", _) => format!("rows of totals: {count}"),
+            ("dropped", _) => format!("dropped rows: {count} ({})", self.list_lines(reason, *count)),
             ("empty", _) => format!("rows without a code: {count}"),
-            _ => format!("repeated codes: {count} ({})", self.list_repeated_lines(*count)),
+            _ => format!("repeated codes: {count} ({})", self.list_lines(reason, *count)),
         };
         let left_out: Vec<String> = self.left_out_counts.iter().map(describe).collect();
         if left_out.is_empty() { Ok(()) } else { write!(f, ". Left out: {}", left_out.join(", ")) }
@@ -136,29 +154,36 @@ struct SheetInfo {
     hidden_columns: [bool; bounds::COLUMNS],
     /// Whether dates count their days from 1904, as in old workbooks from a Mac.
     is_1904: bool,
+    /// See [`CodeFile::encoding`].
+    encoding: Option<&'static str>,
 }
 
 /// Passes on the rows of a text or of a sheet.
 fn read_rows(
     bytes: &[u8],
-    sheet: Option<&str>,
+    options: &CodeFileOptions,
     keep: Keep,
     each: &mut dyn FnMut(Row) -> Result<(), Unclear>,
 ) -> Result<SheetInfo, Unclear> {
+    let mut encoding = None;
     if workbook::is_workbook(bytes) {
+        if options.separator.is_some() {
+            let why = "the file is an Excel workbook, so it has no separator. Leave out --separator";
+            return Err(Unclear::new("separator", why));
+        }
         let mut workbook = Workbook::open(bytes, keep)?;
-        if let Some(sheet) = workbook.choose(sheet)? {
+        if let Some(sheet) = workbook.choose(options.sheet.as_deref())? {
             return workbook.read(sheet, &mut |row| each(row).map(|()| true));
         }
-    } else if sheet.is_some() {
+    } else if options.sheet.is_some() {
         return Err(Unclear::new(
             "sheet",
             "the file is no Excel workbook, so it has no sheets. Leave out --sheet",
         ));
     } else {
-        text::read(bytes, keep, each)?;
+        encoding = text::read(bytes, options.separator.as_deref(), keep, each)?;
     }
-    Ok(SheetInfo { hidden_columns: [false; bounds::COLUMNS], is_1904: false })
+    Ok(SheetInfo { hidden_columns: [false; bounds::COLUMNS], is_1904: false, encoding })
 }
 
 /// Keeps the first rows until they tell the column, and then passes each row on.
@@ -180,7 +205,7 @@ impl Table<'_> {
             if self.options.column.is_none() {
                 column.layout.check_is_only_column(&row)?;
             }
-            column.add(row);
+            column.add(&row);
             return Ok(());
         }
         self.sample_bytes += row.bytes();
@@ -199,8 +224,8 @@ impl Table<'_> {
         }
 
         let layout = Layout::find(&sample, self.options.column.as_deref(), self.options.skip_lines)?;
-        let column = self.column.insert(Column::new(layout, self.options.as_is));
-        for row in sample {
+        let column = self.column.insert(Column::new(layout));
+        for row in &sample {
             column.add(row);
         }
         Ok(())

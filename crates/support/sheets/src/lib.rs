@@ -5,5 +5,7 @@
 mod code_file;
 mod workbook;
 
-pub use code_file::{CodeFile, CodeFileOptions, Customer, CustomerList, Damage, IdColumn, LeftOut, Unclear};
+pub use code_file::{
+    Answers, CodeFile, CodeFileOptions, Customer, CustomerList, Damage, Doubt, IdColumn, LeftOut, Unclear,
+};
 pub use workbook::{Cell, NumberFormat, Workbook};

@@ -8,7 +8,7 @@ use std::{
     process::Command,
 };
 
-use dibs_sheets::{CodeFile, CodeFileOptions};
+use dibs_sheets::{Answers, CodeFile, CodeFileOptions};
 use proptest::{collection::vec, prelude::*, sample::select, test_runner::TestRunner};
 use zip::{ZipWriter, write::SimpleFileOptions};
 
@@ -78,7 +78,7 @@ fn workbook(part: &str, runs: &[Run<'_>]) -> Vec<u8> {
 }
 
 fn read(bytes: &[u8]) -> String {
-    let answer = CodeFile::read(bytes, &CodeFileOptions::default())
+    let answer = CodeFile::read(bytes, &CodeFileOptions::default(), &Answers::default())
         .map_or_else(|why| why.to_string(), |file| file.to_string());
     assert!(answer.len() < 5_000, "{} bytes: {answer:.300}", answer.len());
     answer

@@ -2,7 +2,7 @@
 import { ask, find, redraw } from './actions.js';
 import { api, campaignPath, randomKey } from './api.js';
 import { words } from './campaigns-codes-words.js';
-import { DOUBTS, previewCodes, reuseWords, UsedElsewhere, usedElsewhere } from './code-file.js';
+import { Doubts, fileWords, previewCodes, reuseWords, UsedElsewhere, usedElsewhere } from './code-file.js';
 import { problemText } from './common-words.js';
 import { count, html, Icon } from './html.js';
 
@@ -42,15 +42,11 @@ export function forgetCodes({ name, form }) {
  * The ways on after a refusal, as pairs of a label and what it adds to the query.
  * @returns {any[]}
  */
-function answersTo(t, { reason, line, choices = [] }) {
+function answersTo(t, { reason, choices = [] }) {
   if (reason === 'sheet') return choices.map((sheet) => [sheet, { sheet }]);
   if (reason === 'column') return choices.map((name, index) => [t.column(index + 1, name), { column: index + 1 }]);
-  if (DOUBTS.includes(reason)) return [[reason === 'empty_cell' ? t.skipEmpty : t.asIs, { as_is: true }]];
-  if (reason !== 'header') return [];
-  return [
-    [t.isHeader, { skip_lines: line }],
-    [t.isCode, { skip_lines: line - 1, as_is: true }],
-  ];
+  if (reason === 'separator') return choices.map((separator) => [fileWords().separators[separator], { separator }]);
+  return [];
 }
 
 const Answer = (query, [label, option]) => html`
@@ -58,15 +54,20 @@ const Answer = (query, [label, option]) => html`
     value="${new URLSearchParams({ ...Object.fromEntries(query), ...option })}">${label}</button>`;
 
 function Unclear(t, problem, query) {
-  const { reason, line, cell } = problem.more;
+  const { reason, line, cell, doubts } = problem.more;
+  if (doubts) {
+    const Button = (label, name, value) => Answer(query, [label, { [name]: value }]);
+    return html`
+      <p class="hint problem">${Icon('alert')}${fileWords().lead(doubts.length)}</p>
+      ${Doubts(doubts, Object.fromEntries(query), Button)}`;
+  }
+  const text = reason === 'separator' ? fileWords().separator : t.unclear[reason];
   return html`
-    <p class="hint problem">
-      ${Icon('alert')}${line && t.place(line, cell)}${t.unclear[reason] ?? problemText(problem)}
-    </p>
+    <p class="hint problem">${Icon('alert')}${line && t.place(line, cell)}${text ?? problemText(problem)}</p>
     <p class="row">${answersTo(t, problem.more).map((answer) => Answer(query, answer))}</p>`;
 }
 
-function Preview(t, { first, last, columns, column, left_out: rows, left_out_count: leftOut }) {
+function Preview(t, { first, last, columns, column, encoding = '', left_out: rows, left_out_count: leftOut }) {
   const Fact = (name, text) => html`<div><dt>${name}</dt><dd>${text}</dd></div>`;
   const Row = ({ line, text, reason }) => html`<li>${t.place(line, text)}${t.leftOutWhy[reason]}</li>`;
   return html`
@@ -74,6 +75,7 @@ function Preview(t, { first, last, columns, column, left_out: rows, left_out_cou
       ${columns.length > 1 && Fact(t.readColumn, t.column(column, columns[column - 1]))}
       ${Fact(t.first, first[0].code)}${Fact(t.last, last.code)}
     </dl>
+    ${encoding && html`<p class="soft">${fileWords().encoding(encoding)}</p>`}
     ${
       leftOut > 0 &&
       html`<div><b>${t.leftOut(count(leftOut))}</b><ul class="effects">${rows.slice(0, SHOWN_ROWS).map(Row)}</ul></div>`

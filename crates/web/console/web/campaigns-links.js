@@ -3,6 +3,7 @@
 import { download, find, redraw } from './actions.js';
 import { api, campaignPath, Problem } from './api.js';
 import { askForAddress } from './campaigns-address.js';
+import { fileWords } from './code-file.js';
 import { problemText } from './common-words.js';
 import { html, Icon, Select } from './html.js';
 import { askToWithdraw } from './link-withdraw.js';
@@ -121,6 +122,8 @@ function Refusal(problem) {
   const text = (problem.name === 'no_effect' ? t.obstacles[field] : t.reasons[reason]) ?? problemText(problem);
   const sheets = choices.map((name) => [name, name]);
   if (reason === 'sheet') return Choice('sheet', sheets);
+  const separators = choices.map((name) => [name, fileWords().separators[name]]);
+  if (reason === 'separator') return html`${Choice('separator', separators)}${Result('alert', fileWords().separator)}`;
   return (
     (rows && Question(rows)) ||
     html`${rows && Declaration(rows)}${Result('alert', line ? `${t.line(line)}: ${text}` : text)}`
@@ -149,6 +152,7 @@ function Preview(sheet, { won }) {
   return html`
     ${Declaration(sheet.first_rows)}
     <p class="hint">${t.identity}</p>
+    ${sheet.encoding && html`<p class="hint">${fileWords().encoding(sheet.encoding)}</p>`}
     <h3>${t.people(sheet.count)}</h3>
     ${LeftOut(sheet)}
     ${sheet.shortened_cells > 0 && html`<p>${t.shortened(sheet.shortened_cells)}</p>`}

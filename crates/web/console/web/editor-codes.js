@@ -1,5 +1,5 @@
 // A partner's file of coupon codes: what the server has understood, and what it has left out.
-import { DOUBTS, previewCodes, reuseWords, UsedElsewhere, usedElsewhere } from './code-file.js';
+import { Doubts, fileWords, previewCodes, reuseWords, UsedElsewhere, usedElsewhere } from './code-file.js';
 import { problemText } from './common-words.js';
 import { Compound, Upload } from './editor-controls.js';
 import { count, html, Icon, Select } from './html.js';
@@ -30,7 +30,7 @@ const Row = (t, line, text, reason = '') =>
     <span>${t.line(count(line))}</span><code>${text || '–'}</code>${reason && html`<span>${reason}</span>`}
   </li>`;
 
-function Found(t, { count: total, first, last, left_out: leftOut, left_out_count: leftOutCount }) {
+function Found(t, { count: total, first, last, encoding, left_out: leftOut, left_out_count: leftOutCount }) {
   return html`
     <div>
       <h3>${Icon('check')}${t.read(count(total))}</h3>
@@ -39,6 +39,7 @@ function Found(t, { count: total, first, last, left_out: leftOut, left_out_count
         ${total > first.length + 1 && html`<li aria-hidden="true"><span>⋯</span></li>`}
         ${total > first.length && Row(t, last.line, last.code)}
       </ul>
+      ${encoding && html`<small class="soft">${fileWords().encoding(encoding)}</small>`}
     </div>
     <div>
       <h3>${Icon('minus')}${t.leftOut(count(leftOutCount))}</h3>
@@ -47,22 +48,25 @@ function Found(t, { count: total, first, last, left_out: leftOut, left_out_count
     </div>`;
 }
 
-function Unclear(t, problem) {
-  const { reason, line, cell } = problem.more;
-  const Retry = (name, value, text) => html`
+// What keeps a file from being imported, in one sentence.
+export function obstacleText(t, problem) {
+  const { reason, doubts } = problem.more;
+  if (doubts) return fileWords().lead(doubts.length);
+  return reason === 'separator' ? fileWords().separator : (t.reasons[reason] ?? problemText(problem));
+}
+
+function Unclear(t, problem, query) {
+  const { reason, line, cell, choices = [], doubts } = problem.more;
+  const Retry = (text, name, value) => html`
     <button type="button" class="button quiet" data-do="reread" data-name="${name}" data-value="${value}">
       ${text}
     </button>`;
-  const canSkip = ['header', 'not_a_code', 'word'].includes(reason) && line <= LISTED;
+  const Separator = (name) => Retry(fileWords().separators[name], 'separator', name);
   return html`
     <div class="unclear">
-      <h3>${Icon('alert')}${t.reasons[reason] ?? problemText(problem)}</h3>
-      ${line && html`<ul>${Row(t, line, cell)}</ul>`}
-      <div class="row">
-        ${canSkip && Retry('skip_lines', line, t.skip(line))}
-        ${reason === 'header' && Retry('skip_lines', line - 1, t.noHeader)}
-        ${DOUBTS.includes(reason) && Retry('as_is', true, reason === 'empty_cell' ? t.skipEmpty : t.asIs)}
-      </div>
+      <h3>${Icon('alert')}${obstacleText(t, problem)}</h3>
+      ${doubts ? Doubts(doubts, query, Retry) : line && html`<ul>${Row(t, line, cell)}</ul>`}
+      ${reason === 'separator' && html`<div class="row">${choices.map(Separator)}</div>`}
     </div>`;
 }
 
@@ -85,7 +89,7 @@ function File(t, { name, query, found, problem, sheets, columns }) {
         }
         ${columns?.length > 1 && Pick('column', numbered, found ? String(found.column) : query.column)}
       </div>
-      ${found ? Found(t, found) : problem ? Unclear(t, problem) : html`<p>${t.reading}</p>`}
+      ${found ? Found(t, found) : problem ? Unclear(t, problem, query) : html`<p>${t.reading}</p>`}
     </div>`;
 }
 

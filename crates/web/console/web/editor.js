@@ -3,7 +3,7 @@ import { ask, find, say } from './actions.js';
 import { api, campaignPath, optional, params, Problem } from './api.js';
 import { answersOf, copiedAnswers, newAnswers, newChoice, newCondition, newLimit, newValue } from './editor-answers.js';
 import { cellText, hasTimes } from './editor-choice-times.js';
-import { readFile } from './editor-codes.js';
+import { obstacleText, readFile } from './editor-codes.js';
 import { read, write } from './editor-controls.js';
 import {
   factTimesOf,
@@ -202,9 +202,9 @@ function reread(page, query) {
   upload(page, async ({ file }) => {
     file.query = query;
     await readFile(file);
-    say(
-      file.found ? page.words.file.read(file.found.count) : (page.words.file.reasons[file.problem?.more.reason] ?? ''),
-    );
+    const t = page.words.file;
+    if (file.found) say(t.read(file.found.count));
+    else if (file.problem) say(obstacleText(t, file.problem));
   });
 }
 
@@ -239,9 +239,11 @@ function input({ target }, t, page) {
     reflect(t, work);
   } else if (target.type === 'file') takeFile(target, page);
   else if (name === 'sheet') reread(page, { sheet: value });
-  else if (name === 'column')
-    reread(page, { ...(work.file.query.sheet && { sheet: work.file.query.sheet }), column: value });
-  else if (target.closest('#form')) change(t, work, (answers) => answer(answers, target, t));
+  else if (name === 'column') {
+    // The answers about one column do not hold for another.
+    const { sheet, separator } = work.file.query;
+    reread(page, { ...(sheet && { sheet }), ...(separator && { separator }), column: value });
+  } else if (target.closest('#form')) change(t, work, (answers) => answer(answers, target, t));
 }
 
 function submit(event) {

@@ -19,6 +19,7 @@ const ko = {
   /** @type {Record<string, string>} */
   labels: {
     sheet: '명단이 있는 시트',
+    separator: '열을 나누는 문자',
     skip_lines: '열 이름이 있는 행',
     column: '고객을 구별할 열',
     id_kind: '값의 종류',
@@ -99,6 +100,7 @@ const en = {
   firstRows: 'First rows of the list',
   labels: {
     sheet: 'Sheet with the list',
+    separator: 'Separator of the columns',
     skip_lines: 'Row with the column names',
     column: 'Id column',
     id_kind: 'Kind of id',

@@ -72,6 +72,7 @@ impl Route {
         for parameter in parameters(operation).filter(|parameter| parameter["in"] == "query") {
             match (parameter["name"].as_str().unwrap_or_default(), parameter["required"] == true) {
                 ("dry_run", _) => target = with_query(&target, "dry_run=true"),
+                ("skip_lines", _) => target = with_query(&target, "skip_lines=0"),
                 ("limit", _) => target = with_query(&target, &format!("limit={PAGE}")),
                 (name @ ("user" | "find"), true) => target = with_query(&target, &format!("{name}={USER}")),
                 (name, true) => return Err(format!("No value is known for `{name}`")),

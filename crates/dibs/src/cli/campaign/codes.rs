@@ -2,17 +2,17 @@
 
 use std::{fs::File, io::Read, path::Path};
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use dibs_api::codes::{CodePage, ImportedCodes, RemovedCodes};
 use dibs_routes::IMPORT_BYTES;
-use dibs_sheets::{CodeFile, CodeFileOptions};
+use dibs_sheets::{Answers, CodeFile, CodeFileOptions};
 use serde_json::json;
 
 use super::accept::Accept;
 use crate::cli::{
     api_client::{ApiClient, encode_segment},
     confirm::Confirm,
-    outcome::Refused,
+    outcome::{InvalidConfig, Refused},
     output::print_body,
 };
 
@@ -22,9 +22,6 @@ const MAX_FILE_BYTES: u64 = 512 << 20;
 /// Maximum number of empty lines between two codes that the server gets. A damaged workbook can name any row.
 const MAX_GAP: usize = 1 << 20;
 
-/// Tells the server that the codes have been read and checked.
-const AS_LIST: &str = "as_is=true&skip_lines=0";
-
 /// What the user says about a file with codes.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct CodeFileArgs {
@@ -32,7 +29,8 @@ pub(crate) struct CodeFileArgs {
     #[arg(long, value_name = "NAME|N")]
     column: Option<String>,
 
-    /// Number of lines before the first code [default: detected]
+    /// Number of lines before the first code [default: up to the title in --column, or those that cannot be
+    /// codes]
     #[arg(long, value_name = "N")]
     skip_lines: Option<usize>,
 
@@ -40,9 +38,30 @@ pub(crate) struct CodeFileArgs {
     #[arg(long, value_name = "NAME")]
     sheet: Option<String>,
 
-    /// Also take codes that look like a mistake, such as NULL, lost zeros, rounded numbers or hidden rows
-    #[arg(long)]
-    as_is: bool,
+    /// Separator of the columns: tab, semicolon, comma or pipe [default: the only one that most lines have]
+    #[arg(long, value_name = "NAME")]
+    separator: Option<String>,
+
+    /// Take the rows of a doubt, such as shape:7 or lost_zeros. A reason without a line answers all its
+    /// doubts. Can be repeated
+    #[arg(long, value_name = "DOUBT")]
+    keep: Vec<String>,
+
+    /// Leave out the rows of a doubt. Can be repeated
+    #[arg(long, value_name = "DOUBT")]
+    drop: Vec<String>,
+}
+
+impl CodeFileArgs {
+    fn answers(&self) -> anyhow::Result<Answers> {
+        let answers = Answers::parse(&self.keep.join(","), &self.drop.join(","));
+        answers.map_err(|why| anyhow!("{why}")).context(InvalidConfig)
+    }
+}
+
+/// The query which tells the server that the codes have been read and checked.
+fn as_list() -> String {
+    format!("skip_lines=0&keep={}", Answers::names_to_keep_all())
 }
 
 pub(super) fn import(
@@ -53,8 +72,9 @@ pub(super) fn import(
     allow_reuse: bool,
 ) -> anyhow::Result<()> {
     let reuse = if allow_reuse { "&allow_reuse=true" } else { "" };
-    let path = format!("/v1/campaigns/{}/codes?{AS_LIST}{reuse}", encode_segment(id));
-    let answer = api.post_text(&path, &read_codes(file, options)?)?.read::<ImportedCodes>()?;
+    let path = format!("/v1/campaigns/{}/codes?{}{reuse}", encode_segment(id), as_list());
+    let answer =
+        api.post_text(&path, &read_codes(file, options, &options.answers()?)?)?.read::<ImportedCodes>()?;
     print_body(api, &answer.json, |_| {
         let moved = answer.moved.map(|moved| format!(". {moved} were moved here from ended campaigns"));
         let moved = moved.unwrap_or_default();
@@ -73,13 +93,14 @@ pub(super) fn remove(
     confirm: Confirm,
 ) -> anyhow::Result<()> {
     let path = format!("/v1/campaigns/{}/codes/remove", encode_segment(id));
-    let codes = file.map(|file| read_codes(file, options)).transpose()?;
+    let answers = options.answers()?.or_keep_odd_rows();
+    let codes = file.map(|file| read_codes(file, options, &answers)).transpose()?;
     let accept = accept.to_parameters();
     let which = if codes.is_some() { "these" } else { "all unused" };
     let question = || Ok(format!("Remove {which} codes from {id}?"));
 
     let response = confirm.reading(file.into_iter()).ask_and_send(api, question, |api| match &codes {
-        Some(codes) => api.post_text(&format!("{path}?{AS_LIST}{accept}"), codes),
+        Some(codes) => api.post_text(&format!("{path}?{}{accept}", as_list()), codes),
         None => api.post_text(&format!("{path}?all=true{accept}"), ""),
     })?;
     let answer = response.read()?;
@@ -111,7 +132,7 @@ pub(super) fn list(api: &ApiClient, id: &str) -> anyhow::Result<()> {
 
 /// Reads the codes in a file, or in the standard input if the path is `-`. Returns them as text, one on each
 /// line. Prints a summary of what it found to standard error.
-fn read_codes(file: &Path, options: &CodeFileArgs) -> anyhow::Result<String> {
+fn read_codes(file: &Path, options: &CodeFileArgs, answers: &Answers) -> anyhow::Result<String> {
     let is_stdin = file.as_os_str() == "-";
     let reader: Box<dyn Read> = if is_stdin {
         Box::new(std::io::stdin())
@@ -124,8 +145,8 @@ fn read_codes(file: &Path, options: &CodeFileArgs) -> anyhow::Result<String> {
     reader.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes).with_context(|| format!("cannot read {name}"))?;
     ensure!(bytes.len() as u64 <= MAX_FILE_BYTES, "{name} has more than {} MiB", MAX_FILE_BYTES >> 20);
 
-    let CodeFileArgs { column, skip_lines, sheet, as_is } = options.clone();
-    let codes = CodeFile::read(&bytes, &CodeFileOptions { column, skip_lines, sheet, as_is })
+    let CodeFileArgs { column, skip_lines, sheet, separator, .. } = options.clone();
+    let codes = CodeFile::read(&bytes, &CodeFileOptions { column, skip_lines, sheet, separator }, answers)
         .map_err(|why| Refused(format!("{name}: {why}. Nothing was imported")))?;
 
     let lines = on_original_lines(&codes);

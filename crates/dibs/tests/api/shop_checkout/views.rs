@@ -32,7 +32,10 @@ fn views_are_dated_or_say_unknown_while_the_table_cannot_be_read() {
     assert_eq!([&total()["used"], &shop.get("campaigns/c/results")["uses_read_at"]], [&json!(1), &read_at]);
     let workbook = shop.api().get_as_admin("/v1/campaigns/c/quantities.xlsx?lang=ko&zone=UTC").bytes;
     let options = dibs_sheets::CodeFileOptions { column: Some("none".into()), ..Default::default() };
-    let titles = format!("{:?}", dibs_sheets::CodeFile::read(&workbook, &options).err());
+    let titles = format!(
+        "{:?}",
+        dibs_sheets::CodeFile::read(&workbook, &options, &dibs_sheets::Answers::default()).err()
+    );
     assert!(titles.contains("사용 집계 시각"), "{titles}");
 
     // A new process has no earlier result.

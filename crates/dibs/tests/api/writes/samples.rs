@@ -243,7 +243,9 @@ impl World {
                 self.post(&format!("{campaign}/links"), &json!({"link_users": [USER, "lee"]}));
                 Sample { probe: None, ..at(json!({"link_users": [USER]})).or(json!({"link_users": ["lee"]})) }
             }
-            "links/sheet" => Sample { probe: None, ..at(json!(format!("{USER}\nlee\n"))) },
+            "links/sheet" => {
+                Sample::new(format!("{campaign}/{rest}?skip_lines=0"), &json!(format!("{USER}\nlee\n")))
+            }
             "proof" => Sample { probe: None, ..at(Value::Null) },
             _ => self.sample_of_brake(&campaign, rest, at),
         }

@@ -140,7 +140,7 @@ impl History {
     fn create(&mut self, id: &str) {
         let codes = String::from_iter((0..40).map(|_| format!("P{:016X}\n", self.random.u64(..))));
         self.any_node()
-            .call("POST", &format!("/v1/campaigns/{id}/codes"), &[], codes.as_bytes())
+            .call("POST", &format!("/v1/campaigns/{id}/codes?keep=outer_row"), &[], codes.as_bytes())
             .expect_status(200);
         loop {
             let definition = self.random_definition(id);

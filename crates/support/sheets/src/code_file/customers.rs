@@ -4,7 +4,7 @@ use std::io;
 
 use super::{
     CodeFileOptions, SheetInfo,
-    layout::find_column,
+    layout::{HEADER_ROWS, find_column},
     original::{Keep, Original},
     read_rows,
     row::{Row, has_digit, is_shortened},
@@ -16,8 +16,6 @@ use crate::{Cell, Workbook};
 const ROWS: usize = 100_000;
 /// Maximum memory of their cells.
 const BYTES: usize = 64 << 20;
-/// Maximum number of rows before the first customer.
-const HEADER_ROWS: usize = 10;
 /// Empty lines are written up to this one. A file can claim any line number.
 const LAST_PADDED_LINE: usize = 4 * ROWS;
 
@@ -50,6 +48,23 @@ pub struct IdColumn {
     pub index: usize,
     /// Number of rows before the first customer.
     header_rows: usize,
+    /// Whether the user has said so, by a title or a number of lines.
+    is_header_declared: bool,
+}
+
+impl IdColumn {
+    /// Call it for member ids. They have no shape, so any title can be one.
+    ///
+    /// # Errors
+    /// If the user has not declared the header.
+    pub fn require_declared_header(self) -> Result<(), Unclear> {
+        if self.is_header_declared {
+            return Ok(());
+        }
+        let why = "it is not clear whether the first row is a header or a member. Add --skip-lines 0 if the list has \
+                   no header, or else the line of the header, such as --skip-lines 1";
+        Err(Unclear::new("header", why))
+    }
 }
 
 /// The rows of a file of customers.
@@ -68,7 +83,7 @@ impl CustomerList {
     pub fn read(bytes: &[u8], options: &CodeFileOptions) -> Result<CustomerList, Unclear> {
         let mut rows = Vec::new();
         let mut size = 0;
-        let sheet = read_rows(bytes, options.sheet.as_deref(), Keep::Originals, &mut |row| {
+        let sheet = read_rows(bytes, options, Keep::Originals, &mut |row| {
             size += row.bytes();
             rows.push(row);
             if rows.len() > ROWS + HEADER_ROWS || size > BYTES {
@@ -101,35 +116,36 @@ impl CustomerList {
     /// # Errors
     /// If a table lacks the option or the column, or no row follows the header.
     pub fn id_column(&self, is_contact: fn(&str) -> bool) -> Result<IdColumn, Unclear> {
-        let index = match &self.options.column {
-            Some(name) => find_column(&self.rows, name, self.width)?.0,
-            None if self.width == 1 => 0,
+        let (index, title_line) = match &self.options.column {
+            Some(name) => find_column(&self.rows, name, self.width)?,
+            None if self.width == 1 => (0, None),
             None => {
                 let why = "choose the column that tells customers apart, with --column";
                 return Err(Unclear::new("column", why).among(&self.display(&self.rows[0])));
             }
         };
-        let header_rows = match self.options.skip_lines {
+        let declared_end = self.options.skip_lines.or(title_line);
+        let header_rows = match declared_end {
             Some(lines) => self.rows.partition_point(|row| row.line <= lines),
-            None => self.default_header(index, is_contact).map_or(0, |row| row + 1),
+            None => self.title_above_contacts(index, is_contact).map_or(0, |row| row + 1),
         };
-        if header_rows == self.rows.len() { Err(no_customers()) } else { Ok(IdColumn { index, header_rows }) }
+        if header_rows == self.rows.len() {
+            return Err(no_customers());
+        }
+        Ok(IdColumn { index, header_rows, is_header_declared: declared_end.is_some() })
     }
 
-    /// The header for a caller that leaves out `skip_lines`: the row with the given title, or else the top of
-    /// the column.
-    fn default_header(&self, column: usize, is_contact: fn(&str) -> bool) -> Option<usize> {
+    /// The first row with a text in the column, if that is a word above phone numbers or addresses.
+    fn title_above_contacts(&self, column: usize, is_contact: fn(&str) -> bool) -> Option<usize> {
         let mut cells = self.rows.iter().take(HEADER_ROWS).map(|row| row.cell(column));
-        let name = self.options.column.as_deref().map(str::trim);
-        if let Some(title) = name.filter(|name| name.parse() != Ok(column + 1)) {
-            return cells.position(|cell| cell.to_lowercase() == title.to_lowercase());
-        }
-        if self.rows[0].numbers_its_columns() {
-            return Some(0);
-        }
         let (row, top) = cells.by_ref().enumerate().find(|(_, cell)| !cell.is_empty())?;
         let is_id = is_contact(top) || top.is_ascii() && has_digit(top);
-        (!is_id && (self.width > 1 || cells.next().is_some_and(is_contact))).then_some(row)
+        (!is_id && cells.any(is_contact)).then_some(row)
+    }
+
+    /// The encoding that was assumed for a text that is not Unicode.
+    pub fn encoding(&self) -> Option<&'static str> {
+        self.sheet.encoding
     }
 
     /// The title of each column. Empty without a header.
@@ -264,7 +280,23 @@ mod tests {
         ] {
             assert_eq!(read(text.as_bytes(), column), phones, "{text}");
         }
-        assert_eq!(read(b"david\nheidi\n", None).unwrap(), ["david", "heidi"]);
+    }
+
+    #[test]
+    fn the_header_of_member_ids_is_declared() {
+        let members = |text: &str, column: &str, skip_lines| {
+            let options = CodeFileOptions { column: Some(column.into()), skip_lines, ..Default::default() };
+            let list = CustomerList::read(text.as_bytes(), &options).unwrap();
+            let ids = list.id_column(is_phone).unwrap();
+            ids.require_declared_header().map_err(|unclear| unclear.reason)?;
+            Ok(Vec::from_iter(list.customers(ids).map(|row| row.id)).join(" "))
+        };
+        for text in ["member_id\n7001\n", "skyblue,gold\nriver77,vip\n", "7001\n7002\n"] {
+            assert_eq!(members(text, "1", None), Err("header"), "{text}");
+        }
+        assert_eq!(members("david\nheidi\n", "1", Some(0)).unwrap(), "david heidi");
+        assert_eq!(members("VIP\nid\nheidi\n", "1", Some(2)).unwrap(), "heidi");
+        assert_eq!(members("VIP\nid\nheidi\n", "ID", None).unwrap(), "heidi");
     }
 
     #[test]

@@ -20,6 +20,11 @@ pub(super) fn encoding_of(bytes: &[u8]) -> &'static Encoding {
     }
 }
 
+/// The name of an encoding that was detected. `None` for Unicode, which a file proves.
+pub(super) fn assumed_name(encoding: &'static Encoding) -> Option<&'static str> {
+    (encoding.output_encoding() != UTF_8).then(|| encoding.name())
+}
+
 /// With the hint for Korea, a text that is valid in CP949 is Korean, however short it is.
 fn detect_encoding(bytes: &[u8]) -> &'static Encoding {
     let end = bytes.len().min(Encoding::ascii_valid_up_to(bytes) + DETECTED_BYTES);
@@ -44,8 +49,6 @@ pub(super) struct Lines<'a> {
     is_after_return: bool,
     /// Number of the last line that was returned, from 1.
     pub(super) number: usize,
-    /// Whether that line ends the text without a line break.
-    pub(super) is_unfinished: bool,
 }
 
 impl<'a> Lines<'a> {
@@ -57,7 +60,6 @@ impl<'a> Lines<'a> {
             start: 0,
             is_after_return: false,
             number: 0,
-            is_unfinished: false,
         }
     }
 
@@ -87,9 +89,7 @@ impl<'a> Lines<'a> {
 
         let start = self.start;
         let end = start + length;
-        let line_break = self.decoded.as_bytes().get(end);
-        self.is_after_return = line_break == Some(&b'\r');
-        self.is_unfinished = line_break.is_none();
+        self.is_after_return = self.decoded.as_bytes().get(end) == Some(&b'\r');
         self.start = self.decoded.len().min(end + 1);
         self.number += 1;
         Ok(Some(&self.decoded[start..end]))

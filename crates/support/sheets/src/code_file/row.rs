@@ -4,10 +4,6 @@ use dibs_model::limits;
 
 use super::{bounds::CELL_BYTES, joined::Joined, original::Original};
 
-/// What tables call a row of sums, in lower case.
-const TOTALS: [&str; 9] =
-    ["total", "totals", "subtotal", "grandtotal", "sum", "합계", "총계", "소계", "총합계"];
-
 /// A row that has at least one cell with a text.
 pub(super) struct Row {
     /// Number of its line, from 1.
@@ -17,8 +13,6 @@ pub(super) struct Row {
     pub(super) cells: Vec<String>,
     /// Columns whose cell may differ from what the partner means, each with the reason and the next step.
     pub(super) doubts: Vec<(usize, String)>,
-    /// Whether it ends a text without a line break.
-    pub(super) is_unfinished: bool,
     /// Whether the workbook does not show it.
     pub(super) is_hidden: bool,
     pub(super) joined: Joined,
@@ -36,7 +30,6 @@ impl Row {
             number: line,
             cells,
             doubts,
-            is_unfinished: false,
             is_hidden: false,
             joined: Joined::default(),
             originals: Vec::new(),
@@ -53,20 +46,6 @@ impl Row {
     /// The text of a cell. A row can end before the column.
     pub(super) fn cell(&self, column: usize) -> &str {
         self.cells.get(column).map_or("", String::as_str)
-    }
-
-    /// Whether it has the sum of other rows, and no code in the column.
-    pub(super) fn is_total(&self, column: usize) -> bool {
-        let is_word = |cell: &String| TOTALS.contains(&&*cell.to_lowercase().replace([' ', ':'], ""));
-        let cell = self.cell(column);
-        let has_code = is_code(cell) && has_digit(cell) && cell.parse::<u32>().is_err();
-        !has_code && self.cells.iter().find(|cell| !cell.is_empty()).is_some_and(is_word)
-    }
-
-    /// Whether it is the header that pandas writes for columns without names: `,0`, `,0,1` or `0,1`.
-    pub(super) fn numbers_its_columns(&self) -> bool {
-        let numbers = &self.cells[usize::from(self.cell(0).is_empty())..];
-        self.cells.len() > 1 && numbers.iter().enumerate().all(|(number, cell)| *cell == number.to_string())
     }
 
     pub(super) fn original(&self, column: usize) -> Option<&Original> {

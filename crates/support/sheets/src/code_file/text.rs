@@ -6,14 +6,13 @@ use encoding_rs::Encoding;
 use super::{
     bounds,
     joined::Joined,
-    lines::{Lines, encoding_of, not_a_text, too_long_row},
+    lines::{Lines, assumed_name, encoding_of, not_a_text, too_long_row},
     original::{Keep, Original},
     row::{Row, clean},
+    separator,
     unclear::Unclear,
 };
 
-/// Separators of columns.
-const SEPARATORS: [u8; 4] = *b"\t;,|";
 /// Stands in for the separator of a list, which has none: ASCII's unit separator.
 const NO_SEPARATOR: u8 = 0x1f;
 /// Excel can end each row with empty cells, up to its last column.
@@ -21,26 +20,28 @@ const CELLS: usize = 16_384;
 /// Bytes at the beginning that tell whether a file is a text.
 const HEAD_BYTES: usize = 64 * 1024;
 
-/// Splits a text into rows and cells. Leaves out empty rows.
+/// Splits a text into rows and cells. Leaves out empty rows. Returns the name of an assumed encoding.
 pub(super) fn read(
     bytes: &[u8],
+    chosen_separator: Option<&str>,
     keep: Keep,
     each: &mut dyn FnMut(Row) -> Result<(), Unclear>,
-) -> Result<(), Unclear> {
+) -> Result<Option<&'static str>, Unclear> {
     let encoding = encoding_of(bytes);
     check_kind(bytes, encoding)?;
 
     let mut lines = Lines::new(bytes, encoding);
-    let separator = match lines.next_line()?.and_then(declared_separator) {
-        Some(declared) => {
-            // Excel does not show this line, so it has no number.
-            lines.number = 0;
-            declared
-        }
-        None => {
-            lines = Lines::new(bytes, encoding);
-            separator(Lines::new(bytes, encoding))?.unwrap_or(NO_SEPARATOR)
-        }
+    let declared = lines.next_line()?.and_then(separator::declared_in);
+    if declared.is_some() {
+        // Excel does not show this line, so it has no number.
+        lines.number = 0;
+    } else {
+        lines = Lines::new(bytes, encoding);
+    }
+    let separator = match (chosen_separator, declared) {
+        (Some(chosen), _) => separator::parse(chosen)?,
+        (None, Some(declared)) => declared,
+        (None, None) => separator::find(Lines::new(bytes, encoding))?.unwrap_or(NO_SEPARATOR),
     };
 
     // A row may have several lines, because a cell in quotes may have line breaks.
@@ -56,7 +57,7 @@ pub(super) fn read(
         let is_whole = (!line.is_empty() && record.add(line.as_bytes())?) || record.add(b"\n")?;
         record.line.get_or_insert(lines.number);
         if is_whole && let Some(row) = record.take(keep)? {
-            each(Row { number, is_unfinished: lines.is_unfinished, ..row })?;
+            each(Row { number, ..row })?;
         }
     }
 
@@ -66,10 +67,10 @@ pub(super) fn read(
     }
     // No more bytes tell the parser that the file has ended.
     record.add(b"")?;
-    match record.take(keep)? {
-        Some(row) => each(Row { number, is_unfinished: lines.is_unfinished, ..row }),
-        None => Ok(()),
+    if let Some(row) = record.take(keep)? {
+        each(Row { number, ..row })?;
     }
+    Ok(assumed_name(encoding))
 }
 
 fn check_kind(bytes: &[u8], encoding: &'static Encoding) -> Result<(), Unclear> {
@@ -87,38 +88,6 @@ fn check_kind(bytes: &[u8], encoding: &'static Encoding) -> Result<(), Unclear> 
     } else {
         Ok(())
     }
-}
-
-/// The separator that a first line such as `sep=;` declares for Excel.
-fn declared_separator(line: &str) -> Option<u8> {
-    let line = line.trim_end_matches(' ');
-    let (name, separator) = line.strip_circumfix('"', '"').unwrap_or(line).split_once('=')?;
-    match separator.as_bytes() {
-        [separator] if name.eq_ignore_ascii_case("sep") => Some(*separator),
-        _ => None,
-    }
-}
-
-/// The separator that most lines have. `None` if the file has a single column.
-fn separator(mut lines: Lines<'_>) -> Result<Option<u8>, Unclear> {
-    let mut counts = SEPARATORS.map(|separator| (0, separator));
-    let mut all = 0;
-    while all < 1_000
-        && let Some(line) = lines.next_line()?
-    {
-        if !line.trim().is_empty() {
-            all += 1;
-            for (count, separator) in &mut counts {
-                *count += usize::from(line.as_bytes().contains(separator));
-            }
-        }
-    }
-
-    Ok(counts
-        .into_iter()
-        .max_by_key(|(count, _)| *count)
-        .filter(|(count, _)| count * 2 > all)
-        .map(|(_, best)| best))
 }
 
 /// The row that is being read. A quoted cell can have several lines.

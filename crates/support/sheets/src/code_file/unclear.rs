@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use super::doubt::Doubt;
+
 /// Maximum number of columns or sheets that a message names.
 const NAMED: usize = 20;
 /// Maximum number of them to choose from.
@@ -15,14 +17,22 @@ pub struct Unclear {
     pub reason: &'static str,
     /// The line, from 1, and its cell.
     pub place: Option<(usize, String)>,
-    /// The columns or sheets to choose from.
+    /// The columns, sheets or separators to choose from.
     pub choices: Vec<String>,
-    detail: String,
+    /// All doubts that need an answer. `reason` and `place` are those of the first.
+    pub doubts: Vec<Doubt>,
+    detail: Box<str>,
 }
 
 impl Unclear {
     pub(super) fn new(reason: &'static str, detail: impl ToString) -> Unclear {
-        Unclear { reason, place: None, choices: Vec::new(), detail: detail.to_string() }
+        Unclear {
+            reason,
+            place: None,
+            choices: Vec::new(),
+            doubts: Vec::new(),
+            detail: detail.to_string().into(),
+        }
     }
 
     pub(super) fn at(reason: &'static str, line: usize, cell: &str, detail: impl fmt::Display) -> Unclear {
@@ -38,9 +48,18 @@ impl Unclear {
         names[..names.len().min(NAMED)].join(", ") + if names.len() > NAMED { ", …" } else { "" }
     }
 
-    /// Adds that the user may know better.
-    pub(super) fn unless_confirmed(self) -> Unclear {
-        Unclear { detail: format!("{}, or confirm the codes with --as-is", self.detail), ..self }
+    /// Asks about one or more doubts, each on a line of its own.
+    pub(super) fn of_doubts(doubts: Vec<Doubt>) -> Unclear {
+        let detail = match &doubts[..] {
+            [only] => only.to_string(),
+            all => {
+                let lines = Vec::from_iter(all.iter().map(Doubt::to_string));
+                format!("{} doubts need an answer:\n{}", all.len(), lines.join(".\n"))
+            }
+        };
+        let Doubt { reason, line, cell, .. } = &doubts[0];
+        let first = Unclear { place: Some((*line, cell.clone())), ..Unclear::new(reason, detail) };
+        Unclear { doubts, ..first }
     }
 }
 

@@ -132,7 +132,7 @@ impl<'a> Workbook<'a> {
         let mut reader = SheetReader::new(&self.shared, &self.formats, self.keep);
         self.package
             .visit(&self.sheets[sheet].path, &mut |node| reader.read(&node)?.map_or(Ok(true), &mut *each))?;
-        Ok(SheetInfo { hidden_columns: reader.hidden_columns, is_1904: self.is_1904 })
+        Ok(SheetInfo { hidden_columns: reader.hidden_columns, is_1904: self.is_1904, encoding: None })
     }
 }
 

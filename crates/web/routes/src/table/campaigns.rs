@@ -5,7 +5,7 @@ use dibs_api::{
         Applied, Campaign, CampaignFilter, CampaignPage, CampaignSearch, CreateCampaign, DrawSeed, Lean,
         OfRound, Overview, Pause, Picture, Restock, Resume,
     },
-    codes::{CodeFile, CodePage, FileOptions, ImportedCodes, RemovedCodes, Reuse, WhichCodes},
+    codes::{CodeFile, CodePage, FileAnswers, FileOptions, ImportedCodes, RemovedCodes, Reuse, WhichCodes},
     coupons::CouponPage,
     findings::Acceptance,
     grants::{GrantCoupon, GrantResult},
@@ -226,8 +226,9 @@ fn attachments() -> Vec<Route> {
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/codes", codes::import)
             .named("campaigns", "importCodes", "Import coupon codes from a partner")
             .query::<FileOptions>()
+            .query::<FileAnswers>()
             .query::<Reuse>()
-            .file(IMPORT_BYTES, "One code per line, a CSV file or an Excel workbook, at most 64 MiB. Headers and rows of totals are left out.")
+            .file(IMPORT_BYTES, "One code per line, a CSV file or an Excel workbook, at most 64 MiB. Rows that stand out get 422 with `doubts`, which `keep` and `drop` answer.")
             .answers::<ImportedCodes>()
             .with_revision()
             .allowed_before_creation()
@@ -241,6 +242,7 @@ fn attachments() -> Vec<Route> {
             .note("Undoes the import of a wrong file. Removed codes can be imported again. It also works before the campaign is created.")
             .query::<WhichCodes>()
             .query::<FileOptions>()
+            .query::<FileAnswers>()
             .file(IMPORT_BYTES, "One code per line, at most 64 MiB.")
             .with_optional_body()
             .answers::<RemovedCodes>()
@@ -267,6 +269,7 @@ fn attachments() -> Vec<Route> {
         route(Question, Key(OPERATE), POST, "/v1/code-files", codes::preview)
             .named("campaigns", "readCodeFile", "Show what an import would understand of a file")
             .query::<FileOptions>()
+            .query::<FileAnswers>()
             .file(IMPORT_BYTES, "As for an import.")
             .answers::<CodeFile>(),
     ]
@@ -282,7 +285,7 @@ fn personal_links() -> Vec<Route> {
             .problems(&[NoEffect]),
         write(Key(OPERATE), POST, "/v1/campaigns/{id}/links/sheet", links::make_sheet)
             .named("campaigns", "makeLinkSheet", "Add a personal link to each row of a list of customers")
-            .note("`skip_lines` is the line of the header, `column` has the user ids, and `id_kind` says what they are. Empty, invalid, duplicate and hidden rows get no link. `as_is` stands for `accept_rows=hidden_rows,changed_by_excel`.")
+            .note("`skip_lines` is the line of the header, `column` has the user ids, and `id_kind` says what they are. Empty, invalid, duplicate and hidden rows get no link.")
             .query::<FileOptions>()
             .query::<ListOptions>()
             .file(IMPORT_BYTES, "One user id per line, a CSV file or an Excel workbook, with at most 100,000 customers.")

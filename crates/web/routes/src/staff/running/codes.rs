@@ -10,14 +10,14 @@ use bytes::Bytes;
 use dibs_api::{
     Page,
     codes::{
-        self as api, CodeInFile, CodePage, FileOptions, ImportedCodes, LeftOutRow, RemovedCodes, Reuse,
-        WhichCodes,
+        self as api, CodeInFile, CodePage, FileAnswers, FileDoubt, FileOptions, ImportedCodes, LeftOutRow,
+        RemovedCodes, Reuse, WhichCodes,
     },
 };
 use dibs_decide::CodeNumbers;
 use dibs_flow::{RemoveCodesError, Work, lower_thread_priority};
 use dibs_model::{CampaignId, CampaignSpec, CodeSource, UnusedCoupons, Verdict};
-use dibs_sheets::{CodeFile, CodeFileOptions, Unclear};
+use dibs_sheets::{Answers, CodeFile, CodeFileOptions, Doubt, Unclear};
 use tokio::sync::oneshot;
 
 use self::{balance::check_codes, reuse::OtherLists};
@@ -65,8 +65,17 @@ fn with_numbers<T>(app: &RouteState, id: &CampaignId, read: impl FnOnce(&CodeNum
     read(state.code_numbers(id.as_str()).unwrap_or(&CodeNumbers::default()))
 }
 
-async fn read(app: &RouteState, query: FileOptions, body: Bytes) -> Result<CodeFile, Problem> {
-    read_file(app, query, body, CodeFile::read).await
+fn parse_answers(FileAnswers { keep, drop }: FileAnswers) -> Result<Answers, Problem> {
+    Answers::parse(&keep.unwrap_or_default(), &drop.unwrap_or_default()).map_err(file_problem)
+}
+
+async fn read(
+    app: &RouteState,
+    query: FileOptions,
+    answers: Answers,
+    body: Bytes,
+) -> Result<CodeFile, Problem> {
+    read_file(app, query, body, move |bytes, options| CodeFile::read(bytes, options, &answers)).await
 }
 
 /// Reads a body. One file is read at a time, because one can need 256 MB. Claims get the processor first.
@@ -74,9 +83,9 @@ pub(super) async fn read_file<T: Send + 'static>(
     app: &RouteState,
     query: FileOptions,
     body: Bytes,
-    read: fn(&[u8], &CodeFileOptions) -> Result<T, Unclear>,
+    read: impl FnOnce(&[u8], &CodeFileOptions) -> Result<T, Unclear> + Send + 'static,
 ) -> Result<T, Problem> {
-    let FileOptions { column, sheet, skip_lines, as_is } = query;
+    let FileOptions { column, sheet, skip_lines, separator } = query;
     let skip_lines = skip_lines.map(|lines| lines as usize);
 
     let turn = app.reading_codes.clone().lock_owned().await;
@@ -84,7 +93,7 @@ pub(super) async fn read_file<T: Send + 'static>(
     let reader = thread::Builder::new().name("dibs-file".into()).spawn(move || {
         let _turn = turn;
         lower_thread_priority();
-        drop(answer.send(read(&body, &CodeFileOptions { column, skip_lines, sheet, as_is })));
+        drop(answer.send(read(&body, &CodeFileOptions { column, skip_lines, sheet, separator })));
     });
     reader.map_err(Problem::unavailable)?;
     result.await.expect("reading does not panic").map_err(file_problem)
@@ -93,7 +102,10 @@ pub(super) async fn read_file<T: Send + 'static>(
 pub(super) fn file_problem(unclear: Unclear) -> Problem {
     // The options are parameters of the query here.
     let detail = [
-        ("--as-is", "?as_is=true"),
+        ("--keep ", "?keep="),
+        ("--drop ", "?drop="),
+        ("--separator ", "?separator="),
+        ("--separator", "?separator"),
         ("--skip-lines ", "?skip_lines="),
         ("--skip-lines", "?skip_lines"),
         ("--column", "?column"),
@@ -105,16 +117,24 @@ pub(super) fn file_problem(unclear: Unclear) -> Problem {
         members.reason = Some(unclear.reason.into());
         (members.line, members.cell) = unclear.place.unzip();
         members.choices = Some(unclear.choices).filter(|choices| !choices.is_empty());
+        if !unclear.doubts.is_empty() {
+            members.doubts = Some(unclear.doubts.into_iter().map(file_doubt).collect());
+        }
     })
+}
+
+fn file_doubt(Doubt { reason, name, count, line, cell, can_keep, .. }: Doubt) -> FileDoubt {
+    FileDoubt { reason: reason.into(), name, count, line, cell, can_keep }
 }
 
 /// `POST /v1/code-files`: tells what an import would understand, and imports nothing.
 pub(crate) async fn preview(
     State(app): State<Arc<RouteState>>,
     Query(query): Query<FileOptions>,
+    Query(answers): Query<FileAnswers>,
     Body(body): Body,
 ) -> Result<Json<api::CodeFile>, Problem> {
-    let file = Arc::new(read(&app, query, body).await?);
+    let file = Arc::new(read(&app, query, parse_answers(answers)?, body).await?);
     let in_use = OtherLists::search(&app, None, &file).await.in_use;
     let shown = |(line, code): &(usize, String)| CodeInFile { line: *line, code: code.clone() };
     Ok(Json(api::CodeFile {
@@ -125,6 +145,7 @@ pub(crate) async fn preview(
         left_out: left_out(&file).collect(),
         left_out_count: file.left_out_counts.values().sum(),
         columns: file.columns.clone(),
+        encoding: file.encoding.map(Into::into),
         in_use,
     }))
 }
@@ -151,7 +172,8 @@ fn half_removed(app: &RouteState, id: &CampaignId, file: &CodeFile) -> Vec<Strin
 pub(crate) async fn import(write: Arc<Write>) -> Result<PreparedWrite, Problem> {
     let id = CampaignId::new(&write.variable).map_err(Problem::invalid)?;
     write.check_idle(write.revision(id.as_str()))?;
-    let file = Arc::new(read(&write.app, write.query()?, write.bytes.clone()).await?);
+    let answers = parse_answers(write.query()?)?;
+    let file = Arc::new(read(&write.app, write.query()?, answers, write.bytes.clone()).await?);
     let Reuse { allow_reuse } = write.query()?;
 
     // The turn lasts from this check to the end of the import, so two campaigns cannot get the same codes.
@@ -238,7 +260,8 @@ impl Import {
     fn response(&self, imported: u64, total: u64) -> Done {
         // A code twice has always counted once, without a word.
         let left_out = left_out(&self.file).filter(|row| row.reason != "repeated").collect();
-        Done::new(ImportedCodes { imported, total, moved: self.moved, left_out })
+        let encoding = self.file.encoding.map(Into::into);
+        Done::new(ImportedCodes { imported, total, moved: self.moved, encoding, left_out })
             .count(imported)
             .revision(self.write.revision(self.id.as_str()))
     }
@@ -318,8 +341,10 @@ pub(crate) async fn remove(write: Arc<Write>) -> Result<PreparedWrite, Problem> 
 async fn read_codes_to_remove(write: &Write) -> Result<Option<CodeFile>, Problem> {
     let WhichCodes { all, .. } = write.query()?;
     let query: FileOptions = write.query()?;
+    let answers: FileAnswers = write.query()?;
     if all {
-        let names_file = query.column.is_some() || query.sheet.is_some() || query.skip_lines.is_some();
+        let texts = [&query.column, &query.sheet, &query.separator, &answers.keep, &answers.drop];
+        let names_file = query.skip_lines.is_some() || texts.iter().any(|text| text.is_some());
         let has_body = !matches!(write.bytes.trim_ascii(), b"" | b"{}" | b"null");
         if names_file || has_body {
             return Err(
@@ -330,8 +355,8 @@ async fn read_codes_to_remove(write: &Write) -> Result<Option<CodeFile>, Problem
     }
 
     // What looks like a header may be the very code that was imported by mistake.
-    let query = FileOptions { as_is: true, skip_lines: query.skip_lines.or(Some(0)), ..query };
-    read(&write.app, query, write.bytes.clone()).await.map(Some)
+    let query = FileOptions { skip_lines: query.skip_lines.or(Some(0)), ..query };
+    read(&write.app, query, parse_answers(answers)?.or_keep_all(), write.bytes.clone()).await.map(Some)
 }
 
 async fn try_removal(

@@ -193,8 +193,8 @@ impl CheckedList {
     /// Reads the file of a request. Also returns its summary.
     async fn read(write: &Write) -> Result<(LinkSheet, CheckedList), Problem> {
         let options: FileOptions = write.query()?;
-        let ListOptions { id_kind, accept_rows, .. } = write.query()?;
-        let overrides = Overrides::parse(&accept_rows.unwrap_or_default(), options.as_is)?;
+        let ListOptions { id_kind, accept_rows, as_is } = write.query()?;
+        let overrides = Overrides::parse(&accept_rows.unwrap_or_default(), as_is)?;
         let list = read_file(&write.app, options, write.bytes.clone(), CustomerList::read).await?;
 
         let rows = first_rows(&list);
@@ -202,6 +202,9 @@ impl CheckedList {
         let checking = write.app.scan(move |app| {
             let ids = list.id_column(|cell| contact_of(cell).is_some()).map_err(file_problem)?;
             let recipients = Recipients::check(app, &id, list.customers(ids), id_kind, &overrides)?;
+            if recipients.kind == IdKind::Member {
+                ids.require_declared_header().map_err(file_problem)?;
+            }
             let summary = describe(&list, ids, &recipients)?;
             Ok::<_, Problem>((summary, CheckedList { list, ids, recipients: Arc::new(recipients) }))
         });
@@ -273,6 +276,7 @@ fn describe(list: &CustomerList, ids: IdColumn, recipients: &Recipients) -> Resu
         id_kind: recipients.kind,
         columns: list.titles(ids),
         column: ids.index + 1,
+        encoding: list.encoding().map(Into::into),
         first_rows: first_rows(list),
         first: first_links,
         repeated,
