@@ -135,9 +135,19 @@ fn a_crowd_of_lookups_shares_its_reads_and_a_table_that_hangs_is_reported() {
     drop(closed);
     wait_until("the use is known again", || (coupon_of(&api, 0)["state"] == "redeemed").then_some(()));
 
-    let seen = see(&node, Kind::UsesUnknown);
-    api.advance(300);
-    seen.ends(&node);
+    see_end(&node, "in time");
+
+    // A read that fails counts too.
+    database.sql(&format!("ALTER TABLE {table} RENAME status TO state"));
+    assert_eq!(coupon_of(&api, 0)["use_unknown"], true);
+    database.sql(&format!("ALTER TABLE {table} RENAME state TO status"));
+    see_end(&node, ": 1. The latest: the database reports an error");
+}
+
+fn see_end(node: &Server, cause: &str) {
+    let seen = see(node, Kind::UsesUnknown).saying(cause);
+    ready(node).advance(60);
+    seen.ends(node);
 }
 
 #[test]

@@ -21,7 +21,7 @@ use std::{sync::Arc, time::Duration};
 use dibs_flow::rows::{Coupon, Reading};
 use tokio::sync::Semaphore;
 
-use self::{budget::Budget, count::Counts, scan::Scans, waiting::WaitingLookups};
+use self::{budget::Budget, count::Counts, scan::Scans, waiting::{Failures, WaitingLookups}};
 pub(crate) use self::{budget::Demand, count::NotCounted, lookup::unknown, uses::Uses};
 
 /// Longest time for which a request waits for the rows of coupons.
@@ -54,9 +54,9 @@ impl Default for TableReader {
 }
 
 impl TableReader {
-    /// Number of the recent lookups that were answered without their uses, because the table was too slow.
-    pub(crate) fn lookups_given_up(&self) -> u64 {
-        self.lookups.given_up()
+    /// The recent lookups of views that were answered without their uses.
+    pub(crate) fn failed_lookups(&self) -> Option<Failures> {
+        self.lookups.recent_failures()
     }
 
     /// Lets the next scrape read the table, so that the finding which a repair has cured ends.

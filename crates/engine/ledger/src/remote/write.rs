@@ -145,7 +145,7 @@ impl Core {
 
         let Some(mut reason) = self.try_write(batch, batch.changes.len(), commit).await? else {
             // The cause has disappeared. The caller sends the whole batch again.
-            let detail = "a row was rejected, and is accepted now".into();
+            let detail = "a write has failed once, and the cause has gone".into();
             return Err(LedgerError::Transient { cause: TransientCause::Busy, detail });
         };
 

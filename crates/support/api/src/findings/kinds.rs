@@ -178,8 +178,8 @@ kinds! {
             "The mapping of your coupon table is incomplete."
             "Complete it as docs/coupon-table.md shows."
         UsesUnknown("uses_unknown", Warning)
-            "Your coupon table is too slow for the lookups of coupons, so some were answered with `use_unknown`."
-            "Index the columns of `key`, and look for load or locks in your database. This ends five minutes after the last such lookup."
+            "Lookups of coupons could not read your table, and have answered with `use_unknown`."
+            "Look for an outage, a lock or load in your database, and for an index with the columns of `key`. This ends after a minute without such a lookup."
         TableNotCounted("table_not_counted", Info)
             "The count of your coupon table is old or incomplete, so differences may be missing here."
             "Look again later."

@@ -10,7 +10,7 @@ use dibs_decide::{Campaign, Status, Win};
 use dibs_flow::rows::{Checkout, Coupon, Metered, Reading, TableComparison, Usage, current_row};
 use tokio::time::timeout;
 
-use super::{BATCH, Demand, WAIT, budget::Query, waiting::Read};
+use super::{BATCH, Demand, WAIT, budget::Query, waiting::{Read, log_failure}};
 use crate::{RouteState, host::Unavailable, view::WinView};
 
 /// Maximum number of coupons that are read outside the budget, because a customer can wait for them.
@@ -39,7 +39,7 @@ impl RouteState {
         let mut readings = Vec::new();
         for batch in asked.chunks(BATCH) {
             readings.extend(if asked.len() <= LOOKUP_COUPONS {
-                timeout(WAIT, self.reader()(batch.to_vec())).await.map_err(|_| timed_out())??
+                timeout(WAIT, self.reader()(batch.to_vec())).await.map_err(|_| timed_out())?.inspect_err(log_failure)?
             } else {
                 self.compare_batch(batch.to_vec(), demand).await.inspect_err(log_failure)?.readings
             });
@@ -105,7 +105,7 @@ impl RouteState {
                     let _permit = permit;
                     table.look_up_rows(coupons).await
                 });
-                read.await.map_err(Unavailable::new)?.inspect_err(log_failure)
+                read.await.map_err(Unavailable::new)?
             })
         }
     }
@@ -153,10 +153,6 @@ impl RouteState {
             Reading { usage: Usage::Unused, used_at: None, ..reading }
         }
     }
-}
-
-fn log_failure(error: &Unavailable) {
-    tracing::warn!(%error, "the coupon table cannot be read, so uses are unknown");
 }
 
 /// Logs a read that has taken too long.

@@ -21,8 +21,9 @@ use crate::host::Unavailable;
 
 /// Longest expected wait for the full reads before that of a new lookup.
 const BACKLOG: Duration = Duration::from_secs(1);
-/// How long a lookup that the database was too slow for is reported, in ms. An alert needs a minute.
-const REPORTED_MS: i64 = 300_000;
+/// How long a lookup that has failed is reported, in ms.
+const REPORTED_MS: i64 = 60_000;
+const TOO_SLOW: &str = "the database does not answer in time";
 
 /// A read that gives one answer for each of its questions.
 pub(super) type Read<Answer> = BoxFuture<'static, Result<Vec<Answer>, Unavailable>>;
@@ -38,8 +39,16 @@ struct State<Question, Answer> {
     reading_since: Option<Instant>,
     /// How long the last read has taken.
     read_time: Duration,
-    /// The lookups that were given up without a pause of [`REPORTED_MS`], and the time of the last one.
-    given_up: (u64, Timestamp),
+    failures: Option<Failures>,
+}
+
+/// Lookups that have failed, without a pause of [`REPORTED_MS`] between them.
+#[derive(Clone)]
+pub(crate) struct Failures {
+    pub(crate) count: u64,
+    /// That of the last one.
+    pub(crate) cause: Unavailable,
+    last_at: Timestamp,
 }
 
 struct Lookup<Question, Answer> {
@@ -54,7 +63,7 @@ impl<Question, Answer> Default for WaitingLookups<Question, Answer> {
             questions: 0,
             reading_since: None,
             read_time: Duration::ZERO,
-            given_up: (0, Timestamp(0)),
+            failures: None,
         }))
     }
 }
@@ -83,9 +92,17 @@ impl<Question, Answer> State<Question, Answer> {
         taken
     }
 
-    fn recently_given_up(&self) -> u64 {
-        let (count, last_at) = self.given_up;
-        if now().0 - last_at.0 < REPORTED_MS { count } else { 0 }
+    fn recent_failures(&self) -> Option<&Failures> {
+        self.failures.as_ref().filter(|failures| now().0 - failures.last_at.0 < REPORTED_MS)
+    }
+
+    /// Logs only the first of a series, because a page can make thousands of lookups a second.
+    fn note_failure(&mut self, cause: &Unavailable) {
+        let earlier = self.recent_failures().map_or(0, |failures| failures.count);
+        if earlier == 0 {
+            log_failure(cause);
+        }
+        self.failures = Some(Failures { count: earlier + 1, cause: cause.clone(), last_at: now() });
     }
 }
 
@@ -97,29 +114,37 @@ impl<Question: Send + 'static, Answer: Send + 'static> WaitingLookups<Question, 
         questions: Vec<Question>,
         read: impl Fn(Vec<Question>) -> Read<Answer> + Send + 'static,
     ) -> Result<Vec<Answer>, Unavailable> {
-        let (reply, answers) = oneshot::channel();
-        {
-            let mut state = self.state();
-            if state.is_overloaded() {
-                return Err(give_up(&mut state));
-            }
-            state.questions += questions.len();
-            state.lookups.push_back(Lookup { questions, reply });
-            if state.reading_since.is_none() {
-                state.reading_since = Some(Instant::now());
-                tokio::spawn(self.clone().read_while_any_wait(read));
-            }
-        }
-
-        match timeout(WAIT, answers).await {
-            Ok(answers) => answers.map_err(Unavailable::new)?,
-            Err(_) => Err(give_up(&mut self.state())),
-        }
+        let answers = match self.join(questions, read) {
+            Some(answers) => timeout(WAIT, answers).await.ok().and_then(Result::ok),
+            None => None,
+        };
+        let answers = answers.unwrap_or_else(|| Err(Unavailable::new(TOO_SLOW)));
+        answers.inspect_err(|cause| self.state().note_failure(cause))
     }
 
-    /// Number of the recent lookups for which the reads were too slow.
-    pub(super) fn given_up(&self) -> u64 {
-        self.state().recently_given_up()
+    pub(super) fn recent_failures(&self) -> Option<Failures> {
+        self.state().recent_failures().cloned()
+    }
+
+    /// Lets a lookup wait for a read. `None` if it is too late for one.
+    fn join(
+        self: &Arc<Self>,
+        questions: Vec<Question>,
+        read: impl Fn(Vec<Question>) -> Read<Answer> + Send + 'static,
+    ) -> Option<oneshot::Receiver<Result<Vec<Answer>, Unavailable>>> {
+        let mut state = self.state();
+        if state.is_overloaded() {
+            return None;
+        }
+
+        let (reply, answers) = oneshot::channel();
+        state.questions += questions.len();
+        state.lookups.push_back(Lookup { questions, reply });
+        if state.reading_since.is_none() {
+            state.reading_since = Some(Instant::now());
+            tokio::spawn(self.clone().read_while_any_wait(read));
+        }
+        Some(answers)
     }
 
     async fn read_while_any_wait(self: Arc<Self>, read: impl Fn(Vec<Question>) -> Read<Answer>) {
@@ -148,10 +173,8 @@ impl<Question: Send + 'static, Answer: Send + 'static> WaitingLookups<Question, 
     }
 }
 
-fn give_up<Question, Answer>(state: &mut State<Question, Answer>) -> Unavailable {
-    state.given_up = (state.recently_given_up() + 1, now());
-    tracing::debug!("the reads of the coupon table do not keep up, so uses are unknown");
-    Unavailable::new("the database is too slow")
+pub(super) fn log_failure(error: &Unavailable) {
+    tracing::warn!(%error, "the coupon table cannot be read, so uses are unknown");
 }
 
 #[cfg(test)]
@@ -172,6 +195,10 @@ mod tests {
     }
 
     impl Table {
+        fn failures(&self) -> u64 {
+            self.lookups.recent_failures().map_or(0, |failures| failures.count)
+        }
+
         async fn look_up(&self, after: Duration, questions: Vec<u32>) -> Option<Vec<(u32, usize)>> {
             sleep(after).await;
             let (reads, time) = (self.reads.clone(), self.time);
@@ -202,7 +229,7 @@ mod tests {
         let expected = [vec![(1, 1)], vec![(1, 2), (2, 2)], vec![(4, 2)], vec![(1, 3)]];
         assert_eq!([first, second, third, later], expected.map(Some));
         assert_eq!(*table.reads.lock().unwrap(), [vec![1], vec![1, 2, 4], vec![1]]);
-        assert_eq!(table.lookups.given_up(), 0);
+        assert_eq!(table.failures(), 0);
     }
 
     #[tokio::test(start_paused = true)]
@@ -218,7 +245,7 @@ mod tests {
 
         let failed = waits.iter().filter(|(is_answered, _)| !is_answered).count();
         assert!((400..500).contains(&failed), "{failed}");
-        assert_eq!(table.lookups.given_up(), failed as u64);
+        assert_eq!(table.failures(), failed as u64);
         for (is_answered, wait) in waits {
             assert!(if is_answered { wait < 2 * BACKLOG } else { wait.is_zero() }, "{wait:?}");
         }
@@ -231,6 +258,6 @@ mod tests {
 
         let asked = Instant::now();
         assert_eq!(table.look_up(Duration::ZERO, vec![2]).await, None);
-        assert_eq!((asked.elapsed(), table.lookups.given_up()), (Duration::ZERO, 2));
+        assert_eq!((asked.elapsed(), table.failures()), (Duration::ZERO, 2));
     }
 }

@@ -10,7 +10,7 @@ use dibs_health::{Activity, Report, TaskKind};
 use dibs_http::{LoginHealth, UserSource};
 use dibs_model::Timestamp;
 
-use super::{campaign::find_due_draws, counted};
+use super::campaign::find_due_draws;
 use crate::{RouteState, staff::monitoring::readiness::why_not_ready};
 
 /// Free bytes below which a disk could fill up during an event. A million claims take about 200 MB.
@@ -149,10 +149,10 @@ fn find_in_login(app: &RouteState) -> Vec<Finding> {
 }
 
 fn find_in_lookups(app: &RouteState) -> Vec<Finding> {
-    match app.table_reader.lookups_given_up() {
-        0 => Vec::new(),
-        count => vec![counted(Kind::UsesUnknown, count)],
-    }
+    let Some(failures) = app.table_reader.failed_lookups() else { return Vec::new() };
+    let mut finding = Kind::UsesUnknown.with(format!("{}. The latest: {}", failures.count, failures.cause));
+    finding.value.count = Some(failures.count);
+    vec![finding]
 }
 
 /// Finds what an earlier failure has left, and what would make the next one worse.
