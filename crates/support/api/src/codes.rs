@@ -42,6 +42,9 @@ pub struct FileDoubt {
     pub line: usize,
     /// The cell in that line.
     pub cell: String,
+    /// For `columns`: the cells that this line fills.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub row: Option<String>,
     /// False if the rows can only be dropped.
     pub can_keep: bool,
 }

@@ -75,6 +75,7 @@ export function Doubts(doubts, query, Button) {
   const Doubt = (doubt) => html`
     <div class="doubt" role="group" aria-label="${t.place(doubt)}">
       <p><b>${t.place(doubt)}</b>: ${t.reasons[doubt.reason]}</p>
+      ${doubt.row && html`<p class="hint">${doubt.row}</p>`}
       <p class="row">${Answer('drop', doubt.name)}${doubt.can_keep && Answer('keep', doubt.name)}</p>
     </div>`;
   return doubts.map(Doubt);

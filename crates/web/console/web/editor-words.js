@@ -169,7 +169,7 @@ const ko = {
     missing: (n) => `번호가 ${n}개 부족합니다.`,
     imports: '저장하거나 게시할 때 함께 등록합니다.',
     replaces: '저장하면 등록된 번호를 지우고 이 파일의 번호로 바꿉니다.',
-    adds: '저장하면 등록된 번호 뒤에 추가합니다.',
+    adds: '저장하면 등록된 번호 뒤에 추가합니다. 잘못 올린 번호는 개발자에게 지워 달라고 해 주세요.',
     omissions: { header: '제목 줄', dropped: '직접 뺌', empty: '번호 없음', repeated: '중복' },
     reasons: {
       column: '어느 열에 번호가 있는지 골라 주세요.',
@@ -424,7 +424,7 @@ const en = {
     missing: (n) => `Codes missing: ${n}.`,
     imports: 'They are imported when you save or publish.',
     replaces: 'Saving replaces the imported codes with those of this file.',
-    adds: 'Saving adds them to the imported codes.',
+    adds: 'Saving adds them behind the imported codes. Ask a developer to remove wrong ones.',
     omissions: { header: 'header', dropped: 'left out by you', empty: 'no code', repeated: 'repeated' },
     reasons: {
       column: 'Choose the column that has the codes.',

@@ -50,7 +50,7 @@ const ko = {
   },
   /** @type {Record<string, string>} */
   reasons: {
-    skip_lines: '‘이름’, ‘전화번호’ 같은 열 이름이 적힌 행을 골라 주세요.',
+    skip_lines: '‘이름’, ‘전화번호’ 같은 열 이름이 적힌 행을 골라 주세요. 없으면 ‘없음’을 고르세요.',
     column: '고객을 구별할 열을 골라 주세요.',
     id_kind: '값의 종류를 골라 주세요. 링크를 만든 뒤에는 바꿀 수 없습니다.',
     other_kind: `이전 명단과 같은 값의 종류를 골라 주세요. 이전 선택이 틀렸고 아직 아무도 참여하지 않았다면 모든 링크를 폐기한 뒤 바꿀 수 있습니다. ${KO_START_OVER}`,
@@ -131,7 +131,7 @@ const en = {
     hidden_rows: ['Hidden', 'To include these rows, unhide them and upload the file again.'],
   },
   reasons: {
-    skip_lines: 'Choose the row with the column names, such as “Name” and “Phone”.',
+    skip_lines: 'Choose the row with the column names, such as “Name” and “Phone”, or else “None”.',
     column: 'Choose the column that identifies a customer.',
     id_kind: 'Choose the kind of id. You cannot change it once the event has links.',
     other_kind: `Choose the same kind of id as for the earlier list. If that was wrong and nobody has taken part, withdraw all links to change it. ${EN_START_OVER}`,

@@ -21,7 +21,12 @@ use std::{sync::Arc, time::Duration};
 use dibs_flow::rows::{Coupon, Reading};
 use tokio::sync::Semaphore;
 
-use self::{budget::Budget, count::Counts, scan::Scans, waiting::{Failures, WaitingLookups}};
+use self::{
+    budget::Budget,
+    count::Counts,
+    scan::Scans,
+    waiting::{Failures, WaitingLookups},
+};
 pub(crate) use self::{budget::Demand, count::NotCounted, lookup::unknown, uses::Uses};
 
 /// Longest time for which a request waits for the rows of coupons.

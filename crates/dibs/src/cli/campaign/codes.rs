@@ -147,7 +147,7 @@ fn read_codes(file: &Path, options: &CodeFileArgs, answers: &Answers) -> anyhow:
 
     let CodeFileArgs { column, skip_lines, sheet, separator, .. } = options.clone();
     let codes = CodeFile::read(&bytes, &CodeFileOptions { column, skip_lines, sheet, separator }, answers)
-        .map_err(|why| Refused(format!("{name}: {why}. Nothing was imported")))?;
+        .map_err(|why| Refused(format!("{name}: {why}. Nothing was changed")))?;
 
     let lines = on_original_lines(&codes);
     let size = lines.len() >> 20;

@@ -21,6 +21,8 @@ use super::{
 
 /// Maximum number of rows that were left out and are listed.
 const LISTED: usize = 20;
+/// Maximum length of each cell of a row that a doubt shows.
+const SHOWN_CHARS: usize = 64;
 
 /// A row without a code of its own.
 #[derive(Debug, PartialEq, Eq)]
@@ -43,8 +45,8 @@ pub(super) struct Column {
     /// Indexes of the codes that spell an earlier one in another way, by their own spelling.
     duplicates: HashTable<u32>,
     hasher: RandomState,
-    /// The different sets of columns that rows fill, with a bit for each column.
-    fillings: Vec<[u64; COLUMNS / 64]>,
+    /// The different sets of columns that rows fill.
+    fillings: Vec<Filling>,
     pub(super) left_out: LeftOutRows,
     /// Last line of the header that has a text.
     pub(super) header_end: usize,
@@ -53,6 +55,14 @@ pub(super) struct Column {
     joined_in_header: Joined,
     /// The doubts about rows that cannot be imported.
     unusable: Vec<(Reason, Doubt)>,
+}
+
+/// A set of columns, and the first row that fills them.
+struct Filling {
+    /// One bit for each column.
+    columns: [u64; COLUMNS / 64],
+    line: usize,
+    text: String,
 }
 
 /// The rows that are not imported.
@@ -182,9 +192,12 @@ impl Column {
         }
 
         let known = self.fillings.len();
-        let number = self.fillings.iter().position(|own| *own == filling).unwrap_or(known);
+        let number = self.fillings.iter().position(|own| own.columns == filling).unwrap_or(known);
         if number == known && known < u8::MAX.into() {
-            self.fillings.push(filling);
+            let cells =
+                row.cells.iter().filter(|cell| !cell.is_empty()).map(|cell| format!("{cell:.SHOWN_CHARS$}"));
+            let text = Unclear::some_of(&Vec::from_iter(cells));
+            self.fillings.push(Filling { columns: filling, line: row.line, text });
         }
         number as u8
     }
@@ -204,6 +217,9 @@ impl Column {
             self.unusable.iter().filter(|(reason, doubt)| answers.to(*reason, doubt.line).is_none());
         let mut open = Vec::from_iter(unusable.map(|(_, doubt)| doubt.clone()));
         open.extend(review.open_doubts()?);
+        for doubt in open.iter_mut().filter(|doubt| doubt.reason == Reason::Columns.name()) {
+            doubt.row = self.fillings.iter().find(|own| own.line == doubt.line).map(|own| own.text.clone());
+        }
         if !open.is_empty() {
             return Err(Unclear::of_doubts(open));
         }

@@ -68,6 +68,8 @@ pub struct Doubt {
     pub line: usize,
     /// The cell in that line.
     pub cell: String,
+    /// All cells of that line, if the doubt is about its other columns.
+    pub row: Option<String>,
     /// Whether the rows can be imported. They can always be dropped.
     pub can_keep: bool,
     why: String,
@@ -83,6 +85,7 @@ impl Doubt {
             count,
             line,
             cell: cell.into(),
+            row: None,
             can_keep: reason.can_keep(),
             why,
         }
@@ -94,6 +97,9 @@ impl fmt::Display for Doubt {
         let Doubt { name, count, line, why, .. } = self;
         let rows = if *count == 1 { "1 row".to_owned() } else { format!("{count} rows") };
         write!(f, "line {line}: {why} ({rows}). ")?;
+        if let Some(row) = &self.row {
+            write!(f, "It has: {row}. ")?;
+        }
         if self.can_keep {
             write!(f, "Answer with --drop {name} or --keep {name}")
         } else {

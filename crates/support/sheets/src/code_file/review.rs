@@ -212,7 +212,11 @@ impl<'a> Review<'a> {
         let open = self.doubts.iter().enumerate().filter(|(bit, (reason, doubt))| {
             left >> bit & 1 == 1 && self.answers.to(*reason, doubt.line).is_none()
         });
-        Ok(open.map(|(_, (_, doubt))| doubt.clone()).collect())
+
+        // A cause, such as lost zeros, comes before the shapes that it explains.
+        let mut open = Vec::from_iter(open.map(|(_, doubt)| doubt));
+        open.sort_by_key(|(reason, _)| reason.stands_out());
+        Ok(open.into_iter().map(|(_, doubt)| doubt.clone()).collect())
     }
 
     pub(super) fn is_dropped(&self, index: usize) -> bool {

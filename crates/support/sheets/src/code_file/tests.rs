@@ -234,6 +234,7 @@ fn a_header_or_a_total_with_the_shape_of_the_codes_is_a_doubt() {
 fn a_row_that_fills_other_columns_is_a_doubt() {
     let table = "no,code,used\n1,A-1,\n2,A-2,yes\n3,A-3,\n4,A-4,\n5,A-5,yes\n,A-6,\n";
     assert_eq!(doubts(table, "code"), "columns:3×2 columns:7×1");
+    assert!(read_column(table, "code").unwrap_err().contains("It has: 2, A-2, yes."));
     assert_eq!(answer(table, "code", "columns:7", "columns:3").unwrap(), "A-1 A-3 A-4 A-6");
 }
 
@@ -244,7 +245,9 @@ fn an_answer_about_a_note_does_not_accept_damaged_codes() {
         [("Valid for 30 days,", "empty_cell"), (",see terms", "not_a_code"), ("Sum,X4", "shape:6")]
     {
         let table = format!("no,pin\n{pins}{note}\n");
-        assert_eq!(doubts(&table, "pin"), format!("{name}×1 rounded×4"));
+        let mut expected = [format!("{name}×1"), "rounded×4".to_owned()];
+        expected.sort_by_key(|doubt| doubt.starts_with("shape"));
+        assert_eq!(doubts(&table, "pin"), expected.join(" "));
         assert_eq!(answer(&table, "pin", "", name).unwrap_err(), "rounded×4");
         assert_eq!(answer(&table, "pin", "rounded", name).unwrap().split(' ').count(), 4);
     }
@@ -267,7 +270,7 @@ fn only_short_numbers_can_have_lost_zeros() {
     }
     let dated = "20270110\n1234\n5678\n";
     assert_eq!(answer(dated, "", "", "shape:1").unwrap(), "1234 5678");
-    assert_eq!(answer("4400\n441\n5400\nSUM\n", "", "shape", "").unwrap_err(), "outer_row:4×1 lost_zeros×1");
+    assert_eq!(answer("4400\n441\n5400\nSUM\n", "", "shape", "").unwrap_err(), "lost_zeros×1 outer_row:4×1");
 }
 
 #[test]

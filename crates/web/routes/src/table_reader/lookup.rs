@@ -10,7 +10,11 @@ use dibs_decide::{Campaign, Status, Win};
 use dibs_flow::rows::{Checkout, Coupon, Metered, Reading, TableComparison, Usage, current_row};
 use tokio::time::timeout;
 
-use super::{BATCH, Demand, WAIT, budget::Query, waiting::{Read, log_failure}};
+use super::{
+    BATCH, Demand, WAIT,
+    budget::Query,
+    waiting::{Read, log_failure},
+};
 use crate::{RouteState, host::Unavailable, view::WinView};
 
 /// Maximum number of coupons that are read outside the budget, because a customer can wait for them.
@@ -39,7 +43,10 @@ impl RouteState {
         let mut readings = Vec::new();
         for batch in asked.chunks(BATCH) {
             readings.extend(if asked.len() <= LOOKUP_COUPONS {
-                timeout(WAIT, self.reader()(batch.to_vec())).await.map_err(|_| timed_out())?.inspect_err(log_failure)?
+                timeout(WAIT, self.reader()(batch.to_vec()))
+                    .await
+                    .map_err(|_| timed_out())?
+                    .inspect_err(log_failure)?
             } else {
                 self.compare_batch(batch.to_vec(), demand).await.inspect_err(log_failure)?.readings
             });

@@ -123,8 +123,8 @@ pub(super) fn file_problem(unclear: Unclear) -> Problem {
     })
 }
 
-fn file_doubt(Doubt { reason, name, count, line, cell, can_keep, .. }: Doubt) -> FileDoubt {
-    FileDoubt { reason: reason.into(), name, count, line, cell, can_keep }
+fn file_doubt(Doubt { reason, name, count, line, cell, row, can_keep, .. }: Doubt) -> FileDoubt {
+    FileDoubt { reason: reason.into(), name, count, line, cell, row, can_keep }
 }
 
 /// `POST /v1/code-files`: tells what an import would understand, and imports nothing.
