@@ -2,6 +2,12 @@
 //!
 //! MariaDB has the certificate `old.crt`, and MySQL `server.crt` (see `interop/certificates`).
 
+use std::{
+    io::{self, Read},
+    net::{TcpListener, TcpStream},
+    thread,
+};
+
 use dibs_sql::{ConnectOptions, Connection, Pool, Sql, SqlError, TransientCause, Value};
 
 fn variable(name: &str) -> String {
@@ -187,10 +193,31 @@ async fn a_pool_lends_no_connection_to_a_read_only_server_even_to_root() {
     pool.get().await.unwrap();
 }
 
+/// Starts a proxy for one connection, which takes `CLIENT_MULTI_STATEMENTS` out of its login. Returns its URL.
+fn forbid_scripts(url: &str) -> String {
+    let address = url.split(['/', '@']).find(|part| part.starts_with("127.0.0.1:")).unwrap().to_owned();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = url.replace(&address, &listener.local_addr().unwrap().to_string());
+    thread::spawn(move || {
+        let client = listener.accept().unwrap().0;
+        let server = TcpStream::connect(address).unwrap();
+        thread::scope(|scope| {
+            scope.spawn(|| io::copy(&mut &server, &mut &client));
+            // The header of the packet has four bytes. The flag is bit 16 of the four that follow.
+            let mut start = [0; 8];
+            (&client).read_exact(&mut start).unwrap();
+            start[6] &= !1;
+            drop(io::copy(&mut start.chain(&client), &mut &server));
+        });
+    });
+    url
+}
+
 #[tokio::test]
 async fn a_script_keeps_its_values_and_stops_at_the_statement_that_fails() {
-    for name in ["DIBS_TEST_POSTGRES", "DIBS_TEST_PGBOUNCER", "DIBS_TEST_MARIADB", "DIBS_TEST_MYSQL"] {
-        let mut db = connect(&variable(name), "sslmode=disable").await.unwrap();
+    let servers = ["DIBS_TEST_POSTGRES", "DIBS_TEST_PGBOUNCER", "DIBS_TEST_MARIADB", "DIBS_TEST_MYSQL"];
+    for url in servers.map(variable).into_iter().chain([forbid_scripts(&variable("DIBS_TEST_MARIADB"))]) {
+        let mut db = connect(&url, "sslmode=disable").await.unwrap();
         let table = format!("script{}", fastrand::u32(..));
         let text = if db.dialect().is_mysql() { "text CHARACTER SET utf8mb4" } else { "text" };
         db.run(&format!("CREATE TABLE {table} (id bigint PRIMARY KEY, name {text})")).await.unwrap();
@@ -205,11 +232,11 @@ async fn a_script_keeps_its_values_and_stops_at_the_statement_that_fails() {
         script.extend([&select, &insert, &select, &insert, "COMMIT"].map(str::to_owned));
 
         let ran = db.run_script(&script).await;
-        assert!(matches!(ran.error, Some(SqlError::Duplicate(_))), "{name}: {:?}", ran.error);
+        assert!(matches!(ran.error, Some(SqlError::Duplicate(_))), "{url}: {:?}", ran.error);
         let row = vec!["-1".into(), odd.into(), Value::Null];
-        assert_eq!(ran.results[begun..], [vec![], vec![], vec![row]], "{name}");
+        assert_eq!(ran.results[begun..], [vec![], vec![], vec![row]], "{url}");
 
         let after = db.run_script(&["ROLLBACK".to_owned(), select]).await.complete().unwrap();
-        assert!(after.concat().is_empty(), "{name}");
+        assert!(after.concat().is_empty(), "{url}");
     }
 }
