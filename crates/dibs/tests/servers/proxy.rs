@@ -15,8 +15,8 @@ use std::{
 pub(crate) struct Proxy {
     /// How long a server's first bytes for a request take.
     distance: Mutex<Duration>,
-    /// The longest chain of requests, of which each was sent after the reply to the one before. It passes from
-    /// connection to connection.
+    /// The longest chain of requests, of which each was sent after the reply to the one before. It passes
+    /// from connection to connection.
     chain: AtomicU64,
     /// A text, and the number of requests that have had it.
     counted: Mutex<(&'static str, usize)>,

@@ -1,10 +1,10 @@
 //! The shop's own table of coupons, which the ledger writes in its transaction (docs/decisions/0031).
 //!
 //! In reading order: `source`, `key` and `settings` are what the shop has configured, `layout`
-//! checks them against the database, `column` converts values, `life` tries them all, `query` finds the rows of coupons, `rows` writes them,
-//! `written` remembers that, `identity` and `reuse` recognise their rows, `usage` reads and withdraws a use,
-//! and `comparison` tells what the rows say. `count` counts them, and `missing` inserts lost ones. They only
-//! build statements, so all databases share them.
+//! checks them against the database, `column` converts values, `life` tries them all, `query` finds the rows
+//! of coupons, `rows` writes them, `written` remembers that, `identity` and `reuse` recognise their rows,
+//! `usage` reads and withdraws a use, and `comparison` tells what the rows say. `count` counts them, and
+//! `missing` inserts lost ones. They only build statements, so all databases share them.
 //!
 //! The statements have literals instead of parameters. PostgreSQL gives a literal the type of its column,
 //! also an enum, and rejects a long text that a cast would cut.

@@ -260,6 +260,36 @@ impl Connection {
         })
     }
 
+    /// Commits a write, and then runs a query that sees every earlier commit. Both share one round trip.
+    /// A write whose key exists changes nothing, and is no error.
+    ///
+    /// # Errors
+    ///
+    /// See [`Connection::query`]. Close the connection after any error.
+    pub fn commit_and_query<'a>(
+        &'a mut self,
+        write: &'a Sql<'a>,
+        query: &'a Sql<'a>,
+    ) -> BoxFuture<'a, Result<Rows, SqlError>> {
+        Box::pin(async move {
+            let dialect = self.dialect();
+            let [write, query] = [write, query].map(|sql| sql.with_literals(dialect));
+            // PostgreSQL would run the whole message in one transaction, and commit after the query.
+            let mut script = match dialect {
+                Dialect::Postgres => vec!["BEGIN".to_owned(), write, "COMMIT".to_owned(), query],
+                Dialect::Mysql | Dialect::MariaDb | Dialect::Sqlite => vec![write, query],
+            };
+
+            let mut results = self.run_script(&script).await.complete();
+            if let Err(SqlError::Duplicate(_)) = results {
+                let rollback = (dialect == Dialect::Postgres).then(|| "ROLLBACK".to_owned());
+                let rest = Vec::from_iter(rollback.into_iter().chain(script.pop()));
+                results = self.run_script(&rest).await.complete();
+            }
+            Ok(results?.pop().unwrap_or_default())
+        })
+    }
+
     /// Starts a transaction with the limits of `session`. Finish it with `run("COMMIT")` or
     /// `run("ROLLBACK")`.
     ///

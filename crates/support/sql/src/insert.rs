@@ -66,7 +66,8 @@ impl Insert<'_> {
         self.statement(dialect, &vec![vec!["?"; self.columns.len()].join(", "); rows])
     }
 
-    /// The statement for a [script](crate::Connection::run_script). `values` are the rows, one after the other.
+    /// The statement for a [script](crate::Connection::run_script). `values` are the rows, one after the
+    /// other.
     pub fn with_literals(&self, dialect: Dialect, values: &[Value<'_>]) -> String {
         let list =
             |row: &[Value<'_>]| Vec::from_iter(row.iter().map(|value| value.literal(dialect))).join(", ");

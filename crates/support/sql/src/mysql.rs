@@ -242,8 +242,8 @@ impl MysqlSession {
         rows.map_err(|e| self.error(e))?.into_iter().map(read_row).collect()
     }
 
-    /// Adds the rows of each statement to `results`. A script that does not fit into one message takes one for
-    /// each statement.
+    /// Adds the rows of each statement to `results`. A script that does not fit into one message takes one
+    /// for each statement.
     pub(crate) async fn run_script(
         &mut self,
         statements: &[String],

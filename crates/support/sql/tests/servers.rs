@@ -193,7 +193,8 @@ async fn a_pool_lends_no_connection_to_a_read_only_server_even_to_root() {
     pool.get().await.unwrap();
 }
 
-/// Starts a proxy for one connection, which takes `CLIENT_MULTI_STATEMENTS` out of its login. Returns its URL.
+/// Starts a proxy for one connection, which takes `CLIENT_MULTI_STATEMENTS` out of its login. Returns its
+/// URL.
 fn forbid_scripts(url: &str) -> String {
     let address = url.split(['/', '@']).find(|part| part.starts_with("127.0.0.1:")).unwrap().to_owned();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

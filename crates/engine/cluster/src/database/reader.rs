@@ -59,8 +59,8 @@ impl Position {
         self.append_and_fetch(storage, None).await
     }
 
-    /// Like [`Position::fetch`], after an attempt to append a block at the end. Only its tag in this page or a
-    /// later one tells that it is stored.
+    /// Like [`Position::fetch`], after an attempt to append a block at the end. Only its tag in this page or
+    /// a later one tells that it is stored.
     pub(super) async fn append_and_fetch(
         &self,
         storage: &mut dyn LogStorage,

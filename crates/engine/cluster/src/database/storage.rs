@@ -18,8 +18,8 @@ pub type StorageFuture<'a, T> = BoxFuture<'a, Result<T, ClusterError>>;
 
 /// One connection to the database of a log.
 ///
-/// Each statement is atomic, and each call has a time limit. After [`ClusterError::Database`], a write may have happened, or
-/// may happen later.
+/// Each statement is atomic, and each call has a time limit. After [`ClusterError::Database`], a write may
+/// have happened, or may happen later.
 pub trait LogStorage: Send {
     /// Describes the log. `None` if the database has none.
     fn find_head(&mut self) -> StorageFuture<'_, Option<Head>>;

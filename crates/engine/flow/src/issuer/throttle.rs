@@ -460,7 +460,7 @@ mod tests {
             while Instant::now() < end {
                 tokio::time::sleep_until(throttle.reserve_adaptive_turn(Instant::now(), Turn::of_changes(1)))
                     .await;
-                tokio::time::sleep(latency).await;
+                sleep(latency).await;
                 count += 1;
             }
             count
@@ -471,7 +471,7 @@ mod tests {
             count_within(SAVINGS).await;
             assert!((149..=151).contains(&count_within(SAVINGS).await));
             // A long rest saves no more than a short one.
-            tokio::time::sleep(10 * SAVINGS).await;
+            sleep(10 * SAVINGS).await;
         }
     }
 

@@ -32,8 +32,8 @@ impl RouteState {
         current_row(campaign, win.rank, partition, self.flow.codes())
     }
 
-    /// Returns one reading for each result of [`RouteState::coupon_to_read`]. It does not wait for the lookups
-    /// of views.
+    /// Returns one reading for each result of [`RouteState::coupon_to_read`]. It does not wait for the
+    /// lookups of views.
     pub(crate) async fn try_read_uses(
         self: &Arc<RouteState>,
         coupons: &[Option<Coupon>],
