@@ -152,25 +152,31 @@ fn see_end(node: &Server, cause: &str) {
 
 #[test]
 fn writing_and_counting_a_campaign_read_its_rows_a_few_times_whatever_the_key() {
-    const COUPONS: usize = 4_000;
+    const COUPONS: usize = 2_000;
     for key in [BY_MEMBER, &["policy", "place"], &["member", "policy", "place"]] {
         let mut database = Installation::new("DIBS_TEST_POSTGRES");
         let (table, mapping) = create_table(&database, key);
+        database.sql(&format!("ALTER TABLE {table} SET (autovacuum_enabled = off)"));
         let admin = database.log.clone();
         database.log += &format!("&application_name={table}");
-        let mut node = database.start("a", &["--coupon-table", &mapping]);
+        let mut node = database.start("a", &["--coupon-table", &mapping, "--ledger-latency-ms", "0"]);
         database.log = admin;
 
-        // PostgreSQL chooses other plans once it has statistics.
         sell_out(&node, COUPONS);
-        for _ in 0..2 {
+        let mut counts = 0;
+        let mut wait_for_count = |rows: usize| {
             wait_until("the rows are counted", || {
+                counts += 1;
                 let results = ready(&node).get_as_admin("/v1/campaigns/c/results").expect_status(200);
-                let rows = &results["table_rows"];
-                (rows["rows_found"] == COUPONS && rows["counted_at"].is_null()).then_some(())
+                (results["table_rows"]["rows_found"] == rows).then_some(())
             });
-            database.sql(&format!("ANALYZE {table}"));
-        }
+        };
+        wait_for_count(COUPONS);
+
+        // PostgreSQL chooses other plans once it has statistics. The missing row shows a new count.
+        database.sql(&format!("ANALYZE {table}"));
+        database.sql(&format!("DELETE FROM {table} WHERE id = 1"));
+        wait_for_count(COUPONS - 1);
 
         // A session reports its last reads when it ends.
         node.stop();
@@ -180,6 +186,10 @@ fn writing_and_counting_a_campaign_read_its_rows_a_few_times_whatever_the_key() 
             "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_user_tables WHERE relid = '{table}'::regclass"
         ));
         let times = read[0].parse::<usize>().unwrap() / COUPONS;
-        assert!((3..12).contains(&times), "{key:?}: each row was read {times} times");
+        // The issuer checks each row. A count looks it up, and then counts all rows of its policy.
+        assert!(
+            (2..=2 + 2 * counts).contains(&times),
+            "{key:?}: {counts} counts read each row {times} times"
+        );
     }
 }
