@@ -226,5 +226,5 @@ pub(crate) fn is_table(table: &Table) -> String {
 }
 
 fn schema(table: &Table) -> String {
-    table.schema.as_deref().map_or_else(|| "DATABASE()".to_owned(), |name| Dialect::Mysql.quote_text(name))
+    table.mysql_schema().with_literals(Dialect::Mysql)
 }

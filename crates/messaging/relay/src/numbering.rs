@@ -236,8 +236,7 @@ fn counter_query(outbox: &Outbox, layout: &Layout) -> Option<Sql<'static>> {
             .param(id),
         ),
         Dialect::Mysql | Dialect::MariaDb => {
-            let schema = place.schema.as_deref().map_or("DATABASE()".to_owned(), |name| dialect.quote_text(name));
-            let is_table = format!("table_schema = {schema} AND table_name = {}", dialect.quote_text(&place.name));
+            let is_table = place.mysql_condition();
             Some(Sql::new(format!(
                 "SELECT CAST(auto_increment AS CHAR), NULL FROM information_schema.tables WHERE {is_table} AND EXISTS \
                  (SELECT 1 FROM information_schema.columns WHERE {is_table} AND column_name = {} \

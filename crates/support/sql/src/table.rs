@@ -28,6 +28,12 @@ impl Table {
         }
     }
 
+    /// The condition that selects this table's rows in MySQL's `information_schema`.
+    pub fn mysql_condition(&self) -> String {
+        let schema = Sql::new("table_schema = ").append(self.mysql_schema());
+        schema.text(" AND table_name = ").param(&*self.name).with_literals(Dialect::Mysql)
+    }
+
     /// The name in a statement.
     pub fn quoted(&self, dialect: Dialect) -> String {
         let schema = self.schema.as_deref().map(|schema| format!("{}.", dialect.quote(schema)));

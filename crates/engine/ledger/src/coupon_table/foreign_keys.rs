@@ -6,7 +6,7 @@ use dibs_sql::{Dialect, Table, TextRow};
 
 use super::{
     column::{DataFields, data_fields_of},
-    layout::{TableLayout, is_true, mysql_table_condition},
+    layout::{TableLayout, is_true},
     settings::CouponTable,
     source::Source,
 };
@@ -62,7 +62,7 @@ pub(crate) fn foreign_key_query(settings: &CouponTable, dialect: Dialect) -> Str
             dialect.quote_text(&table.quoted(dialect))
         ),
         Dialect::Mysql | Dialect::MariaDb => {
-            let of_table = mysql_table_condition(settings, dialect);
+            let of_table = table.mysql_condition();
             format!(
                 "SELECT constraint_name, column_name, column_name IN (SELECT column_name FROM information_schema.columns \
                  WHERE {of_table} AND is_nullable = 'YES'), referenced_table_schema, referenced_table_name, \

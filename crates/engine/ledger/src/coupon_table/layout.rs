@@ -89,7 +89,7 @@ pub(crate) fn catalog_query(settings: &CouponTable, dialect: Dialect) -> String 
             dialect.quote_text(&table.quoted(dialect))
         ),
         Dialect::Mysql | Dialect::MariaDb => {
-            let of_table = mysql_table_condition(settings, dialect);
+            let of_table = table.mysql_condition();
             format!(
                 "SELECT column_name, column_type, is_nullable = 'YES', column_default IS NOT NULL OR extra <> '', \
                  column_name IN (SELECT column_name FROM information_schema.statistics WHERE {of_table} AND seq_in_index = 1 \
@@ -112,13 +112,6 @@ pub(crate) fn catalog_query(settings: &CouponTable, dialect: Dialect) -> String 
     }
 }
 
-/// Selects the rows about the table in `information_schema`.
-pub(super) fn mysql_table_condition(settings: &CouponTable, dialect: Dialect) -> String {
-    let table = &settings.table;
-    let schema = table.schema.as_deref().map_or("DATABASE()".into(), |name| dialect.quote_text(name));
-    format!("table_schema = {schema} AND table_name = {}", dialect.quote_text(&table.name))
-}
-
 /// The condition that an index begins with all columns of the key, in any order. SQLite finds its way without
 /// that knowledge.
 fn key_index_condition(settings: &CouponTable, dialect: Dialect) -> String {
@@ -136,7 +129,7 @@ fn key_index_condition(settings: &CouponTable, dialect: Dialect) -> String {
         Dialect::Mysql | Dialect::MariaDb => format!(
             "EXISTS (SELECT 1 FROM information_schema.statistics WHERE {} {IS_USABLE_INDEX} AND seq_in_index <= {length} \
              AND lower(column_name) IN ({names}) GROUP BY index_name HAVING count(*) = {length})",
-            mysql_table_condition(settings, dialect)
+            settings.table.mysql_condition()
         ),
         Dialect::Sqlite => "0".to_owned(),
     }

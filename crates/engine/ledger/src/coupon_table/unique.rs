@@ -2,7 +2,7 @@
 
 use dibs_sql::{Dialect, TextRow};
 
-use super::{key::TableKey, layout::mysql_table_condition, settings::CouponTable};
+use super::{key::TableKey, settings::CouponTable};
 
 /// Selects the name of each unique index that covers all rows, with each of its columns. An expression is no
 /// column.
@@ -20,7 +20,7 @@ pub(crate) fn unique_query(settings: &CouponTable, dialect: Dialect) -> String {
         Dialect::Mysql | Dialect::MariaDb => format!(
             "SELECT index_name, column_name FROM information_schema.statistics \
              WHERE non_unique = 0 AND {} ORDER BY 1",
-            mysql_table_condition(settings, dialect)
+            settings.table.mysql_condition()
         ),
         Dialect::Sqlite => format!(
             "SELECT l.name, i.name FROM pragma_index_list({name}) AS l, pragma_index_info(l.name) AS i \
