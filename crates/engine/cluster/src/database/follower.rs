@@ -216,7 +216,7 @@ impl Follower {
             return;
         }
 
-        // A claim that arrives during a poll waits for its round trip, so a lone node saves them.
+        // A lone node polls rarely, because a claim that arrives during a poll must wait for it.
         let is_alone = self.vitals.lock().tenure.is_alone();
         let is_busy = waits_for_lease || !is_alone && self.changed_at.elapsed() < BUSY_TIME;
         let poll = if is_busy { BUSY_POLL } else { IDLE_POLL };
@@ -347,7 +347,11 @@ impl Follower {
         // Append only after a read has reached the end of the log. Until then, an earlier attempt to append
         // this block may still turn up. `reach_end` sets the flag again.
         self.is_at_end = false;
-        let block = self.in_flight.as_ref().filter(|_| will_append).map(|own| self.encode(own));
+        let block = match &self.in_flight {
+            Some(in_flight) if will_append => Some(self.encode(in_flight)),
+            _ => None,
+        };
+
         let page = match self.fetch_unless_sealed(block.as_ref()).await {
             Err(ClusterError::Database(
                 error @ SqlError::Transient { cause: TransientCause::TooLarge, .. },
@@ -425,8 +429,8 @@ impl Follower {
         Ok(())
     }
 
-    /// Appends a block, and reads the next ones. If the database has lost commits, takes one step of their
-    /// repair instead.
+    /// Appends `block` if there is one, and reads the next blocks. If the database has lost commits, takes
+    /// one step of their repair instead.
     async fn fetch_unless_sealed(&mut self, block: Option<&NewBlock>) -> Result<Page, ClusterError> {
         match self.copy.position.append_and_fetch(&mut *self.storage, block).await {
             Ok(page) => {

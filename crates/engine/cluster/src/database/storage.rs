@@ -32,8 +32,8 @@ pub trait LogStorage: Send {
     fn read(&mut self, stream: i64, after: i64, last: i64) -> StorageFuture<'_, Page>;
 
     /// Appends a block [`Placement::Behind`] a known one, and then reads the blocks `known..=last`, in one
-    /// round trip. These are two statements: the read's snapshot begins after the append has committed or was
-    /// rejected. An earlier one could miss a seal that precedes the block.
+    /// round trip. The read's snapshot must begin after the append has ended. An earlier snapshot could miss
+    /// a seal that precedes the block.
     fn append_and_read<'a>(
         &'a mut self,
         block: &'a NewBlock,

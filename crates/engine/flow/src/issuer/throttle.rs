@@ -47,7 +47,7 @@ const MIN_CHANGES: usize = 64;
 const SMALL_TRANSACTIONS: usize = 16;
 /// Growth after each transaction that was fast enough, in changes.
 const GROWTH: usize = 64;
-/// Most unused time that is saved. Transactions can work for a quarter of it.
+/// Maximum of the unused time that the adaptive limit saves.
 const SAVINGS: Duration = Duration::from_secs(60);
 /// Time after which the strongest limit is determined again.
 pub(crate) const OBSERVATION: Duration = Duration::from_secs(5);
@@ -90,8 +90,8 @@ pub(crate) enum Turn {
 }
 
 impl Turn {
-    /// The turn of a transaction that has this many changes, and no new coupon. A full one is part of a
-    /// backlog.
+    /// Returns the turn of a transaction without new coupons. From [`MIN_CHANGES`] on, it may be part of a
+    /// backlog, so it must wait.
     pub(crate) fn of_changes(changes: usize) -> Turn {
         if changes < MIN_CHANGES { Turn::FromSavings } else { Turn::Next }
     }

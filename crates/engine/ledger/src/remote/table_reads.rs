@@ -1,4 +1,6 @@
-//! Reads the shop's table. A read whose cost counts takes a round trip more, to tell its work from its wait.
+//! Reads the shop's table.
+//!
+//! A metered read first gets the table's lock, in a round trip of its own. That wait is no work.
 
 use std::time::{Duration, Instant};
 
@@ -86,7 +88,7 @@ impl Core {
             let placed = transaction.push(Suspect::Ledger, lookup.placed_query(&quoted(&self.url, PLACED)));
             asked.push((placed, transaction.push(Suspect::Ledger, lookup.query())));
         }
-        // Only such a table needs further queries.
+        // `place` sends further queries only if wins can be confused. Otherwise the rollback can go along.
         if !self.coupon_table().is_some_and(|layout| layout.can_confuse_wins()) {
             transaction.roll_back().await?;
         }

@@ -1,7 +1,7 @@
 //! A transaction that takes as few round trips as its logic allows (docs/decisions/0085).
 //!
-//! Its statements collect until the caller needs a result, and then leave as one script. So an error can be
-//! that of any statement since the last round trip, and each says whom to blame.
+//! It buffers statements until the caller needs a result, and then sends them as one script. So an error can
+//! come from any buffered statement. The [`Suspect`] of that statement classifies it.
 
 use std::mem;
 
@@ -12,25 +12,25 @@ use super::fault::{Fault, Suspect};
 /// Most rows that an insert adds to a script. More are faster as parameters, in a round trip of their own.
 const SCRIPTED_ROWS: usize = 16;
 
-/// A statement of a transaction, whose rows can be taken once.
-pub(super) struct Asked(usize);
+/// Identifies a statement of a transaction. Its rows can be taken once.
+pub(super) struct StatementId(usize);
 
-/// Dropping it closes the connection.
+/// An open transaction. Dropping it closes the connection.
 pub(super) struct Transaction {
     db: Pooled,
     unsent: Vec<(String, Suspect)>,
-    /// Of all statements that were sent, by [`Asked`].
+    /// The rows of each statement that was sent, by [`StatementId`].
     results: Vec<Rows>,
     /// Whether the statements so far leave the session with the settings of another application.
     is_acting: bool,
-    has_end: bool,
+    has_ended: bool,
 }
 
 impl Transaction {
     pub(super) fn begin(db: Pooled) -> Transaction {
         let begin = db.dialect().begin();
         let mut transaction =
-            Transaction { db, unsent: Vec::new(), results: Vec::new(), is_acting: false, has_end: false };
+            Transaction { db, unsent: Vec::new(), results: Vec::new(), is_acting: false, has_ended: false };
         transaction.push_all(Suspect::Row, begin);
         transaction
     }
@@ -40,9 +40,9 @@ impl Transaction {
     }
 
     /// Adds a statement to the next round trip.
-    pub(super) fn push(&mut self, suspect: Suspect, statement: String) -> Asked {
+    pub(super) fn push(&mut self, suspect: Suspect, statement: String) -> StatementId {
         self.unsent.push((statement, suspect));
-        Asked(self.results.len() + self.unsent.len() - 1)
+        StatementId(self.results.len() + self.unsent.len() - 1)
     }
 
     pub(super) fn push_all(&mut self, suspect: Suspect, statements: impl IntoIterator<Item = String>) {
@@ -71,8 +71,8 @@ impl Transaction {
         }
     }
 
-    /// Runs the statements that have collected. After an error, only [`Transaction::abandon`] is allowed.
-    pub(super) async fn send(&mut self) -> Result<(), Fault> {
+    /// Runs the buffered statements. After an error, only [`Transaction::abandon`] is allowed.
+    async fn send(&mut self) -> Result<(), Fault> {
         if self.unsent.is_empty() {
             return Ok(());
         }
@@ -89,14 +89,14 @@ impl Transaction {
     }
 
     /// Takes the result of a statement. That needs a round trip unless it was sent already.
-    pub(super) async fn rows(&mut self, Asked(index): Asked) -> Result<Rows, Fault> {
+    pub(super) async fn rows(&mut self, StatementId(index): StatementId) -> Result<Rows, Fault> {
         if index >= self.results.len() {
             self.send().await?;
         }
         Ok(mem::take(&mut self.results[index]))
     }
 
-    pub(super) async fn texts(&mut self, asked: Asked) -> Result<Vec<TextRow>, Fault> {
+    pub(super) async fn texts(&mut self, asked: StatementId) -> Result<Vec<TextRow>, Fault> {
         self.rows(asked).await.map(into_texts)
     }
 
@@ -110,7 +110,7 @@ impl Transaction {
         self.end(suspect, "COMMIT").await
     }
 
-    /// Runs the statements that have collected, and undoes all. Their results stay. A repeat does nothing.
+    /// Runs the buffered statements, and rolls back. Results stay available. A second call does nothing.
     pub(super) async fn roll_back(&mut self) -> Result<(), Fault> {
         self.end(Suspect::Ledger, "ROLLBACK").await
     }
@@ -120,12 +120,12 @@ impl Transaction {
         self.unsent.clear();
         // The error may have come before the statement that restores the settings.
         self.is_acting = true;
-        self.has_end = false;
+        self.has_ended = false;
         self.roll_back().await
     }
 
     async fn end(&mut self, suspect: Suspect, statement: &str) -> Result<(), Fault> {
-        if mem::replace(&mut self.has_end, true) {
+        if mem::replace(&mut self.has_ended, true) {
             return Ok(());
         }
         self.stop_acting();
@@ -135,7 +135,7 @@ impl Transaction {
 
     /// Returns the connection to the pool, after the transaction has ended without an error.
     pub(super) fn release(self) {
-        assert!(self.has_end, "a connection of the pool is in no transaction");
+        assert!(self.has_ended, "a connection of the pool is in no transaction");
         self.db.release();
     }
 }

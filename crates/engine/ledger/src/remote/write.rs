@@ -15,7 +15,7 @@ use super::{
         CAMPAIGNS, COUNTS, COUPONS, Columns, IDENTITY, Layout, OUTBOX, WAITING, WINDOWS, append_campaign,
         append_coupon, append_event, bound, int, quoted, select_coupons_in_script, text,
     },
-    transaction::{Asked, Transaction},
+    transaction::{StatementId, Transaction},
 };
 use crate::{
     audit::WINDOW_OFFSETS,
@@ -247,8 +247,8 @@ impl Core {
 
 /// The queries for what the ledger has of a batch's [`Sums`], in their order.
 struct StoredSums {
-    windows: Vec<Asked>,
-    counts: Vec<Asked>,
+    windows: Vec<StatementId>,
+    counts: Vec<StatementId>,
 }
 
 /// Writes rows in an open transaction.
@@ -262,24 +262,24 @@ impl Writer<'_> {
         quoted(self.url, name)
     }
 
-    fn push(&mut self, sql: &Sql<'_>) -> Asked {
+    fn push(&mut self, sql: &Sql<'_>) -> StatementId {
         self.transaction.push(Suspect::Row, sql.with_literals(self.transaction.dialect()))
     }
 
     /// Takes the result of a query for at most one row.
-    async fn row(&mut self, asked: Asked) -> Result<Option<Columns>, Fault> {
+    async fn row(&mut self, asked: StatementId) -> Result<Option<Columns>, Fault> {
         Ok(self.transaction.rows(asked).await?.pop().map(Columns::new))
     }
 
     /// Locks the progress of a partition until the end of the transaction.
-    fn lock_position(&mut self, partition: Partition) -> Asked {
+    fn lock_position(&mut self, partition: Partition) -> StatementId {
         let table = self.table("progress");
         let sql =
             format!("SELECT epoch, next_offset FROM {table} WHERE log_partition = {partition} FOR UPDATE");
         self.transaction.push(Suspect::Ledger, sql)
     }
 
-    async fn read_position(&mut self, locked: Asked) -> Result<Option<Position>, Fault> {
+    async fn read_position(&mut self, locked: StatementId) -> Result<Option<Position>, Fault> {
         let Some(mut row) = self.row(locked).await? else { return Ok(None) };
         Ok(Some(Position { epoch: row.number()?, next_offset: row.number()? }))
     }

@@ -40,18 +40,18 @@ impl RouteState {
         demand: Demand,
     ) -> Result<Vec<Reading>, Unavailable> {
         let asked = Vec::from_iter(coupons.iter().flatten().cloned());
+        if (1..=LOOKUP_COUPONS).contains(&asked.len()) {
+            let read_rows = self.row_reader();
+            let readings = timeout(WAIT, read_rows(asked)).await.map_err(|_| timed_out())?;
+            return Ok(self.align_readings(coupons, readings.inspect_err(log_failure)?));
+        }
+
         let mut readings = Vec::new();
         for batch in asked.chunks(BATCH) {
-            readings.extend(if asked.len() <= LOOKUP_COUPONS {
-                timeout(WAIT, self.reader()(batch.to_vec()))
-                    .await
-                    .map_err(|_| timed_out())?
-                    .inspect_err(log_failure)?
-            } else {
-                self.compare_batch(batch.to_vec(), demand).await.inspect_err(log_failure)?.readings
-            });
+            let comparison = self.compare_batch(batch.to_vec(), demand).await.inspect_err(log_failure)?;
+            readings.extend(comparison.readings);
         }
-        Ok(self.for_each_of(coupons, readings))
+        Ok(self.align_readings(coupons, readings))
     }
 
     /// Like [`RouteState::try_read_uses`] for a view, within [`WAIT`]. If the table cannot be read, the uses
@@ -59,16 +59,16 @@ impl RouteState {
     pub(crate) async fn read_uses(self: &Arc<RouteState>, coupons: &[Option<Coupon>]) -> Vec<Reading> {
         let read = if (1..=LOOKUP_COUPONS).contains(&coupons.iter().flatten().count()) {
             let asked = coupons.iter().flatten().cloned().collect();
-            let readings = self.table_reader.lookups.look_up(asked, self.reader()).await;
-            readings.map(|readings| self.for_each_of(coupons, readings))
+            let readings = self.table_reader.lookups.look_up(asked, self.row_reader()).await;
+            readings.map(|readings| self.align_readings(coupons, readings))
         } else {
             timeout(WAIT, self.try_read_uses(coupons, Demand::Now)).await.unwrap_or_else(|_| Err(timed_out()))
         };
         read.unwrap_or_else(|_| unknown(coupons))
     }
 
-    /// Adds the default reading for each coupon that has needed no row.
-    fn for_each_of(&self, coupons: &[Option<Coupon>], readings: Vec<Reading>) -> Vec<Reading> {
+    /// Returns one reading for each entry of `coupons`. An entry without a coupon gets the default one.
+    fn align_readings(&self, coupons: &[Option<Coupon>], readings: Vec<Reading>) -> Vec<Reading> {
         let mut readings = readings.into_iter().map(|reading| self.beside_log(reading));
         coupons
             .iter()
@@ -102,10 +102,12 @@ impl RouteState {
 
     /// Returns a function that reads the rows of coupons outside the budget. Its permit lasts as long as the
     /// query, even if the caller has stopped waiting.
-    fn reader(&self) -> impl Fn(Vec<Coupon>) -> Read<Reading> + use<> {
-        let (permits, table) = (self.table_reader.urgent_reads.clone(), self.host.shop_table.clone());
+    fn row_reader(&self) -> impl Fn(Vec<Coupon>) -> Read<Reading> + use<> {
+        let permits = self.table_reader.urgent_reads.clone();
+        let table = self.host.shop_table.clone();
         move |coupons| {
-            let (permits, table) = (permits.clone(), table.clone());
+            let permits = permits.clone();
+            let table = table.clone();
             Box::pin(async move {
                 let permit = permits.acquire_owned().await;
                 let read = tokio::spawn(async move {

@@ -19,7 +19,7 @@ use tokio::{
 use super::{BATCH, WAIT};
 use crate::host::Unavailable;
 
-/// Longest expected wait for the full reads before that of a new lookup.
+/// Longest time that the backlog of reads may take. Beyond it, a new lookup fails at once.
 const BACKLOG: Duration = Duration::from_secs(1);
 /// How long a lookup that has failed is reported, in ms.
 const REPORTED_MS: i64 = 60_000;
@@ -46,7 +46,7 @@ struct State<Question, Answer> {
 #[derive(Clone)]
 pub(crate) struct Failures {
     pub(crate) count: u64,
-    /// That of the last one.
+    /// Why the latest lookup has failed.
     pub(crate) cause: Unavailable,
     last_at: Timestamp,
 }
@@ -69,10 +69,14 @@ impl<Question, Answer> Default for WaitingLookups<Question, Answer> {
 }
 
 impl<Question, Answer> State<Question, Answer> {
-    /// Whether a new lookup would wait in vain, or so long that its caller leaves.
+    /// Whether a new lookup would time out, or wait for more than [`BACKLOG`].
     fn is_overloaded(&self) -> bool {
         let Some(since) = self.reading_since else { return false };
-        since.elapsed() > WAIT / 2 || self.read_time * (self.questions / BATCH) as u32 > BACKLOG
+
+        // A lookup waits for the running read, and then for its own, which is likely to be as slow.
+        let is_too_slow = since.elapsed() > WAIT / 2;
+        let full_reads = (self.questions / BATCH) as u32;
+        is_too_slow || self.read_time * full_reads > BACKLOG
     }
 
     /// Takes the lookups of the next read, and drops those whose callers have left.
@@ -126,7 +130,7 @@ impl<Question: Send + 'static, Answer: Send + 'static> WaitingLookups<Question, 
         self.state().recent_failures().cloned()
     }
 
-    /// Lets a lookup wait for a read. `None` if it is too late for one.
+    /// Queues a lookup for the next read. Returns `None` if the reads are overloaded.
     fn join(
         self: &Arc<Self>,
         questions: Vec<Question>,

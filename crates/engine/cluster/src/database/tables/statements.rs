@@ -66,7 +66,7 @@ impl LogStorage for Tables {
         known: BlockId,
         last: i64,
     ) -> StorageFuture<'a, Page> {
-        // PostgreSQL's scripts return only text, and a setting chooses that of bytes.
+        // PostgreSQL returns a script's results as strings, and `bytea_output` could change the format.
         let is_hex = self.session.is_postgres();
         let content = if is_hex { "encode(content, 'hex')" } else { "content" };
         let append = self.append_statement(block, Placement::Behind(known));
@@ -74,10 +74,8 @@ impl LogStorage for Tables {
 
         Box::pin(async move {
             let mut rows = self.session.commit_and_query(&append, &read).await?;
-            for row in &mut rows {
-                if is_hex && let Some(Value::Text(hex)) = row.pop_if(|content| *content != Value::Null) {
-                    row.push(Value::Bytes(HEXLOWER.decode(hex.as_bytes()).map_err(|_| other_columns())?));
-                }
+            if is_hex {
+                rows.iter_mut().filter_map(|row| row.last_mut()).try_for_each(decode_hex)?;
             }
             self.page_of(block.stream, rows)
         })
@@ -208,8 +206,8 @@ impl Tables {
         .param(self.session.url().own_table(BLOCKS).name)
     }
 
-    /// Selects the log's state and some blocks. The first of them is already known to the caller, so it comes
-    /// without its `content`, which is an expression.
+    /// Selects the log's state and some blocks. `content` is the expression for a block's bytes. The first
+    /// block comes without them, because the caller has it already.
     fn read_statement(&self, stream: i64, numbers: RangeInclusive<i64>, content: &str) -> Sql<'static> {
         let [head, blocks] = [HEAD, BLOCKS].map(|name| self.session.table(name));
         let now = self.session.now_ms();
@@ -325,6 +323,14 @@ impl Tables {
         };
         Ok(Block { id, written_ms, content })
     }
+}
+
+/// Turns a hexadecimal string into its bytes. NULL stays as it is.
+fn decode_hex(value: &mut Value<'static>) -> Result<(), SqlError> {
+    if let Value::Text(hex) = value {
+        *value = Value::Bytes(HEXLOWER.decode(hex.as_bytes()).map_err(|_| other_columns())?);
+    }
+    Ok(())
 }
 
 /// The block that the stream must still have for an append.
